@@ -14,7 +14,7 @@ FLAGS =
 COMPILE = .venv/bin/python -m compileall -q src/capsa
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: demo test test-all check big long torture mutants bench curves bench-store clean
+.PHONY: demo test test-all check big long torture mutants bench curves bench-store deb single-file program clean
 
 demo: .venv/.installed
 	@.venv/bin/capsa demo
@@ -54,6 +54,16 @@ curves: .venv/.installed-dev
 
 bench-store: .venv/.installed-dev
 	@.venv/bin/python -m benchmarks.store
+
+deb: program
+	@packages/debian/build.sh
+
+single-file: program
+	@packages/program/single_file.sh
+
+# Capsa with Python and all libraries, in a folder: both packages are made of it.
+program:
+	@PYTHON="$(PYTHON)" packages/program/build.sh
 
 clean:
 	rm -rf .venv .hypothesis .import_linter_cache .mypy_cache .pytest_cache .ruff_cache build dist

@@ -17,10 +17,14 @@ from capsa.api.settings import SETTINGS_FILE, HomeSettings, read_settings
 from capsa.core.commands import COMMAND_MESSAGES
 from capsa.core.keys import Label
 from capsa.core.messages import PEER_MESSAGES, Message
+from capsa.core.publications import PUBLICATION_MESSAGES
 from capsa.core.relaying import RELAY_MESSAGES
+from capsa.core.rumours import PROBE_MESSAGES
+from capsa.core.secrets import SECRET_MESSAGES
 from capsa.errors import CapsaError
 from capsa.faces.cli.manual.pages import ENVIRONMENT
 from capsa.faces.cli.parser import parse
+from capsa.faces.http.routes import OPERATIONS
 from capsa.node.state import State
 from capsa.stores.tables import schema
 
@@ -32,7 +36,10 @@ OLD_ADDRESSES = (
     *("net-example.md", "reliability.md", "settings.md", "simulation.md", "terminal.md", "threats.md"),
 )
 """Pages that others may have linked before the manual was put in order."""
-MESSAGES = sorted({*PEER_MESSAGES, *RELAY_MESSAGES, *COMMAND_MESSAGES}, key=lambda message: message.code)
+MESSAGES = sorted(
+    {*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES, *COMMAND_MESSAGES},
+    key=lambda message: message.code,
+)
 
 _CODE = re.compile(r"```.*?```|`[^`\n]*`", re.DOTALL)
 _SHELL = re.compile(r"```sh\n(.*?)```", re.DOTALL)
@@ -209,3 +216,9 @@ def test_the_tables_of_a_home_are_told(
     tables = {str(name) for (name,) in connection.execute("SELECT name FROM sqlite_master WHERE type='table'")}
     assert f"`user_version` {version}," in section
     assert not {name for name in tables if f"`{name}`" not in section}
+
+
+def test_the_manual_lists_all_paths_of_the_http_api() -> None:
+    [table] = re.findall(r"## All requests\n(.*?)\n## ", (ROOT / "docs" / "http.md").read_text("utf-8"), re.DOTALL)
+    told = re.findall(r"`(?:[A-Z]+ )(/[^`]+)`", table)
+    assert sorted(set(told)) == sorted({operation.path.replace(":path", "") for operation in OPERATIONS})

@@ -47,6 +47,8 @@ def test_python_programs_run_from_the_first_example_to_the_last(tmp_path: Path) 
         "1 of 1 copies",
         "films/film.mkv 3000000",
         "b'Salve!'",
+        "b'Salve!'",
+        "changed notes/today",
         "Nothing is stored under films/lost.mkv.",
         "['a', 'b', 'films/film.mkv', 'notes/today']",
         "b'Metropolis,1927\\n'",

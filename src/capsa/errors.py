@@ -90,6 +90,13 @@ class RefusedError(CapsaError):
     kind = "refused"
 
 
+class SurpriseError(RefusedError):
+    """A key does not hold what its writer expects."""
+
+    def __init__(self, key: str) -> None:
+        super().__init__(f"{key} is not as you expect.", "Look at it again.")
+
+
 class NotMemberError(RefusedError):
     """The other side could not prove that it belongs to the network."""
 

@@ -16,7 +16,7 @@ import pytest
 
 import capsa
 from capsa.api.ending import restart_node, stop_node
-from capsa.api.results import FailedFile, FetchedFile, SkippedFile, StoredFile
+from capsa.api.results import FailedFile, FetchedFile, RemovedFile, SkippedFile, StoredFile
 from capsa.errors import CapsaError, HomeError, LockedError, NotFoundError, RefusedError, UsageError
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.node.network import noise
@@ -129,10 +129,12 @@ def test_files_are_listed_shared_removed_and_restored(home: capsa.Client) -> Non
     assert [one.key for one in home.remove("notes/b")] == ["notes/b"]
     with pytest.raises(NotFoundError):
         home.read("notes/b")
+    assert [(one.key, one.state) for one in home.find("b", prefix="notes/")] == [("notes/b", "bin")]
+    assert home.usage("notes").total.size == 5
     assert [(entry.key, entry.state) for entry in home.trash("notes/b")] == [("notes/b", "whole")]
     assert home.restore("notes/b", to="notes/c").key == "notes/c"
     assert home.read("notes/c") == b"22"
-    assert home.wait(timeout=10) == 0
+    assert home.wait(timeout=10) == home.wait(timeout="10s") == 0
 
 
 def test_folders_go_in_and_come_out(home: capsa.Client, tmp_path: Path) -> None:
@@ -151,6 +153,34 @@ def test_folders_go_in_and_come_out(home: capsa.Client, tmp_path: Path) -> None:
     assert [type(one) for one in home.get_folder("tree", tmp_path / "out")] == [FailedFile]
     for _ in home.get_folder("tree", tmp_path / "left"):
         break  # who stops listening ends it
+
+
+def test_what_is_deleted_in_a_folder_leaves_the_view_if_that_is_wanted(home: capsa.Client, tmp_path: Path) -> None:
+    for name in ("a", "b"):
+        (tmp_path / name).write_text(name)
+    assert len(list(home.put_folder(tmp_path, "followed"))) == 2
+    (tmp_path / "a").unlink()
+    (tmp_path / "b").write_text("changed")
+    with pytest.raises(RefusedError, match="1 of 2 files"):
+        list(home.put_folder(tmp_path, "followed", mirror=0))
+    told = list(home.put_folder(tmp_path, "followed", mirror=True, snapshot=True))
+    assert told[1:] == [RemovedFile("followed/a", 1, 1)]
+    assert [file.key for file in home.ls("followed/")] == ["followed/b"]
+    before, after = home.snapshots()
+    assert (before.files, after.files) == (2, 1)
+
+
+def test_a_folder_whose_only_file_becomes_a_folder_keeps_its_time(home: capsa.Client, tmp_path: Path) -> None:
+    (inner := tmp_path / "source" / "outer" / "inner").parent.mkdir(parents=True)
+    inner.write_text("a file")
+    list(home.put_folder(tmp_path / "source", "turned"))
+    inner.unlink()
+    inner.mkdir()
+    (inner / "file").write_text("in a folder")
+    os.utime(inner.parent, ns=(0, 10**18))
+    list(home.put_folder(tmp_path / "source", "turned"))
+    list(home.get_folder("turned", tmp_path / "back"))
+    assert (tmp_path / "back" / "turned" / "outer").stat().st_mtime_ns == 10**18
 
 
 def test_the_node_and_its_network_are_described(home: capsa.Client) -> None:

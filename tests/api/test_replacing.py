@@ -18,5 +18,5 @@ async def test_what_another_command_stored_in_the_place_of_a_file_stays(tmp_path
         way = WayMaker(ann.files.remover, lambda key: True, told.append)
         assert await way.left_of("notes/tomorrow", ClashError("notes/tomorrow", "notes")) is None
         assert (way.keys, told) == ({"notes/tomorrow"}, [])
-        view = await (await ann.files.catalog.snapshot()).look_up("notes/today")
+        view = await (await ann.files.catalog.contents()).look_up("notes/today")
         assert view.current is not None

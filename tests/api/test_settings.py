@@ -7,6 +7,9 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.api.settings import HomeSettings, read_settings, write_settings
+from capsa.core.keeping import FolderRule
+from capsa.core.mirroring import MirrorLimit
+from capsa.core.snapshots.rules import KEEP_ALL, KeepRules
 from capsa.errors import UsageError
 from capsa.net.tls import TlsFiles
 
@@ -66,7 +69,7 @@ def test_a_file_is_read_however_an_editor_saved_it(tmp_path: Path, encoding: str
         ("zone = 'attic'\r\ncapacity = 200MB  # at most", 'capacity = "200MB"'),
         ('capacity =\u00a0"200MB"', "non-breaking space"),
         ("zone = “my attic”", 'zone = "my attic"'),
-        ("http = 1", "listen, peers, advertise, capacity, zone"),
+        ("smtp = 1", "listen, peers, advertise, capacity, zone"),
         ("capacity = -1", "200GB"),
         ("capacity = true", "200GB"),
         ("capacity = 'much'", "200GB"),
@@ -115,6 +118,27 @@ def test_a_file_is_read_however_an_editor_saved_it(tmp_path: Path, encoding: str
         (f"advertise = {[f'tcp://h{number}:1' for number in range(17)]}", "fewer"),
         (f"peers = ['tcp://{'h' * 260}:1']", "256"),
         ("x" * 70000, "Correct"),
+        ("keep = '~/Photos'", "[[keep]]"),
+        ("[[keep]]\nkey = 'a'", "folder ="),
+        ("[[keep]]\nfolder = 'Photos'", '"~/Photos"'),
+        ("[[keep]]\nfolder = '/a'\nzone = 'attic'", "above it"),
+        ("[[keep]]\nfolder = '/a'\nexcludes = []", "'exclude'"),
+        ("[[keep]]\nfolder = '/a'\nexclude = '*.tmp'", '["*.tmp"]'),
+        ("[[keep]]\nfolder = '/a'\nevery = '1s'", "1 min"),
+        ("[[keep]]\nfolder = '/a'\nat = '25:00'", '"03:00"'),
+        ("[[keep]]\nfolder = '/a'\nat = '3:00'\nevery = '1d'", "Leave out"),
+        ("[[keep]]\nfolder = '/a'\nwatch = 1", "watch = true"),
+        ("[[keep]]\nfolder = '/a'\nmirror = true\nmirror_max = 'much'", 'mirror_max = "30%"'),
+        ("[[keep]]\nfolder = '/a'\n[[keep]]\nfolder = '/b'\nkey = 'a/b'", "of its own"),
+        ("[[keep]]\nfolder = '/'", "photos"),
+        ("forget = 3", "[forget]"),
+        ("[forget]\nkeep_dayly = 3", "'keep_daily'"),
+        ("[forget]\nkeep_daily = 3.5", "keep_daily = 30"),
+        ("[forget]\nkeep_daily = -1", "numbers"),
+        ("[forget]\nkeep_within = '6m'", "6mo"),
+        ("[forget]\nkeep_within = 30", "30d"),
+        ("on_problem = 'mail ann'", "list of words"),
+        ("on_problem = ['']", "list of words"),
     ],
 )
 def test_what_cannot_be_understood_is_a_usage_error_that_helps(tmp_path: Path, text: str, hint: str) -> None:
@@ -123,6 +147,22 @@ def test_what_cannot_be_understood_is_a_usage_error_that_helps(tmp_path: Path, t
         read_settings(tmp_path)
     assert hint in caught.value.hint
     assert "capsa.toml" in caught.value.message
+
+
+def test_options_stay_outside_the_folders_to_keep(tmp_path: Path) -> None:
+    write_settings(tmp_path, HomeSettings())
+    template = (tmp_path / "capsa.toml").read_text()
+    (tmp_path / "capsa.toml").write_text(
+        f'[[keep]]\nfolder = "/a"\nat = 03:30:00\nmirror = true\nmirror_max = 40\n{template}'
+    )
+    write_settings(tmp_path, HomeSettings(zone="attic", lan=True))
+    photos = FolderRule("/a", "a", at=210, mirror=MirrorLimit(count=40))
+    assert read_settings(tmp_path) == HomeSettings(zone="attic", lan=True, keep=(photos,))
+
+
+def test_rules_for_snapshots_are_read(tmp_path: Path) -> None:
+    (tmp_path / "capsa.toml").write_text('[forget]\nkeep_daily = 30\nkeep_yearly = "unlimited"\nkeep_within = "2w"\n')
+    assert read_settings(tmp_path).forget == KeepRules(daily=30, yearly=KEEP_ALL, within=14 * 86400)
 
 
 @pytest.mark.parametrize("text", ['listen = "none"', 'listen = ["none"]', "listen = []"])

@@ -50,8 +50,8 @@ async def test_heads_are_numbered_upwards_over_restarts(tmp_path: Path) -> None:
             await network.up("ann")
         async with network.client("ann") as ann:
             taken = await ann.link.ask(c.TakeHeadLock(), c.HeadLockTaken)
-            snapshot = await ann.files.catalog.snapshot()
-            assert [view.key async for view in snapshot.scan()] == ["a", "b"]
+            contents = await ann.files.catalog.contents()
+            assert [view.key async for view in contents.scan()] == ["a", "b"]
     assert sequences[0] < sequences[1] < taken.sequence
 
 
@@ -67,7 +67,7 @@ async def test_heads_that_are_outdone_leave_the_state_at_the_next_start(tmp_path
                 counts.append(len(list(database.execute("SELECT 1 FROM heads"))))
             await network.up("ann")
         async with network.client("ann") as ann:
-            assert [view.key async for view in (await ann.files.catalog.snapshot()).scan()] == ["a", "b", "c"]
+            assert [view.key async for view in (await ann.files.catalog.contents()).scan()] == ["a", "b", "c"]
     assert counts == [3, 2]  # the newest, and the complete one before it
 
 

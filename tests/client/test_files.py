@@ -30,8 +30,8 @@ async def put_all(client: Client, jobs: list[Job]) -> dict[str, Stored]:
 
 
 async def keys_of(client: Client) -> list[str]:
-    snapshot = await client.files.catalog.snapshot()
-    return [view.key async for view in snapshot.scan()]
+    contents = await client.files.catalog.contents()
+    return [view.key async for view in contents.scan()]
 
 
 @pytest.mark.parametrize("size", [0, 1, 256, 257, 4096, 4097, 40_000])
@@ -155,7 +155,7 @@ async def test_an_old_claim_stays_until_the_new_one_has_as_many_copies(tmp_path:
 
     async with live(tmp_path, "ann bob", copies=1) as network, network.client("ann") as ann:
         stored = await ann.put(source, "film.bin", copies=1)
-        [old] = [view.versions[0].claim async for view in (await ann.files.catalog.snapshot()).scan()]
+        [old] = [view.versions[0].claim async for view in (await ann.files.catalog.contents()).scan()]
         link = ann.link
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(link, "ask", ask)
@@ -163,7 +163,7 @@ async def test_an_old_claim_stays_until_the_new_one_has_as_many_copies(tmp_path:
         assert (stored.durable, more.durable) == (2, 1)
         ended = {bytes(claim) for message in asked if isinstance(message, EndClaims) for claim in _released(message)}
         assert old not in ended
-        [new] = [view.versions[0].claim async for view in (await ann.files.catalog.snapshot()).scan()]
+        [new] = [view.versions[0].claim async for view in (await ann.files.catalog.contents()).scan()]
         assert [message for message in asked if isinstance(message, Retire)] == [Retire((old,), (new,))]
 
 

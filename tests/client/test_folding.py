@@ -9,8 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.client import recording
+from capsa.client.contents import Contents
 from capsa.client.folding import TakenOver
-from capsa.client.snapshot import Snapshot
 from capsa.core import commands as c
 from capsa.core.catalog.entries import StoredEntry
 from capsa.core.catalog.pages import Steps
@@ -47,9 +47,9 @@ async def test_a_catalog_that_has_forked_is_kept_apart(
     source = write(tmp_path / "note.bin", noise(10))
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await ann.put(source, "a")
-        [own] = (await (await ann.files.catalog.snapshot()).look_up("a")).versions
+        [own] = (await (await ann.files.catalog.contents()).look_up("a")).versions
 
-        async def contradicting(before: Snapshot, taken: c.HeadLockTaken, own_: NodeId, now: float) -> list[TakenOver]:
+        async def contradicting(before: Contents, taken: c.HeadLockTaken, own_: NodeId, now: float) -> list[TakenOver]:
             good = [TakenOver(GOOD, (version("b"),))] * others
             return [*good, TakenOver(BAD, (replace(own, size=7),))]
 
@@ -57,8 +57,8 @@ async def test_a_catalog_that_has_forked_is_kept_apart(
         told = published(ann, monkeypatch)
         assert (await ann.put(source, "c")).error is None
         assert [head.folds for head in told] == [(GOOD,) if others else (Fold(BAD.head, KEPT_APART),)]
-        snapshot = await ann.files.catalog.snapshot()
-        assert [view.key async for view in snapshot.scan()] == ["a", *["b"] * others, "c"]
+        contents = await ann.files.catalog.contents()
+        assert [view.key async for view in contents.scan()] == ["a", *["b"] * others, "c"]
 
 
 @pytest.mark.parametrize("error", [IntegrityError("rotten"), NotFoundError("gone"), UnreachableError("far")])
@@ -100,5 +100,5 @@ async def test_what_the_first_release_cannot_read_stays_where_it_is(
         assert (await ann.put(source, "c")).error is None
         [[fold]] = [head.folds for head in told]
         assert fold.entries == (KEPT_APART if apart else 1)
-        snapshot = await ann.files.catalog.snapshot()
-        assert [view.key async for view in snapshot.scan()] == ["a", *["b"] * (not apart), "c"]
+        contents = await ann.files.catalog.contents()
+        assert [view.key async for view in contents.scan()] == ["a", *["b"] * (not apart), "c"]

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from capsa.client.media import DEFAULT_MEDIA_TYPE, HEAD_SIZE, extension_of, media_type_of
-from capsa.core.pages import check_media_type
+from capsa.core.pages import MEDIA_TYPE_SNAPSHOT, check_media_type
 
 PNG = b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR" + bytes(50)
 PDF = b"%PDF-1.7\n%\xe2\xe3\xcf\xd3\n" + bytes(50)
@@ -58,6 +58,7 @@ def test_by_name(name: str, media_type: str) -> None:
         (_zip(("[Content_Types].xml", "x"), ("word/document.xml", "x")), WORD),
         (_zip(("mimetype", ODT), ("content.xml", "x")), ODT),
         (_zip(("mimetype", "not a type\n")), "application/zip"),
+        (_zip(("mimetype", MEDIA_TYPE_SNAPSHOT)), "application/zip"),
         (b"hello, world\n" * 10, "text/plain"),
         ("Grüße, 世界\n".encode() * 2000, "text/plain"),
         (b"BM stands for bitmap, or for a sentence.", "text/plain"),

@@ -59,7 +59,7 @@ async def test_new_permissions_and_times_are_a_new_version_of_the_same_blocks(
         assert await mode_of(ann, third) == (0o600, OLD_NS)
         [again] = await put(ann, [folder.job("a")], NEW)
         assert (again.unchanged, again.metadata_changed, again.cap) == (True, False, third.cap)
-        view = await (await ann.files.catalog.snapshot()).look_up("a")
+        view = await (await ann.files.catalog.contents()).look_up("a")
         assert [version.cap for version in view.versions] == [third.cap, second.cap, first.cap]
         assert await ann.get(third, tmp_path / "third") == await ann.get(first, tmp_path / "first") == noise(size)
 
@@ -86,9 +86,9 @@ async def restore(client: Client, target: Path, *, overwrite: bool = False) -> l
     told: list[Restored] = []
     workers = ThreadWorkers()
     try:
-        snapshot, selection = await client.files.catalog.snapshot(), Selection("t")
+        contents, selection = await client.files.catalog.contents(), Selection("t")
         order = Order(selection, target, overwrite, told.append)
-        await Restorer(client.link, workers=workers, shape=SMALL).restore(partial(selected, snapshot, selection), order)
+        await Restorer(client.link, workers=workers, shape=SMALL).restore(partial(selected, contents, selection), order)
     finally:
         workers.close()
     return told
@@ -135,7 +135,7 @@ async def test_folders_come_back_with_their_times_and_permissions(tmp_path: Path
     before = looks(tree)
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann", clock=Later()) as ann:
         assert [one.error for one in await put_tree(ann, tree)] == [None] * 7
-        listed = [view.key async for view in (await ann.files.catalog.snapshot()).scan()]
+        listed = [view.key async for view in (await ann.files.catalog.contents()).scan()]
         assert listed == ["t/empty", "t/in-between", "t/in/deep/file", "t/in/file"]
         for _ in range(2):
             told = await restore(ann, tmp_path / "out")
@@ -170,8 +170,8 @@ async def test_what_is_known_of_a_folder_goes_with_its_last_file_and_comes_back_
         await put_tree(ann, tree)
 
         async def known() -> list[str]:
-            snapshot = await ann.files.catalog.snapshot()
-            return [view.key async for view in snapshot.scan_all() if view.metadata]
+            contents = await ann.files.catalog.contents()
+            return [view.key async for view in contents.scan_all() if view.metadata]
 
         assert await known() == ["t", "t/in", "t/in/deep"]
         assert [one.error async for one in ann.files.remover.remove(["t/in/deep/file"])] == [None]
@@ -179,8 +179,8 @@ async def test_what_is_known_of_a_folder_goes_with_its_last_file_and_comes_back_
         assert len([one async for one in ann.files.remover.remove_under(Selection("t"))]) == 3
         assert await known() == []
         assert await restore(ann, tmp_path / "nothing") == []
-        snapshot = await ann.files.catalog.snapshot()
-        view = await snapshot.look_up("t/in/deep/file")
+        contents = await ann.files.catalog.contents()
+        view = await contents.look_up("t/in/deep/file")
         [back] = await ann.files.restorer.restore([RestoreRequest(view.removed[0], view.key)])
         assert back.error is None
         assert await known() == ["t", "t/in", "t/in/deep"]

@@ -19,7 +19,7 @@ from capsa.core import commands as c
 from capsa.core.catalog.view import KeyView
 from capsa.core.heads import Head
 from capsa.core.restore import Selection
-from capsa.errors import NotFoundError
+from capsa.errors import NotFoundError, SurpriseError
 from tests.node.liar import lying
 from tests.node.network import SMALL, Client, job_of, live, noise, until, write
 
@@ -33,12 +33,20 @@ async def remove_under(client: Client, prefix: str) -> list[Removed]:
 
 
 async def keys_of(client: Client) -> list[str]:
-    return [view.key async for view in (await client.files.catalog.snapshot()).scan()]
+    return [view.key async for view in (await client.files.catalog.contents()).scan()]
 
 
 async def put_all(client: Client, folder: Path, names: Sequence[str], wish: PutOptions | None = None) -> None:
     jobs = [job_of(write(folder / name.replace("/", "_"), noise(50, name)), name) for name in names]
     assert all(one.error is None for one in [one async for one in client.files.put(jobs, wish or PutOptions())])
+
+
+async def test_a_key_that_holds_another_version_than_expected_keeps_all(tmp_path: Path) -> None:
+    async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
+        await put_all(ann, tmp_path, ["film"])
+        [refused] = [one async for one in ann.files.remover.remove(["film"], expected=lambda version: version is None)]
+        assert isinstance(refused.error, SurpriseError)
+        assert await keys_of(ann) == ["film"]
 
 
 @pytest.mark.full
@@ -113,7 +121,7 @@ async def test_a_large_folder_is_not_read_again_for_each_head(tmp_path: Path, mo
         monkeypatch.setattr(KeyView, "of", read)
         assert len(await remove_under(ann, "a")) == 200
         assert read.call_count < 10 * 200, "20 heads, each after reading all keys, would be 20 * 200"
-        assert not [view async for view in (await ann.files.catalog.snapshot()).scan_all() if view.metadata]
+        assert not [view async for view in (await ann.files.catalog.contents()).scan_all() if view.metadata]
 
 
 @pytest.mark.full

@@ -209,8 +209,8 @@ async def test_links_and_folders_are_kept_as_such(tmp_path: Path, folder: Folder
         assert (root.kind, root.link_target, root.media_type) == (Kind.LINK, "some/where", "inode/symlink")
         root = await ann.reader.open(caps["empty"])
         assert (root.kind, root.media_type) == (Kind.FOLDER, "inode/directory")
-        snapshot = await ann.files.catalog.snapshot()
-        kinds = {view.key: view.current.kind async for view in snapshot.scan() if view.current}
+        contents = await ann.files.catalog.contents()
+        kinds = {view.key: view.current.kind async for view in contents.scan() if view.current}
         assert kinds == {"link": Kind.LINK, "empty": Kind.FOLDER}
         for name in ("link", "empty"):
             os.utime(folder.root / name, ns=(0, 1), follow_symlinks=False)
@@ -255,7 +255,7 @@ async def test_a_further_version_takes_the_keys_place_and_leaves_the_old_one(tmp
         [second] = await put(ann, [folder.job("a")], PutOptions(new_version=True))
         [same] = await put(ann, [folder.job("a")], PutOptions(new_version=True))
         assert same.unchanged and same.cap == second.cap
-        view = await (await ann.files.catalog.snapshot()).look_up("a")
+        view = await (await ann.files.catalog.contents()).look_up("a")
         assert [version.cap for version in view.versions] == [second.cap, first.cap]
         assert await ann.get(first, tmp_path / "old") == noise(5_000)
         assert await ann.get(second, tmp_path / "new") == noise(5_000, "second")
@@ -286,8 +286,8 @@ async def test_a_preview_says_what_a_put_would_do_and_does_nothing(tmp_path: Pat
             ]
         assert sorted(folder.opened) == ["other", "other", "touched", "touched"]
         assert [one.error for one in await preview(ann, jobs[:3], PutOptions(new_version=True))] == [None] * 3
-        snapshot = await ann.files.catalog.snapshot()
-        assert [view.key async for view in snapshot.scan()] == ["other", "same", "touched"]
+        contents = await ann.files.catalog.contents()
+        assert [view.key async for view in contents.scan()] == ["other", "same", "touched"]
 
 
 async def test_jobs_are_taken_two_batches_ahead_at_the_most(tmp_path: Path) -> None:

@@ -7,7 +7,19 @@ from blake3 import blake3
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.keys import DeviceKey, Ed25519Key
 from capsa.core.signing import Signed
-from capsa.core.statements import admit, certify, digest, found, invite, join, network_id, revoke
+from capsa.core.statements import (
+    admit,
+    certify,
+    confirm,
+    digest,
+    found,
+    invite,
+    join,
+    name_follower,
+    network_id,
+    revoke,
+    take_over,
+)
 from capsa.core.trust import Roster
 
 NOW = 1_800_000_000
@@ -20,8 +32,9 @@ def seed(name: str) -> bytes:
 class Cast:
     """Everybody is known by a name; the founder is there from the beginning."""
 
-    def __init__(self, founder: str = "founder", *, members_invite: bool = True) -> None:
+    def __init__(self, founder: str = "founder", *, members_invite: bool = True, now: int = NOW) -> None:
         self.founder = founder
+        self.now = now
         founding = found(
             self.key(founder), nonce=bytes(16), created=NOW, name=founder, copies=3, members_invite=members_invite
         )
@@ -45,26 +58,26 @@ class Cast:
         return Ed25519Key(seed(f"invite {inviter} {joiner}"))
 
     def certificate(self, name: str) -> Signed:
-        return certify(self.key(name), self.device(name), self.network, created=NOW)
+        return certify(self.key(name), self.device(name), self.network, created=self.now)
 
     def invite(self, inviter: str, joiner: str, *, expires: int = 0, may_invite: bool = True) -> Signed:
         one_time = self.one_time(inviter, joiner).public
         return invite(
-            self.key(inviter), self.network, one_time=one_time, created=NOW, expires=expires, may_invite=may_invite
+            self.key(inviter), self.network, one_time=one_time, created=self.now, expires=expires, may_invite=may_invite
         )
 
     def join(self, inviter: str, joiner: str, *, invited_as: str | None = None) -> Signed:
         """The join grant of `joiner`, who may be somebody else than the invite was meant for."""
         one_time = self.one_time(inviter, invited_as or joiner)
-        return join(one_time, self.key(joiner), self.network, created=NOW, name=joiner)
+        return join(one_time, self.key(joiner), self.network, created=self.now, name=joiner)
 
-    def admission(self, admitter: str, joined: Signed, joiner: str, *, admitted: int = NOW) -> Signed:
+    def admission(self, admitter: str, joined: Signed, joiner: str, *, admitted: int = 0) -> Signed:
         return admit(
             self.device(admitter),
             self.network,
             join_digest=digest(joined),
             owner=self.owner(joiner),
-            admitted=admitted,
+            admitted=admitted or self.now,
         )
 
     def bring(self, inviter: str, joiner: str, *, admitter: str | None = None, may_invite: bool = True) -> list[Signed]:
@@ -91,3 +104,21 @@ class Cast:
         """The members' own names, sorted, in one string."""
         roster = self.roster()
         return " ".join(sorted(roster.name_of(owner) for owner in roster.members))
+
+    def name_follower(self, by: str, follower: str, witnesses: str, *, created: int = NOW) -> Signed:
+        """Name who may take over from `by`; the witnesses have names of one letter."""
+        chosen = tuple(self.owner(name) for name in witnesses)
+        subject = self.owner(follower) if follower else b""
+        named = name_follower(self.key(by), self.network, follower=subject, witnesses=chosen, created=created)
+        self.statements.append(named)
+        return named
+
+    def take_over(self, by: str, named: Signed, witnesses: str, *, keeps: tuple[bytes, ...] = ()) -> list[Signed]:
+        """Everything by which somebody takes over on the strength of a naming: takeover, confirmations."""
+        taken = take_over(self.key(by), self.network, naming=digest(named), created=NOW, keeps=keeps)
+        added = [taken, *(self.confirmation(name, taken) for name in witnesses)]
+        self.statements += added
+        return added
+
+    def confirmation(self, by: str, taken: Signed) -> Signed:
+        return confirm(self.device(by), self.network, takeover=digest(taken), created=NOW)

@@ -11,12 +11,14 @@ import pytest
 
 from capsa.core.envelope import Codec, Envelope, Type, parse_envelope
 from capsa.core.messages import PEER_MESSAGES, Message, Ping, Pong
+from capsa.core.publications import PUBLICATION_MESSAGES
 from capsa.core.relaying import RELAY_MESSAGES
+from capsa.core.secrets import SECRET_MESSAGES
 from capsa.errors import ProtocolError, UnknownKindError
 from tests.fuzz.targets.wire import sample
 
 VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[1] / "vectors" / "envelope.json").read_text())
-MESSAGES = (*PEER_MESSAGES, *RELAY_MESSAGES)
+MESSAGES = (*PEER_MESSAGES, *RELAY_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES)
 CODEC = Codec(MESSAGES)
 
 
@@ -26,6 +28,7 @@ def body(code: int, data: bytes) -> Envelope:
 
 @pytest.mark.parametrize("vector", VECTORS["messages"], ids=lambda vector: vector["kind"])
 def test_messages_are_frozen(vector: dict[str, Any]) -> None:
+    """Where a kind got further fields since, `written_today` is the same message with these."""
     message = bytes.fromhex(vector["message"])
     envelope = parse_envelope(memoryview(message))
     assert (envelope.type, envelope.request, envelope.payload.hex()) == (
@@ -36,7 +39,7 @@ def test_messages_are_frozen(vector: dict[str, Any]) -> None:
     decoded = CODEC.decode(envelope)
     assert type(decoded).__name__ == vector["kind"]
     head = CODEC.encode(envelope.type, envelope.request, decoded, len(envelope.payload))
-    assert bytes(head) + bytes(envelope.payload) == message
+    assert (bytes(head) + bytes(envelope.payload)).hex() == vector.get("written_today", vector["message"])
 
 
 @pytest.mark.parametrize("vector", VECTORS["must_fail"], ids=lambda vector: vector["why"])

@@ -30,7 +30,7 @@ from capsa.core.statements import (
     revoke,
 )
 from capsa.core.trust import Roster
-from capsa.core.values import Record
+from capsa.core.values import Record, digest_of
 from capsa.errors import FormatError, IntegrityError, ProtocolError
 
 
@@ -328,3 +328,60 @@ def test_two_rounds_make_any_two_nodes_equal(first: list[tuple[str, bytes]], sec
     assert contents(one) == contents(other)
     last = one.answer(other.offer())
     assert (last.statements, last.records, last.heads) == ((), (), ())
+
+
+def compared(one: Gossip[Roster], other: Gossip[Roster]) -> list[int]:
+    """Compare as nodes do; returns the number of names in each message that followed the sums."""
+    request = over_the_wire(one.compare())
+    other.absorb(request)
+    reply = over_the_wire(other.answer(request))
+    one.absorb(reply)
+    names = []
+    for offer in one.offers(reply):
+        names.append(len(offer.statement_marks) + len(offer.record_marks) + len(offer.head_marks))
+        exchange(one, other, exchange(one, other, offer))
+    return names
+
+
+@given(subsets, subsets)
+def test_sums_tell_whether_two_nodes_keep_the_same(
+    first: list[tuple[str, bytes]], second: list[tuple[str, bytes]]
+) -> None:
+    one, other = node(), node()
+    for gossip, things in ((one, first), (other, second)):
+        for group, blob in things:
+            gossip.learn(**{group: [blob]})
+    differ = contents(one) != contents(other)
+    assert bool(compared(one, other)) is differ
+    assert contents(one) == contents(other)
+    assert compared(one, other) == []
+
+
+@pytest.mark.full
+def test_of_large_sets_only_the_shards_that_differ_are_compared() -> None:
+    one, other = full_node(), full_node()
+    blobs = [unknown(GUEST_DEVICE, number) for number in range(LIST_MAX + 200)]
+    one.learn(statements=blobs[1:])
+    other.learn(statements=blobs[:-1])
+    names = compared(one, other)
+    assert 1 <= len(names) <= 2 and sum(names) < LIST_MAX // 4
+    assert contents(one) == contents(other)
+
+
+def test_a_node_that_knows_no_sums_is_told_names() -> None:
+    knows, first_release = full_node(), node()
+    request = msgspec.structs.replace(knows.compare(), sums=b"")
+    reply = first_release.answer(request)
+    assert len(reply.statement_marks) == 1
+    (offer,) = knows.offers(reply)
+    exchange(knows, first_release, exchange(knows, first_release, offer))
+    assert contents(first_release) == contents(knows)
+
+
+def test_statements_are_listed_from_any_digest_on() -> None:
+    gossip = full_node()
+    gossip.absorb(Sync(statements=(unknown(GUEST_DEVICE),)))
+    listed = bytes_of(gossip.statements())
+    assert gossip.statements_after(b"", 100) == listed
+    for index, blob in enumerate(listed):
+        assert gossip.statements_after(digest_of(blob), 2) == listed[index + 1 : index + 3]

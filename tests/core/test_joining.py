@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from capsa.core.joining import JoinRequest, check_joiner
 from capsa.core.signing import Signed
 from capsa.core.statements import digest
+from capsa.core.trust import Roster
 from capsa.errors import CapsaError, FormatError, NotMemberError, RefusedError, SignatureError
 from tests.core.cast import NOW, Cast
 
@@ -159,3 +160,15 @@ def test_nobody_is_admitted_who_could_not_prove_it() -> None:
         assert cast.roster().proof(request.node)
     assert 10 < len(cast.roster().members) < 40
     assert not judge(cast, statements, admitter="0").admitted
+
+
+def test_a_revoked_owner_costs_no_evaluation_of_all_that_is_known(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With its own keys it could bring something new each time."""
+    cast = Cast("a")
+    cast.bring("a", "b")
+    cast.bring("a", "x")
+    cast.revoke("a", cast.owner("x"))
+    roster, statements = cast.roster(), brings(cast, "b", "x")
+    monkeypatch.setattr(Roster, "evaluate", None)
+    with pytest.raises(NotMemberError, match="revoked"):
+        check_joiner(roster, statements, NOW, admitter=cast.node("a"))

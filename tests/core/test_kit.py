@@ -15,7 +15,7 @@ from capsa.core.keys import OwnerKeys
 from capsa.core.kit import WIDTH, Kit, format_kit, shorten_card
 from capsa.core.words import PHRASE_WORDS
 from capsa.errors import UsageError
-from capsa.faces.cli.commands.kit_page import kit_page
+from capsa.faces.kit_page import kit_page
 from tests.core.cast import seed
 
 ENTROPY = seed("entropy")

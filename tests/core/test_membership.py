@@ -135,6 +135,17 @@ def test_an_older_record_changes_nothing() -> None:
     assert view.record == record(2)
 
 
+def test_who_was_not_asked_yet_is_not_gone_however_many_others_are_asked_first() -> None:
+    table, nodes = Membership(ME), [NodeId(bytes([number]) * 32) for number in range(60)]
+    for node in nodes:
+        table.learn(node, record(), 0.0)
+    asked = table.tick(60.0).pings
+    assert 0 < len(asked) < len(nodes)
+    for node in asked:
+        table.missed(node)
+    assert {node for node, state in states(table, 60.0).items() if state is NodeState.GONE} == set(asked)
+
+
 def test_it_never_lists_itself() -> None:
     table = Membership(ME)
     table.learn(ME, record(), 0.0)

@@ -13,12 +13,13 @@ from capsa.core.repair import (
     HolderStatus,
     bits_of,
     count_copies,
+    counting_holders,
     indexes_of,
     status_of_holder,
     worst,
 )
 
-PRESENT, OFFLINE, LOST = HolderStatus
+PRESENT, OFFLINE, AWAY, LOST = HolderStatus
 A, B, C, D = (NodeId(bytes([letter]) * 32) for letter in b"abcd")
 FIRST, SECOND = ClaimId(bytes(16)), ClaimId(b"2" * 16)
 
@@ -48,6 +49,25 @@ def test_a_claim_has_the_copies_of_its_worst_block_and_says_which_are_offline() 
     assert count_copies(claims, held, statuses) == {FIRST: CopyStatus(3, 4, 1), SECOND: CopyStatus(2, 2, 0)}
     assert count_copies(claims, held, {A: LOST, B: PRESENT}) == {FIRST: CopyStatus(2, 4), SECOND: CopyStatus(1, 2)}
     assert count_copies(claims, {}, statuses) == {FIRST: CopyStatus(1, 4), SECOND: CopyStatus(1, 2)}
+
+
+@pytest.mark.parametrize(
+    ("statuses", "copies"),
+    [
+        ({A: AWAY, B: PRESENT, C: PRESENT}, CopyStatus(4, 4, 1)),
+        ({A: AWAY, B: AWAY, C: OFFLINE}, CopyStatus(4, 4, 3)),
+        ({A: AWAY, B: LOST, C: PRESENT}, CopyStatus(3, 4, 1)),
+        ({A: AWAY, B: AWAY, C: AWAY}, CopyStatus(1, 4)),
+        ({A: AWAY, B: LOST, C: LOST}, CopyStatus(1, 4)),
+    ],
+    ids=["one", "two", "one lost", "all", "the last"],
+)
+def test_an_announced_absence_counts_only_while_another_copy_is_left(
+    statuses: dict[NodeId, HolderStatus], copies: CopyStatus
+) -> None:
+    assert count_copies([ClaimRange(FIRST, 0, 2, 3)], {A: 0b11, B: 0b11, C: 0b11}, statuses) == {FIRST: copies}
+    counting = counting_holders([A, B, C], statuses, at_home=True)
+    assert len(counting) == copies.durable - 1
 
 
 def test_of_an_offloaded_claim_one_more_node_has_the_homes_copy() -> None:
@@ -81,7 +101,8 @@ def test_copies_are_those_that_counting_block_by_block_finds(
         )
 
     found = count_copies([ClaimRange(FIRST, first, blocks, 3)], held, statuses)[FIRST]
-    counting, present = min(3, least(PRESENT, OFFLINE)), min(3, least(PRESENT))
+    left = least(PRESENT, OFFLINE)
+    counting, present = min(3, least(PRESENT, OFFLINE, AWAY) if left else 0), min(3, least(PRESENT))
     assert found == CopyStatus(1 + counting, 4, counting - present)
 
 

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from capsa.core.claims import ClaimItem, ClaimPart, make_part
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.keys import Ed25519Key
-from capsa.core.replication import Push, missing_size, plan
+from capsa.core.replication import Push, holders_first, missing_size, plan
 
 A, B, C, D, E = NODES = tuple(NodeId(name.encode() * 32) for name in "abcde")
 FIRST, SECOND = ClaimId(b"1" * 16), ClaimId(b"2" * 16)
@@ -67,6 +67,10 @@ def test_an_offloaded_block_gets_one_copy_more() -> None:
         claims, preferences=[NODES, NODES], holders={}, reachable=set(NODES), offloaded={claims.items[1].claim}
     )
     assert pushes == [Push(A, (0, 1)), Push(B, (1,))]
+
+
+def test_a_node_that_has_a_block_is_asked_before_others_would_be_sent_it() -> None:
+    assert holders_first(NODES, {E, C}) == [C, E, A, B, D]
 
 
 def test_pushes_are_gathered_by_node() -> None:

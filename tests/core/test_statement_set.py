@@ -67,9 +67,11 @@ def test_what_comes_with_the_statements_that_make_its_signer_a_member_stays(monk
     assert set(bytes_of(gossip.statements())) == set(later)
 
 
-def test_a_member_that_took_all_room_and_is_put_out_leaves_it_to_others(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_member_that_took_all_its_room_leaves_others_theirs(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Whom it invited stays, as far as the founder says so: with nodes that heard all, and with those that begin."""
-    monkeypatch.setattr(statement_set, "STATEMENTS_SIZE_MAX", 12_000)
+    monkeypatch.setattr(statement_set, "SHARE_SIZE_MAX", 3_000)
     monkeypatch.setattr(statement_set, "STRANGERS_SIZE_MAX", 0)
     cast = Cast()
     cast.bring("founder", "guest")
@@ -80,20 +82,65 @@ def test_a_member_that_took_all_room_and_is_put_out_leaves_it_to_others(monkeypa
     for number in range(100):
         flood = invite(cast.key("guest"), cast.network, one_time=seed(f"{number}"), created=number)
         gossip.absorb(Sync(statements=(encode_signed(flood),)))
+    assert gossip.flooding() == {cast.owner("guest")}
     late = encode_signed(certify(cast.key("other"), MORE_DEVICES[0], cast.network, created=1))
-    assert not gossip.absorb(Sync(statements=(late,)))
+    assert gossip.absorb(Sync(statements=(late,)))
 
     out = cast.revoke("founder", cast.owner("guest"), keeps=(digest(good[0]), digest(good[3])))
     learned = gossip.absorb(Sync(statements=(encode_signed(out),)))
     assert len(learned.gone) > 10
+    assert not gossip.flooding()
     assert gossip.roster.members == {cast.owner(name) for name in ("founder", "other", "friend")}
-    assert gossip.absorb(Sync(statements=(late,)))
 
     new = Gossip(encode_signed(cast.founding), Roster.evaluate)
     for _ in range(6):
         for blob in bytes_of(gossip.statements()):
             new.absorb(Sync(statements=(blob,)))
     assert contents(new) == contents(gossip)
+
+
+def test_one_invite_brings_in_no_more_joins_than_have_room(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(statement_set, "SHARE_SIZE_MAX", 3_000)
+    cast = Cast()
+    cast.bring("founder", "guest")
+    cast.bring("founder", "other")
+    gossip = Gossip(encode_signed(cast.founding), Roster.evaluate)
+    gossip.absorb(Sync(statements=tuple(bytes_of(cast.statements))))
+    before = size_of(gossip)
+    for number in range(60):
+        joined = cast.join("founder", f"made up {number}", invited_as="guest")
+        gossip.absorb(Sync(statements=(encode_signed(joined),)))
+    assert before < size_of(gossip) <= before + statement_set.JOINS_SIZE_MAX
+    assert not gossip.flooding()
+    gossip.absorb(Sync(statements=tuple(bytes_of(cast.bring("guest", "friend")))))
+    assert gossip.roster.is_member(cast.owner("friend"))
+
+
+def test_the_leader_can_revoke_who_filled_all_room_with_made_up_members(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(statement_set, "STATEMENTS_SIZE_MAX", 20_000)
+    monkeypatch.setattr(statement_set, "STRANGERS_SIZE_MAX", 1_000)
+    cast = Cast()
+    cast.bring("founder", "guest")
+    cast.bring("founder", "other")
+    gossip = Gossip(encode_signed(cast.founding), Roster.evaluate)
+    gossip.absorb(Sync(statements=tuple(bytes_of(cast.statements))))
+    for number in range(40):
+        gossip.absorb(Sync(statements=tuple(bytes_of(cast.bring("guest", f"made up {number}")))))
+    friend = tuple(bytes_of(cast.bring("other", "friend")))
+    assert not gossip.absorb(Sync(statements=friend))
+    gossip.absorb(Sync(statements=(encode_signed(cast.revoke("founder", cast.owner("guest"))),)))
+    gossip.absorb(Sync(statements=friend))
+    assert gossip.roster.members == {cast.owner(name) for name in ("founder", "other", "friend")}
+
+
+def test_members_cannot_push_out_what_the_leader_said(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A change of the network's secret, say."""
+    monkeypatch.setattr(statement_set, "UNREAD_TOGETHER_MAX", 3 * len(unknown(GUEST_DEVICE)))
+    gossip = full_node()
+    said = [unknown(FOUNDER_DEVICE, number) for number in range(10)]
+    gossip.absorb(Sync(statements=tuple(said)))
+    gossip.absorb(Sync(statements=tuple(unknown(GUEST_DEVICE, number) for number in range(20))))
+    assert set(said) <= set(bytes_of(gossip.statements()))
 
 
 def test_what_members_said_that_are_put_out_and_is_not_understood_goes() -> None:

@@ -24,15 +24,18 @@ from capsa.core.statements import (
     admit,
     certify,
     check_name,
+    confirm,
     digest,
     found,
     invite,
     join,
+    name_follower,
     network_id,
     read_statement,
     record,
     revoke,
     say_features,
+    take_over,
     verify_record,
     verify_statement,
 )
@@ -76,6 +79,11 @@ MAKERS: dict[str, Callable[[], Signed]] = {
         FOUNDER, NETWORK, subject=JOINER.public, created=T + 4, keeps=(named("admission"), named("invite"))
     ),
     "features": lambda: say_features(JOINER_DEVICE, NETWORK, names=("growth", "another"), created=T + 5),
+    "naming": lambda: name_follower(
+        FOUNDER, NETWORK, follower=JOINER.public, witnesses=(ONE_TIME.public, FOUNDER.public), created=T + 6
+    ),
+    "takeover": lambda: take_over(JOINER, NETWORK, naming=bytes(32), keeps=(bytes(32), NETWORK), created=T + 7),
+    "confirmation": lambda: confirm(JOINER_DEVICE, NETWORK, takeover=NETWORK, created=T + 8),
     "record": lambda: record(JOINER_DEVICE, NETWORK, RECORD),
     "of a later version": lambda: sign(FOUNDER, "oath", NETWORK, b"\x93\x01\x02\x03"),
 }

@@ -10,11 +10,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from capsa.core import trust
 from capsa.core.ids import NetworkId
+from capsa.core.invite_chains import CHAIN_DEPTH_MAX
 from capsa.core.keys import DeviceKey
 from capsa.core.signing import Signed, encode_signed, sign
 from capsa.core.statements import certify, digest, join, verify_statement
-from capsa.core.trust import CHAIN_DEPTH_MAX, PROOF_STATEMENTS_MAX, Alarm, Roster
+from capsa.core.trust import PROOF_STATEMENTS_MAX, Alarm, Roster
 from capsa.errors import NotMemberError
 from tests.core.cast import NOW, Cast, seed
 
@@ -519,3 +521,16 @@ def test_unknown_kinds_are_carried_along() -> None:
     assert roster.vouches_for(oath.signer)
     assert not roster.vouches_for(cast.device("stranger").public)
     assert roster.network == NetworkId(digest(cast.founding))
+
+
+def test_who_brought_in_very_many_is_named_and_not_those_before(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(trust, "BRANCH_MAX", 4)
+    cast = Cast("a")
+    for inviter, joiners in (("a", "bcdefg"), ("b", "hi"), ("h", "jk")):
+        for joiner in joiners:
+            cast.bring(inviter, joiner)
+    assert not cast.roster().crowding()
+    for inviter, joiners in (("h", "lm"), ("m", "n")):  # whom those brought in count, too
+        for joiner in joiners:
+            cast.bring(inviter, joiner)
+    assert cast.roster().crowding() == {cast.owner("h")}

@@ -1,4 +1,4 @@
-"""`python -m tests.mutants.lives SEED ...`: live these seeds, and tell of each as a line of JSON."""
+"""`python -m tests.mutants.lives WORKLOAD SEED ...`: live these seeds, and tell of each as a line of JSON."""
 
 from __future__ import annotations
 
@@ -9,6 +9,6 @@ import msgspec
 from capsa.testing.swarm.campaign import run_seed
 
 if __name__ == "__main__":
-    for seed in map(int, sys.argv[1:]):
-        sys.stdout.write(f"{msgspec.json.encode(run_seed(seed)).decode()}\n")
+    for seed in map(int, sys.argv[2:]):
+        sys.stdout.write(f"{msgspec.json.encode(run_seed(seed, sys.argv[1])).decode()}\n")
         sys.stdout.flush()

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Set
+from collections.abc import Callable, Set
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from capsa.testing.swarm.violations import Invariant
-from tests.mutants.needs import Needs
+from capsa.testing.swarm.workloads import FILES
 
 GONE: Final = frozenset({Invariant.NOTHING_DROPPED, Invariant.READS_BACK, Invariant.REPLICATED, Invariant.COPIES_EXIST})
 """Who sees that blocks are gone: that depends on what happens next."""
@@ -41,15 +41,22 @@ class Edit:
 class Mutant:
     """A bug with a name that says what is wrong, and the invariants that may see it.
 
-    A life whose plan has not what the bug `needs` cannot show it.
+    A life of the `workload` whose plan has not what the bug `needs` cannot show it.
     """
 
     name: str
     seen_by: frozenset[Invariant]
     edits: tuple[Edit, ...]
-    needs: Needs
+    needs: Callable[[Any], bool]
+    workload: str
 
 
-def mutant(name: str, seen_by: Set[Invariant], *edits: Edit, needs: Needs = lambda plan: True) -> Mutant:
+def mutant(
+    name: str,
+    seen_by: Set[Invariant],
+    *edits: Edit,
+    needs: Callable[[Any], bool] = lambda plan: True,
+    workload: str = FILES,
+) -> Mutant:
     """A `Mutant`."""
-    return Mutant(name, frozenset(seen_by), edits, needs)
+    return Mutant(name, frozenset(seen_by), edits, needs, workload)

@@ -16,8 +16,8 @@ from typing import Final
 import msgspec
 
 import capsa
-from capsa.testing.swarm.life import Account
-from capsa.testing.swarm.plans import draw
+from capsa.testing.swarm.accounts import Account
+from capsa.testing.swarm.workloads import WORKLOADS
 from tests.mutants.mutant import Mutant
 
 PACKAGE: Final = Path(capsa.__file__).parent
@@ -37,7 +37,7 @@ def planted(mutant: Mutant) -> Iterator[Path]:
 
 def accounts(mutant: Mutant, seeds: Iterable[int]) -> Generator[Account]:
     """What becomes of seeds with this bug, each as soon as it is known."""
-    command = [sys.executable, "-m", "tests.mutants.lives", *map(str, seeds)]
+    command = [sys.executable, "-m", "tests.mutants.lives", mutant.workload, *map(str, seeds)]
     with planted(mutant) as folder:
         path = os.pathsep.join((str(folder), str(_TESTS.parent)))
         # Without a seed for hashes, sets of bytes would be walked in another order each time.
@@ -53,6 +53,7 @@ def accounts(mutant: Mutant, seeds: Iterable[int]) -> Generator[Account]:
 
 def worth_living(mutant: Mutant, many: int) -> list[int]:
     """The first so many seeds whose plans have what the bug needs."""
+    draw = WORKLOADS[mutant.workload].draw
     return list(islice((seed for seed in count() if mutant.needs(draw(seed))), many))
 
 

@@ -12,8 +12,8 @@ from tests.mutants.recorded import read_seeds
 from tests.mutants.swarm import accounts, first_seen
 from tests.variants import few
 
-_SEEDS = [seed for seed, _ in Counter(read_seeds().values()).most_common()]
-"""Those that catch most come first."""
+_LIVES = [life for life, _ in Counter((bug.workload, read_seeds()[bug.name]) for bug in BUGS).most_common()]
+"""Workloads and seeds; those that catch most come first."""
 
 
 @pytest.mark.full
@@ -24,6 +24,7 @@ def test_the_bug_is_caught(bug: Mutant) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", few(_SEEDS))
-def test_without_a_bug_nothing_is_seen(seed: int) -> None:
-    assert not [life for life in accounts(mutant("none", set()), [seed]) if life.invariant]
+@pytest.mark.parametrize("life", few({f"{workload}-{seed}": (workload, seed) for workload, seed in _LIVES}))
+def test_without_a_bug_nothing_is_seen(life: tuple[str, int]) -> None:
+    workload, seed = life
+    assert not [life for life in accounts(mutant("none", set(), workload=workload), [seed]) if life.invariant]

@@ -88,6 +88,35 @@ def test_the_order_of_addresses(addresses: list[str], worked: str | None, expect
     assert order_addresses(addresses, worked=worked) == expected
 
 
+def test_former_addresses_come_after_those_of_the_record_and_before_relays() -> None:
+    assert order_addresses([RELAY, WSS, TCP, WS], worked=WS, former=[WS, TCP]) == [WSS, WS, TCP, RELAY]
+
+
+def test_a_node_that_is_no_longer_where_it_says_is_found_where_it_was() -> None:
+    async def reach_twice() -> None:
+        network = SlowNetwork({TCP: 0.1, WS: 0.1})
+        a, b, other = make_racer(network, "tcp"), make_pool("b", network), make_pool("other", network)
+        async with running(a, b, other):
+            listener = await b.listen(f"memory:{TCP}")
+            assert (await a.session(B, [TCP])).remote == TCP
+            b.sessions[device("a").node].close()
+            await a.sessions[B].wait_closed()
+            found = await a.session(B, ["tcp://gone:1"])
+            assert found.remote == TCP, "its record does not name this address any more"
+            found.close()
+            await found.wait_closed()
+
+            await listener.close()
+            await other.listen(f"memory:{TCP}")
+            for _ in range(2):  # another node answers there: it is not asked again
+                dialled = network.dialled.pop(TCP, None)
+                with pytest.raises(UnreachableError):
+                    await a.session(B, ["tcp://gone:1"])
+            assert dialled is not None and TCP not in network.dialled
+
+    run(reach_twice())
+
+
 def test_a_slow_address_is_joined_by_the_next_and_the_first_session_wins() -> None:
     network = SlowNetwork({TCP: 5.0, WS: 1.0, WSS: 1.0})
     assert run(reach(network, TCP, WSS, WS)) == [WS]

@@ -18,6 +18,7 @@ from capsa.errors import (
     UnreachableError,
     UsageError,
 )
+from capsa.net import accept_limiter
 from capsa.net import pool as pools
 from capsa.net.base import Connection, Receiver
 from capsa.net.identity import Peer, Role, SharedSecret
@@ -317,6 +318,26 @@ async def test_idle_sessions_beyond_the_cap_close(monkeypatch: pytest.MonkeyPatc
         for node, name in zip((A, B, C, D), "abcd", strict=True):
             await hub.session(node, [f"memory:{name}"])
         assert list(hub.sessions) == [A, D]
+
+
+class Gatekeeper(SharedSecret):
+    """Takes everybody for a joiner."""
+
+    def check(self, role: Role, static_public: bytes, payload: bytes) -> Peer:
+        return Peer(super().check(role, static_public, payload).node, None, admitted=False)
+
+
+async def test_of_too_many_sessions_for_admission_the_oldest_ends(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(accept_limiter, "HANDSHAKES_MAX", 2)
+    network, identity = MemoryNetwork(), Gatekeeper(device("gate"), NETWORK, SECRET)
+    gate = Pool({"memory": network}, identity, echo, entropy=CountedEntropy("gate"), messages=MESSAGES)
+    joiners = [make_pool(name, network) for name in "abcd"]
+    async with running(gate, *joiners):
+        await gate.listen("memory:gate")
+        sessions = [await joiner.meet("memory:gate") for joiner in joiners]
+        await settle(lambda: sessions[1].closed)
+        assert [session.closed for session in sessions] == [True, True, False, False]
+        await ping(sessions[2])
 
 
 async def test_nothing_is_answered_before_the_hello() -> None:

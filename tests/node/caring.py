@@ -49,5 +49,5 @@ class Stage:
         self.state = State(self.database)
         self.workers = Direct()
         self.config: Any = SimpleNamespace(node=NodeId(bytes(32)), timing=Timing(**timing), page_size=0)
-        self.members: Any = SimpleNamespace(others=list, table=SimpleNamespace(view=lambda now: []))
+        self.members: Any = SimpleNamespace(others=list, views=list)
         self.duplicates: Any = SimpleNamespace(found=False)

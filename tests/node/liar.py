@@ -16,6 +16,7 @@ import apsw
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.messages import (
+    PEER_MESSAGES,
     Find,
     Found,
     GetPart,
@@ -28,6 +29,9 @@ from capsa.core.messages import (
     Pong,
     Sync,
 )
+from capsa.core.publications import PUBLICATION_MESSAGES
+from capsa.core.rumours import PROBE_MESSAGES
+from capsa.core.secrets import SECRET_MESSAGES
 from capsa.core.signing import encode_signed
 from capsa.core.statements import NodeRecord, record
 from capsa.errors import NotFoundError
@@ -64,7 +68,8 @@ class Liar:
         self._state = State(apsw.Connection(":memory:"))
         self._members = Members(self.config, state=self._state, workers=self._workers)
         identity = Identity(self.config, self._members, SystemClock())
-        self.pool = Pool({"tcp": transport}, identity, self._handle, entropy=SystemEntropy())
+        messages = (*PEER_MESSAGES, *SECRET_MESSAGES, *PROBE_MESSAGES, *PUBLICATION_MESSAGES)
+        self.pool = Pool({"tcp": transport}, identity, self._handle, entropy=SystemEntropy(), messages=messages)
 
     @property
     def node(self) -> NodeId:

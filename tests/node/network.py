@@ -15,15 +15,16 @@ from pathlib import Path
 
 from blake3 import blake3
 
+from capsa.client.current import Owner
 from capsa.client.files import Files
 from capsa.client.gets.reading import Reader
 from capsa.client.link import HomeLink
 from capsa.client.puts.jobs import Job, PutOptions, Stored
 from capsa.client.puts.sources import FileSource
-from capsa.client.snapshot import Owner
 from capsa.core import commands as c
 from capsa.core import inquiries as q
 from capsa.core import statements as st
+from capsa.core.diary import Outlook
 from capsa.core.ids import NodeId
 from capsa.core.keys import DeviceKey, Ed25519Key, OwnerKeys
 from capsa.core.pages import Shape
@@ -37,6 +38,7 @@ from capsa.net.transports.tcp import TcpTransport
 from capsa.net.transports.unix import UnixTransport
 from capsa.net.transports.ws import WebSocketTransport
 from capsa.node.app import Node, Ready
+from capsa.node.ending import Ending
 from capsa.node.home import Credentials, Home, HomeContents
 from capsa.node.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.node.settings import NodeConfig, Timing
@@ -130,7 +132,8 @@ class Client:
 
 
 class _Running:
-    def __init__(self, task: asyncio.Task[None], ready: Ready, workers: ThreadWorkers) -> None:
+    def __init__(self, node: Node, task: asyncio.Task[None], ready: Ready, workers: ThreadWorkers) -> None:
+        self.node = node
         self.task = task
         self.ready = ready
         self.workers = workers
@@ -275,7 +278,7 @@ class Network:
         await asyncio.wait([ready])
         if task.done():
             await task
-        self._running[name] = _Running(task, await ready, workers)
+        self._running[name] = _Running(node, task, await ready, workers)
         return await ready
 
     async def down(self, name: str) -> None:
@@ -293,6 +296,16 @@ class Network:
     def running(self) -> list[str]:
         """The names of those whose nodes are up."""
         return list(self._running)
+
+    async def look(self, name: str) -> Outlook:
+        """What a running node sees for its log."""
+        seen = await self._running[name].node.look()
+        assert seen is not None
+        return seen
+
+    def ending(self, name: str) -> Ending:
+        """Where a running node is asked to end."""
+        return self._running[name].node.ending
 
     def address(self, name: str) -> str:
         """Where a running node listens."""

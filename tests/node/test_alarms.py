@@ -86,3 +86,7 @@ async def test_status_counts_them(tmp_path: Path) -> None:
             "1 invite was used by several people (see 'capsa doctor')",
             "the keys of 1 device may be in use in two places (see 'capsa doctor')",
         ]
+        _, reasons = judge_health(replace(told, forks=1, joining=True))
+        assert [reason for reason in reasons if reason not in before] == [
+            "two copies of this home were in use: the next 'capsa put' joins what both stored"
+        ]

@@ -64,6 +64,9 @@ class Scene:
     async def give_up_idle(self) -> Sequence[ClaimId]:
         return self.idle
 
+    async def look_for_former_members(self, allow: object) -> None:
+        """There are none."""
+
     def collector(self) -> Collector:
         stage, clocks = self.stage, self.clocks
 
@@ -79,6 +82,7 @@ class Scene:
             "clock": stage.clock,
             "active": SimpleNamespace(give_up_idle=self.give_up_idle),
             "released": asyncio.Event(),
+            "former_members": SimpleNamespace(look=self.look_for_former_members),
         }
         return Collector(stage.config, store=self.store, **parts, discarded=discarded)
 
@@ -189,5 +193,5 @@ async def test_nodes_that_vanish_at_once_keep_it_from_collecting_and_commands_th
         table.heard(node, now - 300.0 if vanishes else now)
         if recorded or not vanishes:
             table.learn(node, VALUES, now)
-    scene.stage.members.table = table
+    scene.stage.members.views = lambda: table.view(now)
     assert bool(await collector.hindrance()) is recorded

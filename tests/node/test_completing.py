@@ -33,7 +33,7 @@ async def test_a_released_claim_in_a_short_part_is_not_short_for_ever(tmp_path: 
     async with live(tmp_path, "ann bob", copies=2) as network, network.client("ann") as ann:
         async for _ in ann.files.put([job_of(path, path.name) for path in paths]):
             pass
-        ended = (await (await ann.files.catalog.snapshot()).look_up("ended")).current
+        ended = (await (await ann.files.catalog.contents()).look_up("ended")).current
         assert ended is not None
         home = network.home("ann")
         note = make_release(home.owner_keys().signing, home.network, [ended.claim])

@@ -102,8 +102,8 @@ async def test_a_home_that_lost_its_store_opens_empty_and_refills(tmp_path: Path
             await network.down("bob")
             await network.down("cid")
             assert await ann.get(stored, tmp_path / "out") == noise(60_000)
-            snapshot = await ann.files.catalog.snapshot()
-            assert [view.key async for view in snapshot.scan()] == ["film.bin"]
+            contents = await ann.files.catalog.contents()
+            assert [view.key async for view in contents.scan()] == ["film.bin"]
 
 
 @pytest.mark.full

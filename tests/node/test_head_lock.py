@@ -18,7 +18,7 @@ M = TypeVar("M", bound=Message)
 
 
 async def keys_of(client: Client) -> list[str]:
-    return [view.key async for view in (await client.files.catalog.snapshot()).scan()]
+    return [view.key async for view in (await client.files.catalog.contents()).scan()]
 
 
 async def test_a_head_whose_lock_has_passed_on_is_made_anew(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -61,7 +61,7 @@ def out_of_date(network: Network) -> None:
 
 @pytest.mark.parametrize(
     ("make", "admitted", "evaluations"),
-    [(member, True, 1), (joiner, False, 1), (revoked, None, 1), (uninvited, None, 0), (out_of_date, None, 0)],
+    [(member, True, 1), (joiner, False, 1), (revoked, None, 0), (uninvited, None, 0), (out_of_date, None, 0)],
 )
 async def test_a_stranger_makes_no_node_evaluate_all_that_it_knows(
     tmp_path: Path,
@@ -184,3 +184,27 @@ def test_no_byte_of_a_proof_may_change(proof: bytes) -> None:
         with pytest.raises(NotMemberError):
             ours.check(Role.INITIATOR, PROVEN, bytes(changed))
     assert ours.check(Role.INITIATOR, PROVEN, proof) == proofs()[proof]
+
+
+async def test_a_newcomer_asks_none_but_members_to_admit_it(tmp_path: Path) -> None:
+    """Who connects to it may know the network's secret from an invite of their own."""
+    async with asyncio.TaskGroup() as tasks:
+        network = Network(tmp_path, tasks, copies=1)
+        network.home("ann")
+        network.newcomer("cid")
+        network.newcomer("eve", invited=False)
+        network.newcomer("dan")
+        async with knowing(network, "cid") as (cid, _):
+            shown = cid.prove(Role.RESPONDER, STATIC)
+            assert secret_of("invite cid") not in shown
+            for name, asked in (("ann", True), ("eve", False), ("dan", False)):
+                async with knowing(network, name) as (caller, _):
+                    proof = caller.prove(Role.INITIATOR, STATIC)
+                    if asked:
+                        assert cid.check(Role.INITIATOR, STATIC, proof).admitted
+                        assert not caller.check(Role.RESPONDER, STATIC, shown).admitted
+                        continue
+                    with pytest.raises(NotMemberError):
+                        cid.check(Role.INITIATOR, STATIC, proof)
+                    with pytest.raises(NotMemberError):
+                        caller.check(Role.RESPONDER, STATIC, shown)

@@ -161,3 +161,21 @@ async def test_a_grant_without_the_secret_gets_no_session(tmp_path: Path) -> Non
         async with lying(network, "cid", announced=False) as cid:
             with pytest.raises(CapsaError):
                 await cid.pool.dial(network.address("ann"))
+
+
+async def test_a_member_admits_a_newcomer_that_appears_at_an_address_it_was_told(tmp_path: Path) -> None:
+    """The newcomer knows no address: who invited it is behind a router, and connected to others."""
+    async with live(tmp_path, "ann bob") as network:
+        network.newcomer("cid")
+        await network.up("cid", bootstrap=())
+        address = network.address("cid")
+        async with lying(network, "bob", announced=False) as other:
+            with pytest.raises(NotMemberError, match="not a member of the network yet"):
+                await other.pool.dial(address)  # whoever looks for members gets no session with it
+        await network.down("cid")
+        await network.down("ann")
+        await network.up("ann", listen=(), bootstrap=(network.address("bob"), address), named=(address,))
+        await network.acquainted("ann", "bob")
+        await network.up("cid", listen=(address,), bootstrap=())
+        await become_member(network, "cid")
+        await network.acquainted("ann", "bob", "cid")

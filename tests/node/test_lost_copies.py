@@ -19,7 +19,7 @@ def timing(repair_after: float) -> Timing:
 
 async def copies_of(client: Client, network: Network, key: str) -> VersionCopies:
     """How the home's node counts the copies of a file."""
-    view = await (await client.files.catalog.snapshot()).look_up(key)
+    view = await (await client.files.catalog.contents()).look_up(key)
     [copies] = await ask_copies(client.link, view.versions, home=network.node("ann"))
     return copies
 
@@ -76,6 +76,7 @@ async def test_what_a_holder_keeps_away_for_too_long_is_sent_to_others(tmp_path:
 
             await until(made_again)
             assert (await copies_of(ann, network, "film.bin")).durable == 3
+        assert (await network.look("ann")).copied["this home"] > 0
 
 
 async def test_a_holder_that_comes_back_without_its_copies_is_given_them_again(tmp_path: Path) -> None:

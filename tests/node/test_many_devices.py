@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from capsa.client.current import Owner, ask_heads
 from capsa.client.recovery import recover
-from capsa.client.snapshot import Owner, ask_heads
 from capsa.core import statements as st
 from capsa.core.folding import FOLDS_MAX
 from capsa.core.heads import SEEN_MAX, Head, make_head
@@ -67,5 +67,5 @@ async def test_a_machine_that_recovers_each_night_for_years_does_not_end_signing
                 assert len(left) == MANY + 1 - round_ * FOLDS_MAX
                 [own] = [head for head in left if head.device == home.node]
                 assert len(own.seen) == SEEN_MAX if round_ == 1 else len(own.seen) <= SEEN_MAX
-            snapshot = await ann.files.catalog.snapshot()
-            assert [view.key async for view in snapshot.scan()] == ["key 1", "key 2"]
+            contents = await ann.files.catalog.contents()
+            assert [view.key async for view in contents.scan()] == ["key 1", "key 2"]

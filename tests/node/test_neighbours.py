@@ -17,7 +17,9 @@ class Told:
         self.found: Callable[[str], None]
         self.begun = asyncio.Event()
 
-    async def run(self, listen: Sequence[str], found: Callable[[str], None]) -> None:
+    async def run(
+        self, listen: Sequence[str], found: Callable[[str], None], secrets: Callable[[], Sequence[bytes]]
+    ) -> None:
         self.listen, self.found = listen, found
         self.begun.set()
         await asyncio.get_running_loop().create_future()

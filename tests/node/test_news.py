@@ -23,6 +23,7 @@ class Peer:
     def __init__(self, number: int, *, deaf: bool) -> None:
         self.peer = SimpleNamespace(node=NodeId(bytes([number]) * 32), admitted=True)
         self.dialled = True
+        self.hello = None
         self.remote = "somewhere"
         self.calls = 0
         self.heard: set[bytes] = set()
@@ -55,9 +56,12 @@ class Scene:
             "pool": SimpleNamespace(sessions=self.sessions),
             "members": SimpleNamespace(
                 admitted=False,
-                table=SimpleNamespace(tick=lambda now: Step([], []), heard=lambda node, now: None),
+                table=SimpleNamespace(
+                    tick=lambda now, connected: Step([], []), heard=lambda node, now: None, probing=False
+                ),
                 roster=SimpleNamespace(owner_of=lambda node: None if node in self.revoked else node),
-                offer=Sync,
+                compare=Sync,
+                offers=lambda reply: [Sync()],
                 answer=lambda sync: Sync(statements=tuple(self.known)),
                 absorb=self.absorb,
             ),
@@ -120,7 +124,7 @@ def test_what_a_peer_does_not_keep_is_told_once_an_exchange() -> None:
         running = asyncio.ensure_future(scene.gossiper.run())
         scene.gossiper.opened(full)  # type: ignore[arg-type]
         await asyncio.sleep(3)
-        assert full.calls == 2
+        assert full.calls == 3  # sums, names, and what it seems to lack
         running.cancel()
         await asyncio.wait([running])
 

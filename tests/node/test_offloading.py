@@ -23,8 +23,8 @@ FILM = noise(60_000)
 
 
 async def offload(client: Client, home: NodeId, *keys: str, undo: bool = False) -> list[Offloaded]:
-    snapshot = await client.files.catalog.snapshot()
-    offloader = FileOffloader(client.link, snapshot, home=home, undo=undo, small=PAGE_SIZE)
+    contents = await client.files.catalog.contents()
+    offloader = FileOffloader(client.link, contents, home=home, undo=undo, small=PAGE_SIZE)
     return [one async for one in offloader.offload(keys)]
 
 
@@ -109,7 +109,7 @@ async def test_a_file_comes_home_when_no_other_node_makes_up_for_a_lost_one(tmp_
                 return (await ann.status()).size_bytes == before
 
             await until(is_back)
-            [version] = (await (await ann.files.catalog.snapshot()).look_up("film")).versions
+            [version] = (await (await ann.files.catalog.contents()).look_up("film")).versions
             [found] = await ask_copies(ann.link, [version], home=network.node("ann"))
             assert (found.durable, found.wanted, found.offloaded) == (2, 2, False)
 
@@ -124,7 +124,7 @@ async def test_a_file_stays_while_too_few_others_are_there(tmp_path: Path) -> No
             [refused] = await offload(ann, network.node("ann"), "film")
             assert isinstance(refused.error, UnreachableError) and "is on 1" in refused.error.message
             assert (await ann.status()).size_bytes == before
-            [version] = (await (await ann.files.catalog.snapshot()).look_up("film")).versions
+            [version] = (await (await ann.files.catalog.contents()).look_up("film")).versions
 
             async def complete() -> bool:
                 [found] = await ask_copies(ann.link, [version], home=network.node("ann"))

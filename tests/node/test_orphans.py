@@ -54,6 +54,9 @@ async def test_files_outlive_their_home_and_its_neighbours(tmp_path: Path) -> No
                 await network.down(name)
                 await repaired(eye, network, blocks, 3)
             assert max(await copies(eye, network.running, blocks)) == 3
+            made = [(await network.look(name)).copied for name in network.running]
+            assert sum(each.get("ann", 0) for each in made) > 0
+            assert not any(each["this home"] for each in made)
             async with network.client("eve") as eve:
                 assert await eve.get(stored, tmp_path / "again.bin") == noise(60_000)
 

@@ -8,6 +8,7 @@ import pytest
 
 from capsa.core import commands as c
 from capsa.core import inquiries as q
+from capsa.errors import UnreachableError
 from tests.node.network import live, until
 
 
@@ -80,3 +81,12 @@ async def test_a_node_that_is_ready_has_said_where_it_listens(tmp_path: Path) ->
         async with network.client("ann") as ann:
             told = await ann.link.ask(q.Contacts(), q.ContactsReply)
         assert [line.addresses for line in told.contacts] == [ready.listen]
+
+
+async def test_a_node_that_is_ending_is_no_node_to_wait_for(tmp_path: Path) -> None:
+    """Else `restart` would take it for the one that has started again."""
+    async with live(tmp_path, "ann") as network, network.client("ann") as ann:
+        await ann.link.ask(c.Greet(), c.Greeted)
+        network.ending("ann").ask(again=True)
+        with pytest.raises(UnreachableError):
+            await ann.link.ask(c.Greet(), c.Greeted)

@@ -14,7 +14,10 @@ from capsa.core.commands import Keep, Kept
 from capsa.core.ids import NodeId, block_id
 from capsa.core.pages import DEFAULT_SHAPE
 from capsa.errors import NotFoundError, UnreachableError
+from capsa.net.base import Connection, Receiver
 from capsa.net.session import Session
+from capsa.net.transports.tcp import TcpTransport
+from capsa.node.gossip import Gossiper
 from capsa.node.links import Links
 from capsa.stores.disk import SystemDisk
 from tests.node.network import FAST, PATIENCE_SECONDS, SILENT_SECONDS, live, noise, until, write
@@ -30,6 +33,28 @@ async def test_what_one_member_puts_any_other_gets_by_its_cap(tmp_path: Path) ->
         for name in ("bob", "cid", "dan"):
             async with network.client(name) as client:
                 assert await client.get(stored, tmp_path / f"{name}.out") == noise(100_000)
+
+
+async def test_a_put_right_after_the_start_waits_for_those_who_are_there(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The node knows nobody until the put has asked for others."""
+    asked, catch_up = asyncio.Event(), Gossiper.catch_up
+
+    class Late(TcpTransport):
+        async def dial(self, address: str, receiver: Receiver) -> Connection:
+            await asked.wait()
+            return await super().dial(address, receiver)
+
+    async def ask(gossiper: Gossiper) -> None:
+        asked.set()
+        await catch_up(gossiper)
+
+    async with live(tmp_path, "ann", copies=1) as network:
+        await network.up("bob", listen=(), tcp=lambda _: Late())
+        monkeypatch.setattr(Gossiper, "catch_up", ask)
+        async with network.client("bob") as bob:
+            assert (await bob.put(write(tmp_path / "film.bin", noise(100_000)), "film.bin")).durable == 2
 
 
 @pytest.mark.full
@@ -107,9 +132,14 @@ async def test_small_blocks_come_together_from_here_or_there_as_many_as_a_messag
             await ann.link.ask(Keep(bytes(16), 0, (block,), (len(data),)), Kept, [data])
         asked = [block_id(b"never stored"), *blocks]
         first = dict(list(blocks.items())[:4])
-        for client in (ann, bob):
-            found = await client.link.fetch_several(asked)
-            assert {block: bytes(data) for block, data in found.items()} == first
+        assert await ann.link.fetch_several(asked) == first
+
+        async def ann_gives() -> bool:  # a busy machine may be silent for a while
+            found = await bob.link.fetch_several(asked)
+            assert found in ({}, first)
+            return bool(found)
+
+        await until(ann_gives)
         await network.down("ann")
         assert await bob.link.fetch_several(asked) == {}
 

@@ -90,7 +90,9 @@ class Scene:
             "members": SimpleNamespace(
                 others=lambda: self.others, roster=SimpleNamespace(is_member=lambda owner: owner in self.members)
             ),
-            "links": SimpleNamespace(session=self.session, connected=self.there, reachable=lambda: set(self.there())),
+            "links": SimpleNamespace(
+                session=self.session, within_reach=self.there, reachable=lambda: set(self.there())
+            ),
             "placement": SimpleNamespace(should_hold=lambda node, block, copies, home: block in self.picks),
             "fetcher": SimpleNamespace(fetch_remote=self.fetch),
             "evicted": (),

@@ -30,8 +30,8 @@ async def test_a_folder_comes_from_whoever_keeps_its_word(tmp_path: Path, lie: s
             async with network.client("ann") as ann:
                 for key, data in CONTENTS.items():
                     await ann.put(write(tmp_path / "source", data), key)
-                snapshot = await ann.files.catalog.snapshot()
-                versions = [version async for version in selected(snapshot, Selection.of("t"))]
+                contents = await ann.files.catalog.contents()
+                versions = [version async for version in selected(contents, Selection.of("t"))]
             assert [version.key for version in versions] == sorted(CONTENTS)
             await network.down("ann")
             told: list[Restored] = []

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
+from capsa.client.current import Owner, read_contents
 from capsa.client.proving import block_ids
-from capsa.client.snapshot import Owner, take_snapshot
 from capsa.client.verifying import CopyVerifier, VerifiedVersion
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import ClaimPart
@@ -34,16 +34,16 @@ async def verify(
 ) -> tuple[list[VerifiedVersion], CopyVerifier]:
     """What is found of all of Ann's files, and the verifier."""
     home = network.home("ann")
-    snapshot = await take_snapshot(client.link, Owner(home.owner_keys(), home.network, home.node, 0))
+    contents = await read_contents(client.link, Owner(home.owner_keys(), home.network, home.node, 0))
 
     async def versions() -> AsyncIterator[VersionEntry]:
-        async for view in snapshot.scan():
+        async for view in contents.scan():
             for version in view.versions:
                 yield version
 
     verifier = CopyVerifier(client.link, deep=deep, repair=repair, shape=SMALL)
     found = [found async for found in verifier.verify(versions())]
-    assert (await verifier.verify_catalog(snapshot)).blocks == 1
+    assert (await verifier.verify_catalog(contents)).blocks == 1
     return found, verifier
 
 

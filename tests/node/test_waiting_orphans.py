@@ -37,7 +37,7 @@ class Scarce:
     async def find(self, digest: bytes, takers: object, *, as_first: bool) -> Shortage:
         """Nothing can be sent."""
         self.asked += 1
-        part: Any = SimpleNamespace(digest=digest, blocks=())
+        part: Any = SimpleNamespace(digest=digest, owner=bytes(32), blocks=())
         receivers = dict.fromkeys(self.takers, ()) if digest in self.left else {}
         return Shortage(part, receivers, self.left.get(digest, 2), {}, unsure=False, waiting=self.waiting)
 

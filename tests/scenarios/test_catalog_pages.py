@@ -63,8 +63,8 @@ async def pages_of(circle: Circle, name: str) -> list[BlockId]:
     """The root of each catalog that a member's home knows of its owner's."""
 
     async def look(desk: Desk) -> list[BlockId]:
-        snapshot = await desk.files.catalog.snapshot()
-        return [root.id for root in snapshot.roots.values() if root is not None]
+        contents = await desk.files.catalog.contents()
+        return [root.id for root in contents.roots.values() if root is not None]
 
     return await circle.run(name, look)
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
+from capsa.client.current import Owner
 from capsa.client.puts.jobs import Job, PutOptions, Stored
 from capsa.client.recovery import Recovered, recover
-from capsa.client.snapshot import Owner
 from capsa.core.commands import HeadLockTaken, OpenPuts, TakeHeadLock
 from capsa.core.heads import Head
 from capsa.core.ids import BlockId, Buffer
@@ -34,8 +34,8 @@ async def listed(circle: Circle, name: str) -> dict[str, list[bytes]]:
     """What a device lists: the contents of each key's versions, the current one first."""
 
     async def work(desk: Desk) -> dict[str, list[bytes]]:
-        snapshot = await desk.files.catalog.snapshot()
-        views = [view async for view in snapshot.scan()]
+        contents = await desk.files.catalog.contents()
+        views = [view async for view in contents.scan()]
         return {view.key: [await desk.get(version.cap) for version in view.versions] for view in views}
 
     return await circle.run(name, work)
@@ -310,7 +310,7 @@ def test_two_versions_never_have_one_claim_though_an_old_copy_has_the_first_put_
         async def put_again(desk: Desk) -> list[bytes]:
             stored = await desk.put({"book": b"second"}, PutOptions(new_version=True))
             assert [each.error for each in stored] == [None]
-            view = await (await desk.files.catalog.snapshot()).look_up("book")
+            view = await (await desk.files.catalog.contents()).look_up("book")
             return [version.claim for version in view.versions]
 
         claims = await circle.run("ann", put_again)
@@ -363,8 +363,8 @@ def test_the_last_complete_catalog_is_read_where_the_newest_cannot_be_had(monkey
         roots: list[BlockId] = []
 
         async def look(desk: Desk) -> None:
-            snapshot = await desk.files.catalog.snapshot()
-            roots.extend(root.id for root in snapshot.roots.values() if root is not None)
+            contents = await desk.files.catalog.contents()
+            roots.extend(root.id for root in contents.roots.values() if root is not None)
 
         await circle.run("ann", look)
         await circle.cut_power("ann")
@@ -412,7 +412,7 @@ def test_a_device_that_is_cut_off_goes_on_with_what_it_read_of_the_others() -> N
 
         async def go_on(desk: Desk) -> tuple[list[str], bytes]:
             await desk.put({"third": b"3"})
-            views = [view async for view in (await desk.files.catalog.snapshot()).scan()]
+            views = [view async for view in (await desk.files.catalog.contents()).scan()]
             return [view.key for view in views], await desk.get(views[0].versions[0].cap)
 
         assert await circle.run("ann", go_on) == (["first", "second", "third"], b"1")

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from capsa.core.inquiries import Status, StatusReply
+from capsa.core.inquiries import Peers, PeersReply, Status, StatusReply
 from capsa.errors import RefusedError
 from capsa.testing.world.members import CONTROL_PORT, PEER_PORT, Circle, Desk
 from capsa.testing.world.world import World, simulate
@@ -49,6 +49,15 @@ async def found_by(circle: Circle, *names: str) -> None:
                 waiting.pop(0)
             else:
                 await asyncio.sleep(0.5)
+
+
+async def acquainted(desk: Desk) -> None:
+    """Wait until a home's node knows all others, whom it may have to ask for blocks."""
+    async with asyncio.timeout(60):
+        while True:
+            if len((await desk.link.ask(Peers(), PeersReply)).nodes) == len(NAMES):
+                return
+            await asyncio.sleep(0.5)
 
 
 def peer_dials(world: World) -> int:
@@ -138,6 +147,7 @@ def test_both_stay_connected_for_as_long_as_they_run() -> None:
         add_copy(circle)
         circle.start(COPY)
         await found_by(circle, "ben", COPY)
+        await circle.run(COPY, acquainted)
         before = peer_dials(world)
         for _ in range(60):
             for name in ("ben", COPY):

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from capsa.client import recording
+from capsa.client.contents import Contents
 from capsa.client.folding import TakenOver
-from capsa.client.snapshot import Snapshot
 from capsa.core.catalog.entries import NewerEntry, StoredEntry, read_entry
 from capsa.core.catalog.reading import Cursor, KeyRange
 from capsa.core.commands import HeadLockTaken
@@ -21,7 +21,7 @@ from tests.scenarios.test_devices import listed, only, recovered, settle_again
 NAMES = ["ann", "ben", "cat"]
 
 
-async def writes_later_values(before: Snapshot, taken: HeadLockTaken, own: NodeId, now: float) -> list[TakenOver]:
+async def writes_later_values(before: Contents, taken: HeadLockTaken, own: NodeId, now: float) -> list[TakenOver]:
     """In place of what a head takes over: entries of another kind, beside and at the keys of files."""
     entries = [
         read_entry(msgspec.msgpack.encode([tag, key, [own, taken.sequence, 2**31 + tag], 1, {"later": [key]}]))
@@ -38,10 +38,10 @@ async def kept(circle: Circle, name: str) -> list[bytes]:
     """What lies in the catalogs that a device reads, and is of a later version."""
 
     async def work(desk: Desk) -> list[bytes]:
-        snapshot, found = await desk.files.catalog.snapshot(), list[StoredEntry]()
-        for root in snapshot.roots.values():
+        contents, found = await desk.files.catalog.contents(), list[StoredEntry]()
+        for root in contents.roots.values():
             cursor = Cursor(root, KeyRange())
-            while entries := await snapshot.drive(cursor.next_leaf()):
+            while entries := await contents.drive(cursor.next_leaf()):
                 found += entries
         return sorted(entry.written for entry in found if isinstance(entry, NewerEntry))
 

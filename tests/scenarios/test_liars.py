@@ -80,12 +80,19 @@ def test_who_cannot_prove_to_hold_a_block_is_not_told_of_as_a_holder(seed: int) 
     async def main(world: World) -> None:
         circle, _ = deceived(world, LIARS)
         await circle.gather()
+        await asyncio.sleep(60)  # a liar whose home is new fetches what it should have, as others do, and has it then
         stored = await circle.put("ann", {"key": b"content"})
         cap = stored["key"].cap
         assert cap is not None
         told = await circle.run("ann", lambda desk: desk.link.ask(Holders((cap.root,)), HoldersReply))
         nodes = {line.node for line in told.nodes}
-        assert nodes == {circle.members[name].device.node for name in ("ann", "ben")}
+        holding = set()
+        for name in ["ann", "ben", *LIARS]:  # a liar may have fetched the block by itself, to make a lost copy again
+            await circle.cut_power(name)
+            if any(block == cap.root for _, block in await holdings(circle, name)):
+                holding.add(circle.members[name].device.node)
+        assert nodes == holding
+        assert nodes >= {circle.members[name].device.node for name in ("ann", "ben")}
 
     simulate(main, seed)
 

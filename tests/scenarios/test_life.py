@@ -146,8 +146,8 @@ class Life:
 
     async def _read_all(self, owned: Owned, desk: Desk) -> set[ClaimId]:
         """Read an owner's files by key; the claims of them all."""
-        snapshot = await desk.files.catalog.snapshot()
-        found = [view async for view in snapshot.scan()]
+        contents = await desk.files.catalog.contents()
+        found = [view async for view in contents.scan()]
         assert [view.key for view in found] == sorted(owned.contents)
         claims = set()
         for view in found:

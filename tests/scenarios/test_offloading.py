@@ -27,8 +27,8 @@ QUICK = replace(TIMING, repair_after=60.0, confirm=60.0, collect=60.0, mend=10.0
 
 
 async def offload_at(desk: Desk, circle: Circle, *keys: str, undo: bool = False) -> list[Offloaded]:
-    snapshot, home = await desk.files.catalog.snapshot(), circle.members["ann"].device.node
-    offloader = FileOffloader(desk.link, snapshot, home=home, undo=undo, small=PAGE_SIZE)
+    contents, home = await desk.files.catalog.contents(), circle.members["ann"].device.node
+    offloader = FileOffloader(desk.link, contents, home=home, undo=undo, small=PAGE_SIZE)
     return [one async for one in offloader.offload(keys)]
 
 
@@ -41,7 +41,7 @@ async def ask(circle: Circle, key: str) -> VersionCopies:
     """The copies of a file as `info` tells them."""
 
     async def work(desk: Desk) -> VersionCopies:
-        view = await (await desk.files.catalog.snapshot()).look_up(key)
+        view = await (await desk.files.catalog.contents()).look_up(key)
         [found] = await ask_copies(desk.link, view.versions, home=circle.members["ann"].device.node)
         return found
 
@@ -54,8 +54,8 @@ async def status(circle: Circle, name: str = "ann") -> StatusReply:
 
 async def verify(circle: Circle, *, deep: bool = False, repair: bool = False) -> CopyReport:
     async def work(desk: Desk) -> CopyReport:
-        snapshot = await desk.files.catalog.snapshot()
-        return await verify_copies(desk.link, snapshot, deep=deep, repair=repair, shape=SHAPE)
+        contents = await desk.files.catalog.contents()
+        return await verify_copies(desk.link, contents, deep=deep, repair=repair, shape=SHAPE)
 
     return await circle.run("ann", work)
 

@@ -108,6 +108,7 @@ def test_two_puts_at_the_edge_of_a_limit(seed: int) -> None:
         circle, sent = Circle(world, ["ann", "ben"], copies=1), Counter[tuple[str, str]]()
         circle.change("ben", owner_limit=LIMIT)
         await circle.gather()
+        await asyncio.sleep(10)  # what nodes tell each other at first would take turns with the blocks
 
         def count(source: str, target: str, data: bytes) -> None:
             sent[source, target] += len(data)

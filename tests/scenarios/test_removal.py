@@ -33,7 +33,7 @@ async def remove(desk: Desk, *keys: str) -> Removed:
 
 async def view_of(circle: Circle, name: str, key: str) -> KeyView:
     async def work(desk: Desk) -> KeyView:
-        return await (await desk.files.catalog.snapshot()).look_up(key)
+        return await (await desk.files.catalog.contents()).look_up(key)
 
     return await circle.run(name, work)
 

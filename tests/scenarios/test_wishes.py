@@ -94,7 +94,8 @@ def test_what_was_not_waited_for_is_sent_even_if_the_power_fails_at_once(seed: i
         assert [(one.unchanged, one.durable) for one in again.values()] == [(True, 3)] * 2
         for name in circle.members:
             await circle.cut_power(name)
-        assert set((await copies(circle, circle.members)).values()) == {3}
+        # A block whose session ended on its way was sent to another node as well.
+        assert min((await copies(circle, circle.members)).values()) == 3
 
     simulate(main, seed)
 
@@ -124,7 +125,7 @@ def test_of_two_further_versions_at_once_both_stand(seed: int) -> None:
         assert [one.error for one in stored] == [None, None]
 
         async def versions(desk: Desk) -> list[bytes]:
-            view = await (await desk.files.catalog.snapshot()).look_up("key")
+            view = await (await desk.files.catalog.contents()).look_up("key")
             return [await desk.get(version.cap) for version in view.versions]
 
         found = await circle.run("ann", versions)

@@ -17,7 +17,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 README = ROOT / "README.md"
-PAGES = (README, *(ROOT / "docs" / f"{name}.md" for name in ("tutorial", "files", "operate", "recover")))
+PAGES = (README, *(ROOT / "docs" / f"{name}.md" for name in ("tutorial", "files", "operate", "recover", "http")))
 """Those with walks, in the order in which they are read."""
 EACH = "each"
 

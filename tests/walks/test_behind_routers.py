@@ -93,6 +93,36 @@ def test_two_nodes_behind_two_routers_keep_each_others_files(tmp_path: Path) -> 
 
 
 @pytest.mark.big
+def test_a_network_begun_behind_a_router_gets_a_computer_that_accepts_connections_later(tmp_path: Path) -> None:
+    """It can connect to neither of the two that it then connects with each other."""
+    with lan(tmp_path) as street:
+        machines = {"cleo": street.machine("cleo", {})}
+        machines |= {name: street.machine_behind_router(name, {}) for name in ("ann", "eve")}
+        with walking(machines) as walker:
+            walker.set_up(*machines)
+            walker.type("ann", Line("capsa init --name Ann --copies 1 --no-passphrase", ""))
+            walker.type("ann", Line("capsa up", ""))
+            for name, start in (("cleo", "capsa up --capacity 0"), ("eve", "capsa up")):
+                walker.type("ann", Line(f"capsa invite > {name}.txt", ""))
+                walker.carry(f"{name}.txt", "ann", name)
+                join = f"capsa join --name {name.capitalize()} --no-passphrase --invite-file {name}.txt"
+                walker.type(name, Line(join, ""))
+                walker.type(name, Line(start, ""))
+                if name == "cleo":
+                    walker.interrupt("ann")
+                    walker.type("ann", Line("capsa up --peer tcp://192.168.1.2:4747", ""))
+                    walker.type("ann", Line("capsa peers", "until Cleo is alive"))
+            walker.type("eve", Line("capsa peers", "until Ann and Cleo are alive"))
+            (machines["ann"].folder / "film").write_bytes(FILM)
+            walker.type("ann", Line("capsa put film", ""))
+            walker.type("ann", Line("capsa share film > cap.txt", ""))
+            walker.carry("cap.txt", "ann", "eve")
+            walker.lose("ann")
+            walker.type("eve", Line("capsa get --cap-file cap.txt -o film", ""))
+            assert (machines["eve"].folder / "film").read_bytes() == FILM
+
+
+@pytest.mark.big
 def test_nobody_gets_in_through_a_router(tmp_path: Path) -> None:
     with lan(tmp_path) as street:
         machines = {"ann": street.machine("ann", {}), "eve": street.machine_behind_router("eve", {})}

@@ -29,7 +29,7 @@ def test_two_computers_of_one_person_keep_each_others_files(tmp_path: Path) -> N
             walker.walk([pair])
 
             (machines["laptop"].folder / "sea.jpg").write_bytes(SEA)
-            walker.type("laptop", Line("capsa peers", "until Ann is alive"))
+            walker.type("laptop", Line("capsa peers", "until desktop is alive"))
             walker.type("laptop", Line("capsa put sea.jpg", ""))
             walker.lose("laptop")
             walker.type("desktop", Line("capsa get sea.jpg", ""))

@@ -8,12 +8,13 @@ Use it from here, or as `capsa.Client` and so on:
 
 | to do this | look into |
 |---|---|
-| use a home | `async_client`, `blocking`: the clients, `results`: what they return |
+| use a home | `async_client` on `open_home`, `blocking`: the clients; `results`: what they return |
 | find its node, or run one | `connection`, `running_node`, `nodes`; `settings` reads `capsa.toml` |
 | put | `storing`, `put_run` for many files, `sources`, `replacing` |
 | get | `fetching`, `reading` for open files |
-| list, remove, restore | `catalog`, `finding` |
-| see and invite others | `network`, `node_status`, `losing`, `doctor` |
+| make snapshots, and look back | `snapshots`, `looking_back` |
+| list, remove, restore | `catalog`, `browsing`, `finding`; `searching` by name, type, date and size; `usage` adds up |
+| see, invite and revoke others | `network`, `members`, `node_status`, `losing`, `doctor` |
 | make a home, open its keys | `making`, `unlocking` |
 """
 
@@ -25,8 +26,11 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
     from capsa.api.blocking import Client
+    from capsa.api.looking_back import Change, FileThen
     from capsa.api.making import create_home, join, recover
+    from capsa.api.members import Member, MemberDevice, Revocation
     from capsa.api.nodes import run_node
+    from capsa.api.own_status import Status
     from capsa.api.reading import AsyncStoredFile
     from capsa.api.results import (
         Balance,
@@ -37,6 +41,7 @@ if TYPE_CHECKING:
         FetchedFile,
         File,
         Invitation,
+        Listing,
         Loss,
         NewHome,
         NodeOffline,
@@ -46,27 +51,41 @@ if TYPE_CHECKING:
         RecoveredHome,
         RemovedFile,
         SkippedFile,
-        Status,
         StoredFile,
         TrashEntry,
         Verification,
         Version,
     )
-    from capsa.api.storing import PutArguments
+    from capsa.api.rotating import Rotation
+    from capsa.api.searching import FindArguments, FoundFile
+    from capsa.api.snapshots import Snapshot
+    from capsa.api.storing import NewFile, PutArguments
+    from capsa.api.usage import DiskUsage, UsedFolder
+    from capsa.core.snapshots.rules import KeepRules
 
 __all__ = [
     "AsyncClient",
     "AsyncStoredFile",
     "Balance",
+    "Change",
     "Client",
     "Copies",
+    "DiskUsage",
     "Event",
     "EvictedOwner",
     "FailedFile",
     "FetchedFile",
     "File",
+    "FileThen",
+    "FindArguments",
+    "FoundFile",
     "Invitation",
+    "KeepRules",
+    "Listing",
     "Loss",
+    "Member",
+    "MemberDevice",
+    "NewFile",
     "NewHome",
     "NodeOffline",
     "OffloadedFile",
@@ -75,10 +94,14 @@ __all__ = [
     "PutArguments",
     "RecoveredHome",
     "RemovedFile",
+    "Revocation",
+    "Rotation",
     "SkippedFile",
+    "Snapshot",
     "Status",
     "StoredFile",
     "TrashEntry",
+    "UsedFolder",
     "Verification",
     "Version",
     "create_home",
@@ -87,7 +110,22 @@ __all__ = [
     "run_node",
 ]
 
-_PLACES: Final = ("async_client", "blocking", "making", "reading", "nodes", "results", "storing")
+_PLACES: Final = (
+    "async_client",
+    "blocking",
+    "making",
+    "reading",
+    "nodes",
+    "results",
+    "rotating",
+    "own_status",
+    "storing",
+    "members",
+    "looking_back",
+    "snapshots",
+    "searching",
+    "usage",
+)
 
 
 def __getattr__(name: str) -> object:

@@ -2,91 +2,45 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
-from collections.abc import AsyncIterator, Sequence
-from contextlib import AsyncExitStack
-from dataclasses import replace
-from types import TracebackType
-from typing import BinaryIO, Self, Unpack
+from collections.abc import AsyncIterable, AsyncIterator, Sequence
+from datetime import datetime
+from typing import BinaryIO, Unpack
 
-from capsa.api import catalog, evicting, fetching, losing, network, offloading, storing
-from capsa.api.connection import SETTLE_SECONDS, HomeConnection, connect_home
-from capsa.api.homes import home_folder
+from capsa.api import browsing, catalog, fetching, holding, looking_back, offloading, searching, snapshots, storing
+from capsa.api.connection import HomeConnection
+from capsa.api.holding import Holders
+from capsa.api.looking_back import Change, When
+from capsa.api.open_home import OpenHome
 from capsa.api.reading import AsyncStoredFile
 from capsa.api.results import (
-    Balance,
-    Event,
-    EvictedOwner,
     FailedFile,
     FetchedFile,
     File,
-    Invitation,
-    Loss,
+    Listing,
     OffloadedFile,
-    Peer,
     RemovedFile,
     SkippedFile,
-    Status,
     StoredFile,
     TrashEntry,
     Verification,
     Version,
 )
-from capsa.api.storing import Progress, PutArguments
-from capsa.api.unlocking import Passphrase, unlock_with
+from capsa.api.searching import FindArguments, FoundFile
+from capsa.api.snapshots import Snapshot
+from capsa.api.storing import NewFile, Progress, PutArguments, PutFolderArguments, ignore_progress
+from capsa.api.usage import DiskUsage, measure
+from capsa.client.catalog import Expected
 from capsa.core.caps import looks_like_cap
-from capsa.core.quantities import parse_duration
-from capsa.errors import UsageError
+from capsa.core.snapshots.rules import KeepRules
 
 
-def ignore_progress(size: int) -> None:
-    """Do nothing with a number of bytes that are done."""
-
-
-class AsyncClient:
+class AsyncClient(OpenHome):
     """A home: its files, its node and its network. Tasks may share one.
 
     It uses the home's running node; without one, it is the home's node itself for as long as it is open, and the copies
     that are missing then are made by the next one. Methods raise `capsa.errors.CapsaError`.
     """
-
-    def __init__(self, home: str | os.PathLike[str] | None = None, *, passphrase: Passphrase = None) -> None:
-        """Open the home in this folder, by default that of the command line.
-
-        `passphrase` opens the owner's keys, which all but `status` and `peers` need; it may be a function that asks
-        for it. Without one `CAPSA_PASSPHRASE` is used, and keys that `capsa unlock` opened.
-        """
-        self._root = home_folder(home)
-        self._unlock = unlock_with(passphrase)
-        self._unlocking = asyncio.Lock()
-        self._stack = AsyncExitStack()
-        self._connection: HomeConnection | None = None
-
-    async def __aenter__(self) -> Self:
-        connecting = connect_home(self._root, settle=SETTLE_SECONDS)
-        self._connection = await self._stack.enter_async_context(connecting)
-        return self
-
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._connection = None
-        await self._stack.__aexit__(kind, error, trace)
-
-    @property
-    def _open(self) -> HomeConnection:
-        if self._connection is None:
-            raise UsageError("This client is not open.", "Use it in an 'async with' statement.")
-        return self._connection
-
-    async def _unlocked(self) -> HomeConnection:
-        async with self._unlocking:
-            connection = self._open
-            if connection.opened is None:
-                connection = replace(connection, opened=await self._unlock(connection.home, connection.link))
-                self._connection = connection
-            return connection
 
     # --- storing
 
@@ -110,15 +64,29 @@ class AsyncClient:
     async def write(
         self,
         key: str,
-        data: bytes | BinaryIO,
+        data: bytes | BinaryIO | AsyncIterable[bytes],
         *,
+        modified: datetime | None = None,
+        expected: Expected | None = None,
         progress: Progress = ignore_progress,
         **options: Unpack[PutArguments],
     ) -> StoredFile:
-        """Store bytes, or all that an open binary file gives, under a key; as `put`."""
+        """Store bytes, or all that an open binary file or an asynchronous iterable gives, under a key; as `put`.
+
+        `modified` is the time that the file keeps; by default now. `expected` is called with the id of the key's
+        version, or None, when the file is recorded: where it says no, nothing is stored, and `SurpriseError` is raised.
+        """
         connection = await self._unlocked()
         put_options = storing.make_put_options(connection.clock.now(), options)
-        return await storing.write(connection, key, data, put_options, progress)
+        return await storing.write(connection, key, data, put_options, progress, modified, expected)
+
+    async def write_several(
+        self, files: Sequence[NewFile], **options: Unpack[PutArguments]
+    ) -> list[StoredFile | FailedFile]:
+        """Store many small files together, in a fraction of the time; one that fails does not stop the rest."""
+        connection = await self._unlocked()
+        put_options = storing.make_put_options(connection.clock.now(), options)
+        return await storing.write_several(connection, files, put_options)
 
     async def put_folder(
         self,
@@ -127,17 +95,15 @@ class AsyncClient:
         *,
         exclude: Sequence[str] = (),
         progress: Progress = ignore_progress,
-        **options: Unpack[PutArguments],
+        **options: Unpack[PutFolderArguments],
     ) -> AsyncIterator[StoredFile | FailedFile | SkippedFile | RemovedFile]:
         """Store all that lies in a folder, under keys that begin with `key`, by default the folder's name.
 
-        `exclude` takes patterns as `.gitignore` has them. A file that fails does not stop the rest.
+        `exclude` takes patterns as `.gitignore` has them. A file that fails does not stop the rest. Besides those of
+        `put`, `options` are `snapshot` and `mirror`, as `PutFolderArguments` says.
         """
         connection = await self._unlocked()
-        put_options = storing.make_put_options(connection.clock.now(), options)
-        async for outcome in storing.put_folder(
-            connection, folder, key, put_options, exclude=exclude, progress=progress
-        ):
+        async for outcome in storing.put_folder(connection, folder, key, options, exclude=exclude, progress=progress):
             yield outcome
 
     # --- fetching
@@ -148,12 +114,13 @@ class AsyncClient:
         target: str | os.PathLike[str] | None = None,
         *,
         version: str | int | None = None,
+        at: When | None = None,
         overwrite: bool = False,
         progress: Progress = ignore_progress,
     ) -> FetchedFile:
         """Fetch a file, by key or cap, to a path, into a folder, or here under its own name: whole, or not at all."""
         return await fetching.get_file(
-            await self._for(key),
+            await self._for(key, at, version),
             key,
             target,
             version=_text(version),
@@ -166,60 +133,139 @@ class AsyncClient:
         prefix: str,
         target: str | os.PathLike[str] = ".",
         *,
+        at: When | None = None,
         overwrite: bool = False,
         progress: Progress = ignore_progress,
     ) -> AsyncIterator[FetchedFile | FailedFile]:
         """Fetch all that lies under a prefix into a folder; a repeat goes on where it stopped."""
-        connection = await self._unlocked()
+        connection = await self._looking_back(at, prefix)
         async for outcome in fetching.get_folder(connection, prefix, target, overwrite=overwrite, progress=progress):
             yield outcome
 
-    async def open(self, key: str, *, version: str | int | None = None) -> AsyncStoredFile:
+    async def open(self, key: str, *, version: str | int | None = None, at: When | None = None) -> AsyncStoredFile:
         """Open a stored file for reading, by key or cap."""
-        return await fetching.open_file(await self._for(key), key, _text(version))
+        return await fetching.open_file(await self._for(key, at, version), key, _text(version))
 
-    async def read(self, key: str, *, version: str | int | None = None) -> bytes:
+    async def read(self, key: str, *, version: str | int | None = None, at: When | None = None) -> bytes:
         """Return all bytes of a file, by key or cap."""
-        async with await self.open(key, version=version) as file:
+        async with await self.open(key, version=version, at=at) as file:
             return await file.read()
 
-    async def _for(self, what: str) -> HomeConnection:
-        """Open the keys unless it is a cap, which needs none."""
-        return self._open if looks_like_cap(what) else await self._unlocked()
+    async def _for(self, what: str, at: When | None, version: str | int | None) -> HomeConnection:
+        """Open the keys unless it is a cap, which needs none, and is one version."""
+        looking_back.check_alone(at, what, version)
+        return self._open if looks_like_cap(what) else await self._looking_back(at, what)
+
+    async def _looking_back(self, at: When | None, key: str) -> HomeConnection:
+        return await looking_back.look_back(await self._unlocked(), at, key)
 
     # --- the catalog
 
-    async def ls(self, prefix: str = "") -> AsyncIterator[File]:
-        """List the files whose keys begin with a prefix, in order."""
-        async for file in catalog.list_files(await self._unlocked(), prefix):
+    async def ls(self, prefix: str = "", *, at: When | None = None) -> AsyncIterator[File]:
+        """List the files whose keys begin with a prefix, in order; `at` a time, as they were then."""
+        async for file in catalog.list_files(await self._looking_back(at, prefix), prefix):
             yield file
 
-    async def info(self, key: str) -> File:
+    async def browse(
+        self, prefix: str = "", *, delimiter: str = "/", after: str = "", limit: int = 1000, at: When | None = None
+    ) -> Listing:
+        """List what a folder holds, a part at a time: `prefix` ends with `/`, and `after` is `next` of the last part.
+
+        With an empty `delimiter`, all files whose keys begin with the prefix are listed, and no folders.
+        """
+        connection = await self._looking_back(at, prefix)
+        return await browsing.browse(connection, prefix, delimiter=delimiter, after=after, limit=limit)
+
+    async def find(self, pattern: str = "", **options: Unpack[FindArguments]) -> AsyncIterator[FoundFile]:
+        """Find files by a word or a shell pattern of their names, and by `options`, among all that was ever stored."""
+        async for found in searching.find_files(await self._unlocked(), pattern, options):
+            yield found
+
+    async def usage(self, prefix: str = "", *, depth: int = 1) -> DiskUsage:
+        """Return how much is stored in each folder, what that costs, and what could be freed."""
+        return await measure(await self._unlocked(), prefix, depth)
+
+    async def search(self, text: str, *, after: str = "", limit: int = 1000) -> Listing:
+        """List files and folders by words of their names, a part at a time, as `browse`; a part may be empty."""
+        return await searching.search(await self._unlocked(), text, after=after, limit=limit)
+
+    async def look_up(self, key: str, *, version: str | int | None = None, at: When | None = None) -> File:
+        """Return one file, or a version of it, at once: as `info`, without asking other computers."""
+        return await browsing.look_up(await self._for(key, at, version), key, _text(version))
+
+    async def info(self, key: str, *, at: When | None = None) -> File:
         """Return one file, with its copies; the members are asked for those of what another device stored."""
-        return await catalog.describe(await self._unlocked(), key)
+        return await catalog.describe(await self._looking_back(at, key), key)
+
+    async def holders(self, key: str, *, version: str | int | None = None) -> Holders:
+        """Return which nodes have a file, and how much of it each proves to have now."""
+        return await holding.find_holders(await self._unlocked(), key, _text(version))
 
     async def history(self, key: str) -> list[Version]:
         """Return the versions of a file, newest first."""
         return await catalog.list_versions(await self._unlocked(), key)
 
-    async def share(self, key: str) -> str:
-        """Return the cap of a file: a secret by which anybody in the network can read it, as it is now."""
-        return await catalog.share(await self._unlocked(), key)
+    async def share(self, key: str, *, at: When | None = None) -> str:
+        """Return the cap of a file: a secret by which anybody in the network can read it, as it is now, or was `at`."""
+        return await catalog.share(await self._looking_back(at, key), key)
 
-    async def remove(self, key: str, *, version: str | int | None = None, recursive: bool = False) -> list[RemovedFile]:
-        """Remove a file, one version of it, or all under a prefix; for seven days `restore` can bring it back."""
-        return await catalog.remove(await self._unlocked(), key, version=_text(version), recursive=recursive)
+    async def remove(
+        self,
+        key: str,
+        *,
+        version: str | int | None = None,
+        recursive: bool = False,
+        expected: Expected | None = None,
+    ) -> list[RemovedFile]:
+        """Remove a file, one version of it, or all under a prefix; for seven days `restore` can bring it back.
 
-    async def trash(self, prefix: str = "") -> AsyncIterator[TrashEntry]:
-        """List the removed versions that may still be restored."""
-        async for entry in catalog.list_trash(await self._unlocked(), prefix):
+        `expected` is called as by `write`, for a single file.
+        """
+        connection = await self._unlocked()
+        return await catalog.remove(connection, key, version=_text(version), recursive=recursive, expected=expected)
+
+    async def trash(self, prefix: str = "", *, after: str = "") -> AsyncIterator[TrashEntry]:
+        """List the removed versions that may still be restored, by their keys, from behind `after` on."""
+        async for entry in catalog.list_trash(await self._unlocked(), prefix, after):
             yield entry
 
     async def restore(self, key: str, *, version: str | int | None = None, to: str | None = None) -> StoredFile:
         """Bring a removed file back, by default the newest version, under its key or another."""
         return await catalog.restore(await self._unlocked(), key, version=_text(version), to=to)
 
-    async def wait(self, *keys: str, timeout: float | None = None) -> int:
+    # --- snapshots
+
+    async def snapshot(self, prefix: str = "", name: str = "") -> Snapshot:
+        """Make a snapshot of a folder, or of everything: as long as it is kept, `at` shows files as they are now."""
+        return await snapshots.make_snapshot(await self._unlocked(), prefix, name)
+
+    async def snapshots(self) -> list[Snapshot]:
+        """Return the snapshots that all of the owner's devices made, the oldest first."""
+        return [Snapshot.of(one) for one in await snapshots.find_snapshots(await self._unlocked())]
+
+    async def diff(
+        self, before: When, after: When = "now", prefix: str = "", *, start_after: str = ""
+    ) -> AsyncIterator[Change]:
+        """List the files that differ between two times, by their keys, from behind `start_after` on."""
+        async for change in looking_back.list_changes(await self._unlocked(), before, after, prefix, start_after):
+            yield change
+
+    async def bring_back(self, key: str, at: When) -> list[StoredFile]:
+        """Store a file, or all that was in a folder, again as it was at a time, where it differs; the rest stays."""
+        return await looking_back.bring_back(await self._unlocked(), key, at)
+
+    async def forget_snapshots(
+        self, *chosen: Snapshot | str, keep: KeepRules | None = None, preview: bool = False
+    ) -> list[Snapshot]:
+        """Forget some snapshots, by default all, but for those that the rules `keep`; return which.
+
+        What nothing else shows goes into the trash. `chosen` may be ids. With `preview`, they are only named.
+        """
+        return await snapshots.forget_chosen(await self._unlocked(), chosen, keep, preview=preview)
+
+    # --- copies
+
+    async def wait(self, *keys: str, timeout: float | str | None = None) -> int:
         """Wait until these files, or all that this home stored, have their copies; return how many lack some."""
         return await catalog.wait_for_copies(await self._unlocked(), keys, timeout)
 
@@ -240,37 +286,6 @@ class AsyncClient:
         With `recursive`, all under some prefixes is meant; with `undo`, files are fetched back and kept here.
         """
         return await offloading.offload(await self._unlocked(), keys, recursive=recursive, undo=undo)
-
-    # --- the network
-
-    async def status(self) -> Status:
-        """Return the health and the figures of this computer's node."""
-        return await network.ask_status(self._open)
-
-    async def peers(self) -> list[Peer]:
-        """Return the nodes of the network, this computer's first."""
-        return await network.ask_peers(self._open)
-
-    async def balance(self) -> Balance:
-        """Return how much this computer keeps for other owners, and they for it."""
-        return await network.ask_balance(self._open)
-
-    async def what_if(self, *names: str) -> Loss:
-        """Return what losing some nodes for good would do to this owner's files; a name as `losing.predict` says."""
-        return await losing.predict(await self._unlocked(), names)
-
-    async def evict(self, *names: str, undo: bool = False) -> list[EvictedOwner]:
-        """Store nothing more for some owners, and move their files to other nodes; a name as `what_if` takes it."""
-        return await evicting.evict(self._open, names, undo=undo)
-
-    async def events(self, *, interval: float = 1.0) -> AsyncIterator[Event]:
-        """Report what changes in the network from now on, looking every `interval` seconds."""
-        async for event in network.watch(self._open, interval):
-            yield event
-
-    async def invite(self, *, expires: str = "48h") -> Invitation:
-        """Make an invite for one person, which is good for that long."""
-        return (await network.make_invite(await self._unlocked(), parse_duration(expires)))[0]
 
 
 def _text(version: str | int | None) -> str | None:

@@ -17,8 +17,9 @@ from types import TracebackType
 from typing import Any, Concatenate, Final, ParamSpec, Self, TypeVar
 
 from capsa.api.async_client import AsyncClient
+from capsa.api.keys.unlocking import Passphrase
+from capsa.api.looking_back import When
 from capsa.api.reading import AsyncStoredFile
-from capsa.api.unlocking import Passphrase
 from capsa.errors import CapsaError, LostConnectionError, UsageError
 
 P = ParamSpec("P")
@@ -104,24 +105,36 @@ class Client:
 
     put = _waits_for(AsyncClient.put)
     write = _waits_for(AsyncClient.write)
+    write_several = _waits_for(AsyncClient.write_several)
     put_folder = _each_of(AsyncClient.put_folder)
 
     get = _waits_for(AsyncClient.get)
     get_folder = _each_of(AsyncClient.get_folder)
     read = _waits_for(AsyncClient.read)
 
-    def open(self, key: str, *, version: str | int | None = None) -> io.BufferedReader:
+    def open(self, key: str, *, version: str | int | None = None, at: When | None = None) -> io.BufferedReader:
         """Open a stored file for reading, by key or cap: like a local one, with the next bytes fetched ahead."""
         loop = self._opened()
-        return io.BufferedReader(_StoredFile(loop, loop.run(loop.client.open(key, version=version))), _BUFFER_SIZE)
+        opened = loop.run(loop.client.open(key, version=version, at=at))
+        return io.BufferedReader(_StoredFile(loop, opened), _BUFFER_SIZE)
 
     ls = _each_of(AsyncClient.ls, together=_TOGETHER)
+    find = _each_of(AsyncClient.find, together=_TOGETHER)
+    usage = _waits_for(AsyncClient.usage)
     info = _waits_for(AsyncClient.info)
+    holders = _waits_for(AsyncClient.holders)
     history = _waits_for(AsyncClient.history)
     share = _waits_for(AsyncClient.share)
     remove = _waits_for(AsyncClient.remove)
     trash = _each_of(AsyncClient.trash, together=_TOGETHER)
     restore = _waits_for(AsyncClient.restore)
+
+    snapshot = _waits_for(AsyncClient.snapshot)
+    snapshots = _waits_for(AsyncClient.snapshots)
+    diff = _each_of(AsyncClient.diff, together=_TOGETHER)
+    bring_back = _waits_for(AsyncClient.bring_back)
+    forget_snapshots = _waits_for(AsyncClient.forget_snapshots)
+
     wait = _waits_for(AsyncClient.wait)
     verify = _waits_for(AsyncClient.verify)
     repair = _waits_for(AsyncClient.repair)
@@ -129,11 +142,23 @@ class Client:
 
     status = _waits_for(AsyncClient.status)
     peers = _waits_for(AsyncClient.peers)
+    members = _waits_for(AsyncClient.members)
+    revoke = _waits_for(AsyncClient.revoke)
+    health = _waits_for(AsyncClient.health)
     balance = _waits_for(AsyncClient.balance)
     evict = _waits_for(AsyncClient.evict)
+    away = _waits_for(AsyncClient.away)
+    leave = _each_of(AsyncClient.leave)
     what_if = _waits_for(AsyncClient.what_if)
+    traffic = _each_of(AsyncClient.traffic)
     events = _each_of(AsyncClient.events)
+    rotate = _waits_for(AsyncClient.rotate)
     invite = _waits_for(AsyncClient.invite)
+
+    keys = _waits_for(AsyncClient.keys)
+    unlock = _waits_for(AsyncClient.unlock)
+    lock = _waits_for(AsyncClient.lock)
+    kit = _waits_for(AsyncClient.kit)
 
 
 async def _take(items: AsyncIterator[T], count: int) -> list[T]:

@@ -22,6 +22,7 @@ from capsa.api.results import (
 from capsa.api.verifying import verify_copies
 from capsa.client.bins.listing import list_trashed
 from capsa.client.bins.restoring import RestoreRequest
+from capsa.client.catalog import Expected
 from capsa.client.copies import each_copies
 from capsa.client.proving import find_copies
 from capsa.client.verifying import VerifiedVersion
@@ -29,6 +30,7 @@ from capsa.client.versions import number_versions, pick_removed, version_id
 from capsa.core.caps import format_cap
 from capsa.core.names import check_new_key, prefix_spellings, spellings
 from capsa.core.pages import Kind
+from capsa.core.quantities import parse_duration
 from capsa.core.restore import Selection
 from capsa.errors import NotFoundError, RefusedError
 
@@ -38,9 +40,9 @@ _NAMED_MAX: Final = 1000
 
 async def list_files(connection: HomeConnection, prefix: str) -> AsyncIterator[File]:
     """List the current version of each key that begins with a prefix, in order."""
-    snapshot = await connection.snapshot()
-    begin = await snapshot.spelling(prefix_spellings(prefix), prefix=True)
-    async for copies in each_copies(connection.link, snapshot, begin, home=connection.home.node, prove=False):
+    contents = await connection.shown()
+    begin = await contents.spelling(prefix_spellings(prefix), prefix=True)
+    async for copies in each_copies(connection.link, contents, begin, home=connection.home.node, prove=False):
         yield file_of(copies.version, copies)
 
 
@@ -53,7 +55,7 @@ async def describe(connection: HomeConnection, key: str) -> File:
 
 async def list_versions(connection: HomeConnection, key: str) -> list[Version]:
     """Return the versions of a file, newest first."""
-    view = await find_view(await connection.snapshot(), spellings(key))
+    view = await find_view(await connection.shown(), spellings(key))
     found = await find_copies(connection.link, view.versions, home=connection.home.node)
     by_dot = {copies.version.dot: copies for copies in found}
     return [
@@ -69,11 +71,11 @@ async def list_versions(connection: HomeConnection, key: str) -> list[Version]:
 
 async def share(connection: HomeConnection, key: str) -> str:
     """Return the cap of a file's current version."""
-    snapshot = await connection.snapshot()
-    found = await snapshot.spelling(spellings(key))
-    if await is_folder(snapshot, found):
+    contents = await connection.shown()
+    found = await contents.spelling(spellings(key))
+    if await is_folder(contents, found):
         raise _only_files(f"{found} is a folder")
-    version = (await find_view(snapshot, (found,))).versions[0]
+    version = (await find_view(contents, (found,))).versions[0]
     if version.kind is not Kind.FILE:
         raise _only_files(f"{found} is a {version.kind.name.lower()}")
     return format_cap(version.cap)
@@ -83,31 +85,36 @@ def _only_files(what: str) -> RefusedError:
     return RefusedError(f"{what}, and only single files can be shared.", "Share each file by itself.")
 
 
-async def remove(connection: HomeConnection, key: str, *, version: str | None, recursive: bool) -> list[RemovedFile]:
-    """Remove a file, one version of it, or all under a prefix; raises the first error after the rest is done."""
+async def remove(
+    connection: HomeConnection, key: str, *, version: str | None, recursive: bool, expected: Expected | None = None
+) -> list[RemovedFile]:
+    """Remove a file, one version of it, or all under a prefix; raises the first error after the rest is done.
+
+    With `recursive`, `expected` does not matter.
+    """
     remover = connection.files().remover
-    snapshot = await connection.snapshot()
+    contents = await connection.contents()
     if recursive:
-        selection = Selection(await snapshot.spelling(Selection.spellings(key)))
+        selection = Selection(await contents.spelling(Selection.spellings(key)))
         outcomes = [one async for one in remover.remove_under(selection)]
         if not outcomes:
             raise NotFoundError(
                 f"Nothing is stored under {selection.key or 'this home'}.", "'capsa ls' lists all files."
             )
     else:
-        found = await snapshot.spelling(spellings(key))
-        outcomes = [one async for one in remover.remove([found], version)]
+        found = await contents.spelling(spellings(key))
+        outcomes = [one async for one in remover.remove([found], version, expected)]
     for outcome in outcomes:
         if outcome.error is not None:
             raise outcome.error
     return [RemovedFile(one.key, one.versions, one.size) for one in outcomes]
 
 
-async def list_trash(connection: HomeConnection, prefix: str) -> AsyncIterator[TrashEntry]:
+async def list_trash(connection: HomeConnection, prefix: str, after: str) -> AsyncIterator[TrashEntry]:
     """List the removed versions that may still be restored."""
-    snapshot, now = await connection.snapshot(), connection.clock.now()
-    begin = await snapshot.spelling(prefix_spellings(prefix), prefix=True)
-    async for trashed in list_trashed(connection.link, snapshot, begin, now=now):
+    contents, now = await connection.contents(), connection.clock.now()
+    begin = await contents.spelling(prefix_spellings(prefix), prefix=True)
+    async for trashed in list_trashed(connection.link, contents, begin, now=now, after=after):
         removed = trashed.removed
         yield TrashEntry(
             removed.version.key,
@@ -122,20 +129,21 @@ async def list_trash(connection: HomeConnection, prefix: str) -> AsyncIterator[T
 
 async def restore(connection: HomeConnection, key: str, *, version: str | None, to: str | None) -> StoredFile:
     """Bring a removed version back, under its key or another."""
-    snapshot, files = await connection.snapshot(), connection.files()
-    found = await snapshot.spelling(spellings(key))
-    removed = pick_removed(await snapshot.look_up(found), version)
+    contents, files = await connection.contents(), connection.files()
+    found = await contents.spelling(spellings(key))
+    removed = pick_removed(await contents.look_up(found), version)
     await files.catalog.release_stale()
     [stored] = await files.restorer.restore([RestoreRequest(removed, found if to is None else check_new_key(to))])
     return stored_file_of(stored)
 
 
-async def wait_for_copies(connection: HomeConnection, keys: Sequence[str], timeout: float | None) -> int:
+async def wait_for_copies(connection: HomeConnection, keys: Sequence[str], timeout: float | str | None) -> int:
     """Wait until these files, or all that this home stored, have their copies; return how many lack some."""
-    snapshot = await connection.snapshot() if keys else None
-    waiting = [] if snapshot is None else [(await find_view(snapshot, spellings(key))).versions[0] for key in keys]
+    seconds = parse_duration(timeout) if isinstance(timeout, str) else timeout
+    contents = await connection.contents() if keys else None
+    waiting = [] if contents is None else [(await find_view(contents, spellings(key))).versions[0] for key in keys]
     short = 0
-    async for _ in looks(timeout):
+    async for _ in looks(seconds):
         if keys:
             found = await find_copies(connection.link, waiting, home=connection.home.node)
             waiting = [copies.version for copies in found if copies.under_replicated]
@@ -155,7 +163,7 @@ async def verify(connection: HomeConnection, key: str, *, deep: bool = False, re
         if found.missing and found.key and len(lacking) < _NAMED_MAX:
             lacking[found.key] = None
 
-    snapshot = await connection.snapshot()
-    report = await verify_copies(connection.link, snapshot, key, deep=deep, repair=repair, tell=tell)
+    contents = await connection.contents()
+    report = await verify_copies(connection.link, contents, key, deep=deep, repair=repair, tell=tell)
     counts = (report.files, report.blocks, report.missing, report.corrupt, report.repaired, report.lost)
     return Verification(*counts, tuple(lacking))

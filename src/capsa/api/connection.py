@@ -10,10 +10,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
 
+from capsa.api.renewing import Renewals
+from capsa.api.room import Room
 from capsa.api.running_node import RETRY_SECONDS, START_SECONDS, join_node, link_to_node
+from capsa.client.contents import Contents
+from capsa.client.current import CurrentContents, Owner, read_contents
 from capsa.client.link import PATIENCE_SECONDS, HomeLink
-from capsa.client.snapshot import Owner, Snapshot, take_snapshot
+from capsa.core.catalog.pages import Page
 from capsa.core.commands import Greet, Greeted
+from capsa.core.ids import BlockId
 from capsa.core.keys import OwnerKeys
 from capsa.errors import HomeInUseError, RefusedError, leading
 from capsa.net.session import Session
@@ -23,6 +28,8 @@ from capsa.node.runtime import SystemClock, SystemEntropy, ThreadWorkers
 if TYPE_CHECKING:
     from capsa.client.files import Files
     from capsa.client.gets.reading import Reader
+    from capsa.client.recording import Recorder
+    from capsa.client.snapshots.reading import Snapshot
 
 SETTLE_SECONDS: Final = 5.0
 """How long a program that runs without a node looks for members first."""
@@ -45,6 +52,14 @@ class HomeConnection:
     entropy: SystemEntropy = field(default_factory=SystemEntropy)
     file_workers: ThreadWorkers = field(default_factory=ThreadWorkers)
     """Those of open files: `workers` may wait for one of them, as when it is stored under another key."""
+    room: Room = field(default_factory=Room)
+    """What open files may hold in memory."""
+    pages: dict[BlockId, Page] = field(default_factory=dict, repr=False)
+    """The last pages of the catalog that were read. They hold keys of files: drop them with those of the owner."""
+    snapshots: dict[frozenset[object], list[Snapshot]] = field(default_factory=dict, repr=False)
+    """Those of the catalog that was read last, by the roots of its trees. They hold keys, too."""
+    past: Contents | None = field(default=None, repr=False)
+    """What a snapshot shows, to read files as they were then."""
 
     @property
     def keys(self) -> OwnerKeys:
@@ -56,9 +71,13 @@ class HomeConnection:
         """Return the owner whose catalog this home writes."""
         return Owner(self.keys, self.home.network, self.home.node, self.facts.copies)
 
-    async def snapshot(self) -> Snapshot:
+    async def contents(self) -> CurrentContents:
         """Read the catalog as it is now."""
-        return await take_snapshot(self.link, self.owner())
+        return await read_contents(self.link, self.owner(), lasting=self.pages)
+
+    async def shown(self) -> Contents:
+        """Read what is to be shown: what was stored at the time that was chosen, by default now."""
+        return self.past or await self.contents()
 
     def files(self) -> Files:
         """Return what puts files, and writes the catalog."""
@@ -113,12 +132,34 @@ async def connect_home(
                     keys = None if unlock is None else await unlock(home, link)
                     facts = facts if lasting else await _settled(link, facts, settle)
                     with closing(ThreadWorkers()) as file_workers:
-                        yield HomeConnection(home, link, facts, workers, keys, file_workers=file_workers)
+                        connection = HomeConnection(home, link, facts, workers, keys, file_workers=file_workers)
+                        async with renewing(connection):
+                            yield connection
                 finally:
                     link.close()
                     done.set()
         except BaseExceptionGroup as errors:
             raise leading(errors) from None
+
+
+@asynccontextmanager
+async def renewing(connection: HomeConnection) -> AsyncIterator[None]:
+    """Let others see what changes meanwhile in the folders that the owner publishes."""
+
+    async def renew(recorder: Recorder) -> None:
+        from capsa.api.publications import renew_publications  # here, since most commands only read
+
+        await renew_publications(connection, recorder)
+
+    renewals = Renewals(renew)
+    connection.link.on_recorded = renewals.recorded
+    running = asyncio.create_task(renewals.run())
+    try:
+        yield
+        await renewals.finish()
+    finally:
+        running.cancel()
+        await asyncio.wait([running])
 
 
 def is_read_only(home: Home) -> bool:
@@ -141,7 +182,9 @@ async def watch_node(
             joined[0].close()
         raise RefusedError("No node runs in this home.", "Start it with 'capsa up'.")
     with closing(link_to_node(home, joined[0])) as link, closing(ThreadWorkers()) as workers:
-        yield HomeConnection(home, link, joined[1], workers)
+        connection = HomeConnection(home, link, joined[1], workers)
+        async with renewing(connection):
+            yield connection
 
 
 async def _join_patiently(home: Home) -> tuple[Session, Greeted]:

@@ -64,20 +64,20 @@ async def open_file(connection: HomeConnection, what: str, version: str | None) 
     """Open a stored file for reading."""
     key, cap = await find_cap(connection, what, version)
     reader = connection.reader(listed=key is not None, workers=connection.file_workers)
-    return AsyncStoredFile(reader, await reader.open(cap))
+    return AsyncStoredFile(reader, await reader.open(cap), connection.room)
 
 
 async def get_folder(
     connection: HomeConnection, prefix: str, target: str | os.PathLike[str], *, overwrite: bool, progress: Progress
 ) -> AsyncIterator[FetchedFile | FailedFile]:
     """Fetch all that lies under a prefix into a folder; a file that fails does not stop the rest."""
-    snapshot = await connection.snapshot()
-    selection = Selection(await snapshot.spelling(Selection.spellings(prefix)))
+    contents = await connection.shown()
+    selection = Selection(await contents.spelling(Selection.spellings(prefix)))
     done: asyncio.Queue[Restored | None] = asyncio.Queue()
     order = Order(selection, Path(target), overwrite, done.put_nowait, progress)
     restorer = Restorer(connection.link, workers=connection.workers)
     # No task group: the caller may take each item in a task of its own.
-    restoring = asyncio.create_task(restorer.restore(partial(selected, snapshot, selection), order))
+    restoring = asyncio.create_task(restorer.restore(partial(selected, contents, selection), order))
     restoring.add_done_callback(lambda _: done.put_nowait(None))
     found = False
     try:

@@ -31,7 +31,7 @@ async def predict(connection: HomeConnection, names: Iterable[str]) -> Loss:
         return not left.durable and (all_answer or left.version.dot.device == home)
 
     files = gone = one_copy = fewer = unknown = 0
-    async for left in each_copies(link, await connection.snapshot(), home=home, without=lost):
+    async for left in each_copies(link, await connection.contents(), home=home, without=lost):
         files += 1
         if left.present:
             one_copy += left.durable == 1

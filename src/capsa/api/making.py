@@ -30,7 +30,7 @@ from capsa.core.keystore import SALT_SIZE, SealedKeystore
 from capsa.core.passphrases import check_new_passphrase
 from capsa.core.signing import encode_signed
 from capsa.core.times import rfc3339
-from capsa.errors import RefusedError, UnreachableError
+from capsa.errors import RefusedError, UnreachableError, UsageError
 from capsa.node.home import Credentials, Home, HomeContents
 from capsa.node.runtime import SystemClock, SystemEntropy
 
@@ -83,14 +83,20 @@ def join(
 
 
 def recover(
-    phrase: str, card: str, home: str | os.PathLike[str] | None = None, *, passphrase: str | None = None
+    phrase: str,
+    card: str,
+    home: str | os.PathLike[str] | None = None,
+    *,
+    name: str = "",
+    passphrase: str | None = None,
 ) -> RecoveredHome:
     """Make a further home of an owner, from the recovery words and a contact card or an invite, with all their files.
 
-    A repeat in the same folder asks all members again.
+    `name` is what others see of this computer; without one, that is its owner's. A repeat in the same folder asks all
+    members again.
     """
     contact = parse_card_or_invite(card)
-    new = Newcomer.make("", passphrase, entropy=read_phrase(phrase))
+    new = Newcomer.make(name, passphrase, entropy=read_phrase(phrase))
     made, recovered = _run(recover_home(home_folder(home), new, contact))
     ids = (format_id(made.owner), format_id(made.network), format_id(made.node))
     return RecoveredHome(str(made.root), *ids, recovered.keys, recovered.answered, recovered.others)
@@ -123,6 +129,8 @@ class Newcomer:
 
         Raises `UsageError` on a name or a passphrase that is unfit.
         """
+        if name == statements.CHAIN_NAME:
+            raise UsageError("This name cannot be used.", "Choose another one.")
         if passphrase is not None:
             check_new_passphrase(passphrase)
         random = SystemEntropy()
@@ -259,7 +267,7 @@ async def recover_home(root: Path, new: Newcomer, card: ContactCard) -> tuple[Ho
                 raise UnreachableError(
                     "No member of the network answers at the addresses on this card.",
                     "Try again when one is online, or ask any member for a new card ('capsa card'), and give it as "
-                    "CARD.",
+                    f"CARD.{'' if fresh else ' If this computer was revoked, choose a new folder with --home.'}",
                 )
             met = True  # from now on the home is good for something
             return connection.home, recovered

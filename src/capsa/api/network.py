@@ -7,7 +7,10 @@ from collections.abc import AsyncIterator
 
 from capsa.api import node_status
 from capsa.api.connection import HomeConnection
-from capsa.api.results import Balance, Event, Invitation, OwnerBalance, Peer, Status, moment, offline_of, peer_of
+from capsa.api.own_status import ask_status
+from capsa.api.results import Balance, Event, Invitation, OwnerBalance, Peer, moment, peer_of
+from capsa.api.rotating import newest_secret
+from capsa.client.current import ask_heads
 from capsa.core import statements
 from capsa.core.cards import Contact, ContactCard, Invite, format_invite, make_card
 from capsa.core.ids import format_id
@@ -18,29 +21,6 @@ from capsa.core.signing import decode_signed
 from capsa.errors import RefusedError
 
 _SEED_SIZE = 32
-
-
-async def ask_status(connection: HomeConnection) -> Status:
-    """Return the health and the figures of this computer's node."""
-    told = await node_status.ask_status(connection.link)
-    now, home = connection.clock.now(), connection.home
-    health, reasons = node_status.judge_health(told)
-    return Status(
-        node=format_id(home.node),
-        owner=format_id(home.owner),
-        network=format_id(home.network),
-        running=told.serving,
-        admitted=told.admitted,
-        health=health,
-        reasons=tuple(reasons),
-        blocks=told.blocks,
-        bytes=told.size_bytes,
-        underreplicated=told.underreplicated,
-        offline=tuple(offline_of(line, format_id(line.node), now) for line in told.away),
-        alive=told.alive,
-        suspect=told.suspect,
-        gone=told.gone,
-    )
 
 
 async def ask_peers(connection: HomeConnection) -> list[Peer]:
@@ -62,13 +42,21 @@ async def ask_balance(connection: HomeConnection) -> Balance:
     )
 
 
-async def watch(connection: HomeConnection, interval: float) -> AsyncIterator[Event]:
-    """Report what changes from now on: nodes that come and go, missing copies, the health of this node."""
+async def watch(connection: HomeConnection, interval: float, *, begin: bool) -> AsyncIterator[Event]:
+    """Report what changes from now on: files, nodes that come and go, missing copies, the health of this node.
+
+    To `begin`, the first event is `status`, with the health as it is.
+    """
     states = {peer.node: peer.state for peer in await ask_peers(connection)}
-    before = await ask_status(connection)
+    before, heads = await ask_status(connection), await ask_heads(connection.link)
+    if begin:
+        yield Event("status", moment(connection.clock.now()), state=before.health)
     while True:
         await asyncio.sleep(interval)
         at = moment(connection.clock.now())
+        if (found := await ask_heads(connection.link)) != heads:
+            heads = found
+            yield Event("files", at)
         for peer in await ask_peers(connection):
             if states.get(peer.node) != peer.state:
                 states[peer.node] = peer.state
@@ -85,7 +73,7 @@ async def make_contact_card(connection: HomeConnection) -> ContactCard:
     """Return the network's contact card, as this home's node knows the network now."""
     told = await connection.link.ask(Contacts(), ContactsReply)
     contacts = tuple(Contact(line.node, line.owner, line.addresses) for line in told.contacts)
-    return make_card(decode_signed(told.founding), connection.home.secret(), contacts)
+    return make_card(decode_signed(told.founding), await newest_secret(connection), contacts)
 
 
 async def make_invite(connection: HomeConnection, seconds: int) -> tuple[Invitation, ContactCard]:

@@ -20,6 +20,7 @@ AwayLine: TypeAlias = q.AwayLine
 ShortLine: TypeAlias = q.ShortLine
 NodeTransfers: TypeAlias = q.NodeTransfers
 NamedNode: TypeAlias = q.NamedNode
+SlowedOwner: TypeAlias = q.SlowedOwner
 
 
 _LOOK_SECONDS: Final = 0.2
@@ -39,7 +40,11 @@ async def ask_care(link: HomeLink) -> NodeCare:
 
 async def ask_peers(link: HomeLink) -> Sequence[PeerLine]:
     """Return the nodes that it knows: itself first if it listens, the others by name."""
-    nodes = (await link.ask(q.Peers(), q.PeersReply)).nodes
+    reply = await link.ask(q.Peers(), q.PeersReply)
+    nodes = [*reply.nodes]
+    while reply.more and reply.nodes:
+        reply = await link.ask(q.Peers(after=nodes[-1].node), q.PeersReply)
+        nodes += reply.nodes
     return (*nodes[:1], *sorted(nodes[1:], key=lambda line: (line.name.casefold(), line.node)))
 
 
@@ -70,17 +75,25 @@ async def looks(timeout: float | None) -> AsyncIterator[bool]:
     yield True
 
 
-def judge_health(told: NodeStatus) -> tuple[str, list[str]]:
-    """Return `ok`, `degraded` or `alone`, and the reasons in words."""
+def find_troubles(told: NodeStatus) -> list[str]:
+    """Return what keeps this computer from storing anything new, in words."""
     reasons = []
     if told.duplicate:
         reasons.append("another process uses a copy of this home: neither stores anything new (see 'capsa doctor')")
+    if told.left:
+        reasons.append("this computer has left the network: nothing new is stored from it")
     if not told.admitted:
         reasons.append("not admitted to the network yet")
     if told.failure:
         reasons.append("the disk failed, so nothing new is stored: check it, restart the node")
     if told.full:
         reasons.append("the disk is full: nothing new is stored on it")
+    return reasons
+
+
+def judge_health(told: NodeStatus) -> tuple[str, list[str]]:
+    """Return `ok`, `degraded` or `alone`, and the reasons in words."""
+    reasons = find_troubles(told)
     if told.underreplicated:
         reasons.append("some data lacks copies")
         if told.refusing:
@@ -96,15 +109,23 @@ def judge_health(told: NodeStatus) -> tuple[str, list[str]]:
         reasons.append(
             f"{count_of(told.alarms, 'invite was', 'invites were')} used by several people (see 'capsa doctor')"
         )
-    if told.forks:
-        devices = count_of(told.forks, "device")
+    if told.flooding:
+        reasons.append(f"{count_of(len(told.flooding), 'member')} may be flooding the network (see 'capsa doctor')")
+    if told.slowed:
+        members = count_of(len(told.slowed), "member asks", "members ask")
+        reasons.append(f"{members} too much of this computer (see 'capsa doctor')")
+    own_fork = bool(told.forks and told.joining)
+    if own_fork:
+        reasons.append("two copies of this home were in use: the next 'capsa put' joins what both stored")
+    if told.forks > own_fork:
+        devices = count_of(told.forks - own_fork, "device")
         reasons.append(f"the keys of {devices} may be in use in two places (see 'capsa doctor')")
     if not told.alive:
         return "alone", [*reasons, "no other node answers: new files are stored on this computer only"]
     if told.vanished:
         others = told.alive + told.suspect + told.gone
         reasons.append(f"{told.vanished} of {others} other nodes went off at once, or this computer is cut off")
-    elif told.suspect or told.gone:
-        silent = count_of(told.suspect + told.gone, "other node does", "other nodes do")
+    elif (missed := told.suspect + told.gone - told.announced) > 0:
+        silent = count_of(missed, "other node does", "other nodes do")
         reasons.append(f"{silent} not answer")
     return ("degraded" if reasons else "ok"), reasons

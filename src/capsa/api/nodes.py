@@ -14,6 +14,9 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 from msgspec.structs import replace
 
 from capsa.api.addresses import WILDCARDS, advertised_addresses, listen_addresses, peer_addresses
+from capsa.api.browsers.listening import tell_address
+from capsa.api.builds import this_build
+from capsa.api.diary import logged_life
 from capsa.api.homes import home_folder
 from capsa.api.running_node import RETRY_SECONDS, join_node
 from capsa.api.settings import HomeSettings, check_relay, read_settings
@@ -62,6 +65,8 @@ LOCK_SECONDS: Final = 10.0
 
 Face: TypeAlias = Callable[["AsyncClient"], Awaitable[None]]
 """Something that shows a home, such as a web page: it runs as long as the node."""
+Beside: TypeAlias = Callable[[], Awaitable[None]]
+"""A task that runs beside a node: from when that is ready until it is to end."""
 
 
 async def run_node(
@@ -100,35 +105,20 @@ async def run_node(
         limit_download=_rate_limit(limit_download),
         lan=lan,
     )
-    while await _run_shown(root, completed(given, root), faces, ready):
+    tell_address(root, "")  # this node has no page
+    beside = [_shown(face, root) for face in faces]
+    while await run_home(root, completed(given, root), lambda is_ready: ready(is_ready.listen), beside=beside):
         pass
 
 
-async def _run_shown(
-    root: Path, settings: HomeSettings, faces: Sequence[Face], ready: Callable[[Sequence[str]], None]
-) -> bool:
-    """Run the node with its faces; return whether both are to start again."""
-    shown: list[asyncio.Task[None]] = []
-
-    async def show(face: Face) -> None:
+def _shown(face: Face, root: Path) -> Beside:
+    async def show() -> None:
         from capsa.api.async_client import AsyncClient  # here, since `capsa up` shows no faces
 
         async with AsyncClient(root) as client:
             await face(client)
 
-    try:
-        async with asyncio.TaskGroup() as group:
-
-            def begin(is_ready: Ready) -> None:
-                ready(is_ready.listen)
-                shown.extend(group.create_task(show(face)) for face in faces)
-
-            again = await run_home(root, settings, begin)
-            for task in shown:
-                task.cancel()
-    except BaseExceptionGroup as errors:
-        raise leading(errors) from None
-    return again
+    return show
 
 
 def _rate_limit(limit: int | str | None) -> int | None:
@@ -151,29 +141,62 @@ async def run_home(
     ready: Callable[[Ready], None],
     waiting: Callable[[HomeInUseError], None] = lambda _: None,
     *,
+    beside: Sequence[Beside] = (),
+    asked: Callable[[bool], None] = lambda again: None,
     until_exit: bool = False,
 ) -> bool:
     """Run the home's node with `completed` settings until cancelled, or the owner's request; both end it in order.
 
-    Return whether it is to start again.
+    Return whether it is to start again; `asked` is told so when the owner asks for the end. An error of what runs
+    `beside` it ends the node, and is raised. The folders that the settings name are kept meanwhile.
 
     Waits `LOCK_SECONDS` for a program that holds the home, and tells `waiting` so once; `HomeInUseError` after that.
     With `until_exit`, the home stays locked until the process ends.
     """
     home = Home.open(root)
     workers = ThreadWorkers()
+    if settings.keep:
+        from capsa.api.keeping.keeper import Keeper  # here, since most nodes keep none
+
+        beside = (*beside, Keeper(root, settings.keep, workers, forget=settings.forget).run)
+    if settings.on_problem:
+        from capsa.api.keeping.alarms import Alarms
+
+        beside = (*beside, Alarms(root, settings.on_problem, workers).run)
     try:
         async with _locked(home, waiting, until_exit=until_exit):
-            return await _run_until_asked(make_node(home, workers, settings), ready)
+            node = make_node(home, workers, settings)
+            async with logged_life(node.look) as life:
+                again = await _run_until_asked(node, life.began(ready, settings.capacity), beside, asked)
+                life.asked(again=again)
+                return again
     finally:
         workers.close()
 
 
-async def _run_until_asked(node: Node, ready: Callable[[Ready], None]) -> bool:
+async def _run_until_asked(
+    node: Node, ready: Callable[[Ready], None], beside: Sequence[Beside], asked: Callable[[bool], None]
+) -> bool:
+    async def run(one: Beside) -> None:
+        await one()
+
+    others: list[asyncio.Task[None]] = []
+
+    def begin(is_ready: Ready) -> None:
+        ready(is_ready)
+        others.extend(group.create_task(run(one)) for one in beside)
+
     try:
         async with asyncio.TaskGroup() as group:
-            running = group.create_task(node.run(ready))
-            again = await node.ending.asked()
+            running = group.create_task(node.run(begin))
+            try:
+                again = await node.ending.asked()
+                asked(again)
+            finally:  # they use the node, and end first
+                for task in others:
+                    task.cancel()
+                if others:
+                    await asyncio.wait(others)
             running.cancel()
     except BaseExceptionGroup as errors:
         raise leading(errors) from None
@@ -240,10 +263,12 @@ def make_node(
         hosts=own_hosts,
         advertise=settings.advertise,
         bootstrap=tuple(dict.fromkeys((*(settings.peers or ()), *credentials.addresses))),
+        named=settings.peers or (),
         capacity=settings.capacity or 0,
         owner_limit=limit_in_bytes(settings.owner_limit, settings.capacity or 0),
         zone=settings.zone or "",
         relay=RELAY if settings.relay is None else settings.relay,
+        version=str(this_build()) if serving else "",
         serving=serving,
         read_only=read_only,
         control=home.socket,
@@ -264,7 +289,7 @@ def make_node(
     discovery = None
     if settings.lan:
         check_installed()
-        discovery = LanDiscovery(home.secret(), clock=SystemClock(), entropy=SystemEntropy())
+        discovery = LanDiscovery(clock=SystemClock(), entropy=SystemEntropy())
     return Node(
         config,
         disk=disk,
@@ -279,6 +304,17 @@ def make_node(
 def default_listen() -> str:
     """Return where a node listens unless told otherwise: on all interfaces, by IPv6 only where there is no IPv4."""
     return DEFAULT_LISTEN if any(":" not in host for host in own_hosts()) else f"tcp://[{WILDCARDS[1]}]:{PORT}"
+
+
+def free_listen() -> str:
+    """Return where the node of a new home can listen: at the usual port, or at another if a program has that."""
+    address = default_listen()
+    host = address.removeprefix("tcp://").rpartition(":")[0]
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    for port in (PORT, 0):
+        with suppress(OSError), socket.create_server((host.strip("[]"), port), family=family) as found:
+            return f"tcp://{host}:{found.getsockname()[1]}"
+    return address
 
 
 def own_hosts() -> tuple[str, ...]:

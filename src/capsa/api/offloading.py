@@ -30,16 +30,16 @@ async def offload_each(
         raise UsageError("A key is empty.", "Write . after -r for everything.")
     if any(looks_like_cap(key) for key in keys):  # a secret: it is not repeated
         raise UsageError("This is a cap, but a key is needed.", "See 'capsa ls' for the keys.")
-    snapshot = await connection.snapshot()
+    contents = await connection.contents()
     offloader = FileOffloader(
-        connection.link, snapshot, home=connection.home.node, undo=undo, dry_run=dry_run, progress=progress
+        connection.link, contents, home=connection.home.node, undo=undo, dry_run=dry_run, progress=progress
     )
     if not recursive:
-        async for outcome in offloader.offload([await snapshot.spelling(spellings(key)) for key in keys]):
+        async for outcome in offloader.offload([await contents.spelling(spellings(key)) for key in keys]):
             yield outcome
         return
     for prefix in dict.fromkeys(keys):
-        selection, found = Selection(await snapshot.spelling(Selection.spellings(prefix))), False
+        selection, found = Selection(await contents.spelling(Selection.spellings(prefix))), False
         async for outcome in offloader.offload_under(selection):
             found = True
             yield outcome

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Collection, Iterator
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator
 from functools import partial
 from typing import Final, TypeAlias
 
@@ -15,6 +15,7 @@ from capsa.api.sources import PutSources
 from capsa.client.files import Files
 from capsa.client.puts.changes import What
 from capsa.client.puts.jobs import Job, Preview, Progress, PutOptions, Stored
+from capsa.client.puts.origins import OriginNotes
 from capsa.client.puts.sources import Source
 from capsa.client.puts.walk import Skipped
 from capsa.client.removal import Removed
@@ -44,11 +45,12 @@ class PutRun:
         self._again: list[Job] = []
         self._folders: set[str] = set()
         """Folders with files, of which only time and permissions are on their way."""
+        self.origins = OriginNotes()
 
     async def put(self, files: Files, progress: Progress) -> AsyncIterator[Outcome]:
         """Store everything, telling of each file when it is durable and recorded; raises as `Files.put`."""
         way = self._way(files)
-        async for found in files.put(self._jobs(), self._options, progress=progress):
+        async for found in self._put(files, self._jobs(), progress):
             while self._aside:
                 yield self._aside.popleft()
             error = await way.left_of(found.key, found.error, of_folder=found.key in self._folders)
@@ -59,13 +61,24 @@ class PutRun:
         while self._aside:
             yield self._aside.popleft()
         if again := way.keys:
-            async for stored in files.put(self._jobs_of(again), self._options, progress=progress):
+            async for stored in self._put(files, self._jobs_of(again), progress):
                 if self._is_told(stored) and not self._takes_again(stored):
                     yield stored
         if self._again:
             jobs = (self._watched(replace(job, size=None, fingerprint=None)) for job in self._again)
-            async for stored in files.put(jobs, self._options, progress=progress):
+            async for stored in self._put(files, jobs, progress):
                 yield stored
+
+    async def _put(self, files: Files, jobs: Iterable[Job], progress: Progress) -> AsyncIterator[Stored]:
+        """Store files, and have the home remember where they were found."""
+        async for stored in files.put(map(self._expected, jobs), self._options, progress=progress):
+            await self.origins.note(stored, files.journal)
+            yield stored
+        await self.origins.flush(files.journal)
+
+    def _expected(self, job: Job) -> Job:
+        self.origins.expect(job)
+        return job
 
     async def preview(self, files: Files) -> AsyncIterator[Preview | Outcome]:
         """Report what `put` would do, without doing it."""

@@ -21,7 +21,7 @@ _DATABASES: Final = ("state.db", "store/index.db")
 _ADDED: Final = ("", "-wal")
 """What SQLite calls the files of a database that hold its content."""
 _SEGMENTS: Final = "store/segments"
-_AS_THEY_ARE: Final = ("home.json", "papers", "keys", "capsa.toml")
+_AS_THEY_ARE: Final = ("home.json", "papers", "keys", "capsa.toml", "names")
 
 
 @contextmanager

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from capsa.client.catalog import ClashError
 from capsa.client.removal import Removed, Remover
-from capsa.core.names import SEPARATOR
+from capsa.core.names import SEPARATOR, folders_of
 from capsa.core.restore import Selection
 from capsa.errors import CapsaError, NotFoundError
 
@@ -34,9 +34,10 @@ class WayMaker:
 
     @property
     def keys(self) -> set[str]:
-        """Return the keys to put again."""
+        """Return the keys to put again, with the folders above: they may have been without files for a moment."""
         made = {place for place, error in self._tried.items() if error is None}
-        return self._files | {folder for place, folder in self._folders if place in made}
+        above = {folder for place in made for folder in folders_of(place)}
+        return self._files | above | {folder for place, folder in self._folders if place in made}
 
     async def left_of(self, key: str, error: CapsaError | None, *, of_folder: bool = False) -> CapsaError | None:
         """Return why a file still cannot be stored, after other keys made way for it; None if it can.

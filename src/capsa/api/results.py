@@ -8,6 +8,7 @@ from msgspec import Struct, field
 
 from capsa.client.copies import VersionCopies
 from capsa.client.puts.jobs import Stored
+from capsa.client.versions import version_id
 from capsa.core.caps import format_cap
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.ids import format_id
@@ -33,7 +34,7 @@ class File(Struct, frozen=True):
 
     `size` in bytes. `cap` is a secret that lets anybody read this version; it is left out of the representation.
     `copies` is None where this computer's node does not know: another device stored the file. If it is `offloaded`, all
-    copies are on other computers.
+    copies are on other computers. `version` is the permanent id of this version.
     """
 
     key: str
@@ -45,9 +46,18 @@ class File(Struct, frozen=True):
     retain_until: datetime | None = None
     copies: Copies | None = None
     offloaded: bool = False
+    version: str = ""
 
     def __repr__(self) -> str:
         return f"File(key={self.key!r}, kind={self.kind!r}, size={self.size})"
+
+
+class Listing(Struct, frozen=True):
+    """A part of a listing: files, and folders that stand for all below them; `next` is where it goes on, if it does."""
+
+    files: tuple[File, ...]
+    folders: tuple[str, ...]
+    next: str | None = None
 
 
 class Version(Struct, frozen=True):
@@ -63,7 +73,7 @@ class StoredFile(Struct, frozen=True):
     """What became of a file that was put.
 
     `unchanged`: the key held these bytes already. `new_bytes` were new to this computer's node. `growing`: the file
-    grew meanwhile, and is stored up to the size that it had at first.
+    grew meanwhile, and is stored up to the size that it had at first. `version` is the permanent id of this version.
     """
 
     key: str
@@ -76,6 +86,7 @@ class StoredFile(Struct, frozen=True):
     retain_until: datetime | None = None
     growing: bool = False
     metadata_changed: bool = False
+    version: str = ""
 
     def __repr__(self) -> str:
         return f"StoredFile(key={self.key!r}, size={self.size}, unchanged={self.unchanged}, copies={self.copies!r})"
@@ -161,27 +172,25 @@ class NodeOffline(Struct, frozen=True):
     seen: datetime | None
 
 
-class Status(Struct, frozen=True):
-    """This computer's node: `health` is ok, degraded or alone, and `reasons` say why it is not ok."""
+class KeptFolder(Struct, frozen=True):
+    """A folder that the node keeps by itself under `key`: when it was stored `last`, and when it is `due` again.
 
-    node: str
-    owner: str
-    network: str
-    running: bool
-    admitted: bool
-    health: str
-    reasons: tuple[str, ...]
-    blocks: int
-    bytes: int
-    underreplicated: int
-    offline: tuple[NodeOffline, ...]
-    alive: int
-    suspect: int
-    gone: int
+    `failed` files could not be stored then. `problem` says why it could not be stored since.
+    """
+
+    folder: str
+    key: str
+    last: datetime | None
+    due: datetime | None
+    failed: int
+    problem: str
 
 
 class Peer(Struct, frozen=True):
-    """A node of the network; `state` is alive, suspect or gone, `free` and `capacity` are bytes."""
+    """A node of the network; `state` is alive, suspect or gone, `free` and `capacity` are bytes.
+
+    `away_until` is when it will be back, by its own word; None if it announced no absence.
+    """
 
     node: str
     owner: str
@@ -192,6 +201,7 @@ class Peer(Struct, frozen=True):
     free: int
     capacity: int
     seen: datetime | None
+    away_until: datetime | None = None
 
 
 class OwnerBalance(Struct, frozen=True):
@@ -254,8 +264,19 @@ class Invitation(Struct, frozen=True):
         return f"Invitation(expires={self.expires!r})"
 
 
+class KeysState(Struct, frozen=True):
+    """Whether the owner's keys have a `passphrase`, and are open; `until` when, if the node keeps them so."""
+
+    passphrase: bool
+    unlocked: bool
+    until: datetime | None = None
+
+
 class Event(Struct, frozen=True):
-    """Something that changed: `kind` is `node` (its `state`), `copies` (`missing`: 0 when all exist) or `health`."""
+    """Something that changed: `kind` is `files` (list them again), `node`, `copies`, `health` or, at first, `status`.
+
+    `state` is that of the node, or the health; `missing` counts what lacks copies, and is 0 when all exist.
+    """
 
     kind: str
     at: datetime
@@ -313,6 +334,7 @@ def file_of(version: VersionEntry, copies: VersionCopies | None = None) -> File:
         moment_if(version.retain_until),
         Copies(copies.durable, copies.wanted, copies.offline) if copies is not None and copies.wanted else None,
         copies is not None and copies.offloaded,
+        version_id(version),
     )
 
 
@@ -332,6 +354,7 @@ def stored_file_of(stored: Stored) -> StoredFile:
         moment_if(stored.retain_until),
         stored.growing,
         stored.metadata_changed,
+        stored.version,
     )
 
 
@@ -352,4 +375,5 @@ def peer_of(line: PeerLine, now: float) -> Peer:
         line.free,
         line.capacity,
         moment(now - line.seen_seconds_ago) if line.seen_seconds_ago >= 0 else None,
+        moment_if(line.away_until),
     )

@@ -16,7 +16,11 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.api.addresses import NOWHERE, advertised_addresses, listen_addresses, peer_addresses
+from capsa.api.browsers.address import check_hosts, check_http_setting
+from capsa.api.keep_settings import parse_command, parse_folders, parse_keep_rules
+from capsa.api.settings_template import ABOUT, template
 from capsa.core.decoding import decode_text
+from capsa.core.keeping import FolderRule
 from capsa.core.owner_limit import parse_limit
 from capsa.core.quantities import (
     SIZE_MAX,
@@ -28,6 +32,7 @@ from capsa.core.quantities import (
     parse_size,
     show_seconds,
 )
+from capsa.core.snapshots.rules import KeepRules
 from capsa.core.statements import check_name
 from capsa.errors import UsageError, from_os_error
 from capsa.net.tls import TlsFiles
@@ -37,56 +42,17 @@ from capsa.stores.ownership import write_file
 SETTINGS_FILE: Final = "capsa.toml"
 _SIZE_MAX: Final = 64 * 1024
 _REMEDY: Final = "Correct the file, or remove it."
-_HEADER: Final = """\
-# The options of the last 'capsa up'. Options on the command line replace these.
-# Edit this file only while the node is stopped. Your comments stay. A missing setting has its default.
-"""
-_ABOUT: Final = {
-    "listen": ("addresses to listen on; [] means none, port 0 any free port", '["tcp://0.0.0.0:4747"]'),
-    "peers": ("addresses of members to connect to first, besides those in the invite or card", '["tcp://host:4747"]'),
-    "advertise": (
-        "addresses that others connect to, if not those of 'listen': a public name, or a router's\n"
-        "# forwarded port; [] means none",
-        '["tcp://home.example.net:4747"]',
-    ),
-    "capacity": ('most space for files of others: bytes, or a size such as "200GB"; 0 means none', '"200GB"'),
-    "zone": ("a place that may fail as a whole, such as a house", '"attic"'),
-    "segment_size": ("size of the files that hold the stored blocks; smaller ones suit a small disk", '"8MiB"'),
-    "preallocation": ("disk space that such a file reserves before it is needed; 0 means none", '"1MiB"'),
-    "care_rate": ("most data to read and write per second while freeing disk space", '"20MB"'),
-    "scrub": ("time in which everything stored here is read once, to find damage", '"30d"'),
-    "repair_after": ("time without an answer after which a node's copies are made on other nodes", '"12h"'),
-    "repair_share": ("most of the time that making lost copies again may use the network", '"20%"'),
-    "owner_limit": (
-        'most space for files of one other owner: a size, or a share of the capacity such as "25%"; "fair" means that\n'
-        "# heavy users get no more once space is scarce",
-        '"100GB"',
-    ),
-    "relay": (
-        "connections to pass on at once between members that cannot reach each other; each takes up to 2 MiB of\n"
-        "# memory; 0 means none",
-        "32",
-    ),
-    "limit_upload": ("most data a second to send to other nodes; 0 means no limit", '"2MB"'),
-    "limit_download": ("most data a second to receive from other nodes; 0 means no limit", '"50Mbit"'),
-    "lan": ("whether to find members in the local network, and to be found there, without an address", "true"),
-    "tls_certificate": (
-        "certificate (PEM) that this node shows at its wss://, https:// and grpcs:// addresses",
-        '"/etc/capsa/cert.pem"',
-    ),
-    "tls_key": ("key (PEM) of that certificate, if it is in another file", '"/etc/capsa/key.pem"'),
-    "tls_authorities": (
-        "certificates (PEM) to trust at wss://, https:// and grpcs:// addresses, besides the system's",
-        '"/etc/capsa/ca.pem"',
-    ),
-}
-"""For each setting what it is for, and an example."""
+_OPTIONS: Final = tuple(name for name in ABOUT if name not in {"keep", "forget"})
+"""The settings that are written; people alone write the others."""
 
 _SEGMENT_SIZES: Final = (64 * 1024, 4 * 1024**3)
 _CARE_RATES: Final = (64 * 1024, 1024**4)
 _SCRUB_SECONDS: Final = (86400, 3650 * 86400)
 _RELAY_MAX: Final = 1000
 _REPAIR_SECONDS: Final = (1, 3650 * 86400)
+_LOG_SIZES: Final = (10_000, 10**9)
+_LOG_FILES: Final = (2, 100)
+LOG_FORMATS: Final = ("text", "json")
 
 _WORD_QUOTES: Final = " \t\r“”„«»"
 """What may surround a value that was copied from a word processor."""
@@ -96,7 +62,7 @@ class HomeSettings(Struct, frozen=True):
     """The settings of a home; None where one was never given.
 
     Sizes in bytes, `care_rate` and the `limit_`s in bytes a second, `scrub` and `repair_after` in seconds,
-    `repair_share` in percent.
+    `repair_share` in percent. `log_file` is an absolute path, or empty for none.
     `owner_limit` is a number of bytes, or a text as `parse_limit` returns it.
     """
 
@@ -116,9 +82,18 @@ class HomeSettings(Struct, frozen=True):
     limit_upload: int | None = None
     limit_download: int | None = None
     lan: bool | None = None
+    http: str | None = None
+    http_hosts: tuple[str, ...] | None = None
+    log: str | None = None
+    log_file: str | None = None
+    log_size: int | None = None
+    log_files: int | None = None
     tls_certificate: str | None = None
     tls_key: str | None = None
     tls_authorities: str | None = None
+    on_problem: tuple[str, ...] | None = None
+    keep: tuple[FolderRule, ...] | None = None
+    forget: KeepRules | None = None
 
     @property
     def tls(self) -> TlsFiles:
@@ -139,11 +114,11 @@ def write_settings(root: Path, settings: HomeSettings) -> None:
     text = _read(path)
     before = HomeSettings() if text is None else _parse(text, path)
     changed = {
-        name: value for name in _NAMES if (value := getattr(settings, name)) not in {None, getattr(before, name)}
+        name: value for name in _OPTIONS if (value := getattr(settings, name)) not in {None, getattr(before, name)}
     }
     if changed or text is None:
         try:
-            write_file(path.resolve(), _revised(_template() if text is None else text, changed).encode())
+            write_file(path.resolve(), _revised(template() if text is None else text, changed).encode())
         except OSError as error:
             raise from_os_error(error, f"{path} cannot be written") from None
 
@@ -162,18 +137,14 @@ def _read(path: Path) -> str | None:
     return decode_text(data, str(path))
 
 
-def _template() -> str:
-    """Return a file that sets nothing, and explains each setting with an example."""
-    return _HEADER + "".join(f"\n# {about}\n# {name} = {example}\n" for name, (about, example) in _ABOUT.items())
-
-
 def _revised(text: str, changed: Mapping[str, object]) -> str:
     """Return the text with these settings changed, each in place of its old value or of our example."""
     import tomlkit  # takes 12 ms, and is needed only when an option changes
 
     for name in changed.keys() - tomllib.loads(text).keys():
-        example = f"{name} = {_ABOUT[name][1]}\n"
-        text = text.replace(f"\n# {example}", f"\n{example}", 1)
+        example = f"{name} = {ABOUT[name][1]}\n"
+        revised = text.replace(f"\n# {example}", f"\n{example}", 1)
+        text = revised if name in tomllib.loads(revised) else text  # else it would belong to a folder that is kept
     document = tomlkit.parse(text)
     document.update(changed)
     return document.as_string()
@@ -207,9 +178,18 @@ def _parse(text: str, path: Path) -> HomeSettings:
         limit_upload=_rate_limit(values, "limit_upload", path),
         limit_download=_rate_limit(values, "limit_download", path),
         lan=_switch(values, "lan", path),
+        http=check_http_setting(values.get("http"), path),
+        http_hosts=check_hosts(values.get("http_hosts"), path),
+        log=_log_format(values, path),
+        log_file="" if values.get("log_file") in (NOWHERE, "") else _file(values, "log_file", path),
+        log_size=_size(values, "log_size", path, _LOG_SIZES),
+        log_files=_log_files(values, path),
         tls_certificate=_file(values, "tls_certificate", path),
         tls_key=_file(values, "tls_key", path),
         tls_authorities=_file(values, "tls_authorities", path),
+        on_problem=parse_command(values.get("on_problem"), path),
+        keep=parse_folders(values.get("keep"), path),
+        forget=parse_keep_rules(values.get("forget"), path),
     )
 
 
@@ -320,6 +300,20 @@ def _switch(values: Mapping[str, object], name: str, path: Path) -> bool | None:
     return value
 
 
+def _log_format(values: Mapping[str, object], path: Path) -> str | None:
+    value = values.get("log")
+    if value is not None and value not in LOG_FORMATS:
+        raise UsageError(f"log in {path} is neither {' nor '.join(LOG_FORMATS)}.", _example("log"))
+    return None if value is None else str(value)
+
+
+def _log_files(values: Mapping[str, object], path: Path) -> int | None:
+    value = _number(values, "log_files", path, parse_count, "a whole number")
+    if value is not None and not _LOG_FILES[0] <= value <= _LOG_FILES[1]:
+        raise UsageError(f"log_files in {path} is out of range.", f"Give {_LOG_FILES[0]} to {_LOG_FILES[1]}.")
+    return value
+
+
 def _rate_limit(values: Mapping[str, object], name: str, path: Path) -> int | None:
     value = _number(values, name, path, parse_rate_limit, "a rate")
     try:
@@ -341,4 +335,4 @@ def _number(values: Mapping[str, object], name: str, path: Path, parse: Callable
 
 
 def _example(name: str) -> str:
-    return f"Write it like {name} = {_ABOUT[name][1]}."
+    return f"Write it like {name} = {ABOUT[name][1]}."

@@ -40,6 +40,11 @@ class PutSources(Struct, frozen=True):
             return None
         return sum(_size_of(path) for path in self.paths)
 
+    @property
+    def keys(self) -> list[str]:
+        """Return the keys of the paths, which those in folders begin with; an empty one stands for everything."""
+        return [key_of(path) if self.key is None else self.key for path in self.paths]
+
     def find(self) -> Iterator[Found]:
         """Yield all files to put, finding each when it is asked for."""
         yield from self.streams
@@ -58,14 +63,14 @@ class PutSources(Struct, frozen=True):
     def _found(self, path: str) -> Iterator[Found]:
         key = key_of(path) if self.key is None else self.key
         if is_folder(path):
-            yield from walk(path, key, self.exclusions.of(path), borders=self._borders_of(Path(path)))
+            yield from walk(path, key, self.exclusions.of(path), borders=self.borders_of(Path(path)))
         elif (found := _status(path)) is not None and found.st_dev in self.borders.made_up:
             hint = f"Store its present content through stdin: capsa put - --as {key} < {path}"
             raise RefusedError(f"{shown(path)} is a virtual file of the kernel, without a size.", hint)
         else:
             yield job_of(path, key)
 
-    def _borders_of(self, folder: Path) -> Borders:
+    def borders_of(self, folder: Path) -> Borders:
         """Return the borders of the folder's tree.
 
         Raises `RefusedError` for what the kernel makes up, and for a home of capsa with what lies in it: storing makes

@@ -5,27 +5,42 @@ from __future__ import annotations
 import io
 import math
 import os
-from collections.abc import AsyncIterator, Callable, Sequence
-from datetime import datetime, timedelta
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import BinaryIO, Final, TypeAlias, TypedDict
 
+from msgspec import Struct
+from msgspec.structs import replace as replace_options
+
+from capsa.api.arriving import arriving
 from capsa.api.connection import HomeConnection
 from capsa.api.put_run import PutRun
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, stored_file_of
 from capsa.api.sources import PutSources, homes_at, is_folder, job_of, key_of
+from capsa.client.catalog import Expected
 from capsa.client.puts.borders import Borders, made_up_devices
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import Job, PutOptions, Stored
 from capsa.client.puts.sources import StreamSource
 from capsa.client.puts.walk import Skipped
+from capsa.client.removal import Removed
+from capsa.core.mirroring import MirrorLimit, parse_mirror_limit
 from capsa.core.names import check_new_key, last_part
 from capsa.core.quantities import parse_retention
-from capsa.errors import ChangedError, UsageError
+from capsa.core.statements import COPIES_MAX
+from capsa.errors import CapsaError, ChangedError, SurpriseError, UsageError
 
 Progress: TypeAlias = Callable[[int], None]
 """Called with a number of further bytes that are done."""
 
 _TRIES: Final = 2
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+def ignore_progress(size: int) -> None:
+    """Do nothing with a number of bytes that are done."""
 
 
 class PutArguments(TypedDict, total=False):
@@ -43,11 +58,31 @@ class PutArguments(TypedDict, total=False):
     """Return when the copies are made, which is the default; else once the file is safe on this computer."""
 
 
+class PutFolderArguments(PutArguments, total=False):
+    """How a folder is stored, and what follows."""
+
+    snapshot: bool
+    """Make a snapshot of it when all is stored."""
+    mirror: bool | int | str
+    """Take out of the current view what is no longer in the folder; a number, or a share such as `30%`, may go."""
+
+
+class NewFile(Struct, frozen=True):
+    """Bytes in memory that are to be stored under a key; the file keeps the time when it was `modified`, else now."""
+
+    key: str
+    data: bytes
+    modified: datetime | None = None
+
+
 def make_put_options(now: float, options: PutArguments) -> PutOptions:
-    """Return what a put is asked for; `UsageError` on a retention that cannot be understood."""
+    """Return what a put is asked for; `UsageError` on those that no file can have."""
     until, slack = _until(options.get("retain"), now)
+    copies = options.get("copies")
+    if copies is not None and not 0 <= copies <= COPIES_MAX:
+        raise UsageError(f"A file cannot have {copies} copies on other nodes.", f"Give 0 to {COPIES_MAX}.")
     return PutOptions(
-        options.get("copies"),
+        copies,
         private=options.get("private", False),
         new_version=options.get("new_version", False),
         wait=options.get("wait", True),
@@ -83,26 +118,66 @@ async def put_file(
 
 
 async def write(
-    connection: HomeConnection, key: str, data: bytes | BinaryIO, put_options: PutOptions, progress: Progress
+    connection: HomeConnection,
+    key: str,
+    data: bytes | BinaryIO | AsyncIterable[bytes],
+    put_options: PutOptions,
+    progress: Progress,
+    modified: datetime | None = None,
+    expected: Expected | None = None,
 ) -> StoredFile:
     """Store bytes, or all that a reader gives, under a key."""
-    name = last_part(check_new_key(key))
+    name, mtime_ns = last_part(check_new_key(key)), _nanoseconds(modified)
     if isinstance(data, bytes | bytearray | memoryview):
         content = bytes(data)
-        job = Job(key, lambda: _BytesSource(content, name), len(content))
-    elif getattr(data, "read", None) is None:
+        job = Job(key, lambda: _BytesSource(content, name, mtime_ns), len(content))
+    elif isinstance(data, AsyncIterable):
+        async with arriving(data) as (arrived, workers):
+            job = Job(key, lambda: StreamSource(arrived, name, mtime_ns), repeatable=False)
+            return await _put_alone(replace(connection, workers=workers), job, put_options, progress, expected)
+    elif not hasattr(data, "read"):
         raise UsageError(f"Only bytes can be stored, not {type(data).__name__}.", "Encode a text: text.encode().")
     else:
         stream = data
-        job = Job(key, lambda: StreamSource(stream, name), repeatable=False)
-    return await _put_alone(connection, job, put_options, progress)
+        job = Job(key, lambda: StreamSource(stream, name, mtime_ns), repeatable=False)
+    return await _put_alone(connection, job, put_options, progress, expected)
+
+
+async def write_several(
+    connection: HomeConnection, files: Sequence[NewFile], put_options: PutOptions
+) -> list[StoredFile | FailedFile]:
+    """Store files together; one that fails does not stop the rest."""
+    jobs, failed = [], []
+    for file in files:
+        try:
+            name, mtime_ns = last_part(check_new_key(file.key)), _nanoseconds(file.modified)
+        except CapsaError as error:
+            failed.append(FailedFile(file.key, error))
+        else:
+            jobs.append(Job(file.key, partial(_BytesSource, file.data, name, mtime_ns), len(file.data)))
+    outcomes = [one async for one in connection.files().put(jobs, put_options)]
+    return [
+        *failed,
+        *(stored_file_of(one) if one.error is None else FailedFile(one.key, one.error) for one in outcomes),
+    ]
+
+
+def _nanoseconds(modified: datetime | None) -> int | None:
+    """Return a time in nanoseconds since 1970; one without a zone is local."""
+    if modified is None:
+        return None
+    try:
+        aware = modified if modified.tzinfo is not None else modified.astimezone()
+    except (OverflowError, OSError, ValueError):
+        raise UsageError(f"A file cannot have been modified at {modified}.", "Give another time.") from None
+    return (aware - _EPOCH) // timedelta(microseconds=1) * 1000
 
 
 class _BytesSource(StreamSource):
     """Bytes in memory."""
 
-    def __init__(self, content: bytes, name: str) -> None:
-        super().__init__(io.BytesIO(content), name)
+    def __init__(self, content: bytes, name: str, mtime_ns: int | None) -> None:
+        super().__init__(io.BytesIO(content), name, mtime_ns)
         self._content_size = len(content)
 
     @property
@@ -110,9 +185,20 @@ class _BytesSource(StreamSource):
         return self._content_size
 
 
-async def _put_alone(connection: HomeConnection, job: Job, put_options: PutOptions, progress: Progress) -> StoredFile:
+async def _put_alone(
+    connection: HomeConnection,
+    job: Job,
+    put_options: PutOptions,
+    progress: Progress,
+    expected: Expected | None = None,
+) -> StoredFile:
     for left in reversed(range(_TRIES if job.repeatable else 1)):
-        [stored] = [one async for one in connection.files().put([job], put_options, progress=progress)]
+        files = connection.files()
+        if expected is not None:
+            files.catalog.expect(check_new_key(job.key), expected)
+        [stored] = [one async for one in files.put([job], put_options, progress=progress)]
+        if stored.unchanged and expected is not None and not expected(stored.version):  # the catalog was not asked
+            raise SurpriseError(stored.key)
         if not isinstance(stored.error, ChangedError) or not left:
             break
     return stored_file_of(stored)
@@ -122,15 +208,18 @@ async def put_folder(
     connection: HomeConnection,
     folder: str | os.PathLike[str],
     key: str | None,
-    put_options: PutOptions,
+    options: PutFolderArguments,
     *,
     exclude: Sequence[str],
     progress: Progress,
 ) -> AsyncIterator[StoredFile | FailedFile | SkippedFile | RemovedFile]:
     """Store all that lies in a folder; a file that fails does not stop the rest.
 
-    With `new_version`, files that became folders make way, and are told as removed.
+    With `new_version`, files that became folders make way, and are told as removed, as is what leaves the view because
+    of `mirror`. Raises `RefusedError` after all others if too much would.
     """
+    snapshot, mirror = options.get("snapshot", False), _limit_of(options.get("mirror", False))
+    put_options = make_put_options(connection.clock.now(), options)
     path = os.fspath(folder)
     if not is_folder(path):
         raise UsageError(f"{path} is not a folder.", "Use put for a file.")
@@ -140,7 +229,8 @@ async def put_folder(
         Exclusions(exclude, [path]),
         Borders(homes_at(connection.home.root), made_up_devices()),
     )
-    async for outcome in PutRun(sources, put_options).put(connection.files(), progress):
+    run = PutRun(sources, put_options if mirror is None else replace_options(put_options, new_version=True))
+    async for outcome in run.put(connection.files(), progress):
         match outcome:
             case Stored(error=None):
                 yield stored_file_of(outcome)
@@ -151,3 +241,16 @@ async def put_folder(
                 yield SkippedFile(outcome.key, outcome.what)
             case _:
                 yield RemovedFile(outcome.key, outcome.versions, outcome.size)
+    if snapshot or mirror is not None:
+        from capsa.api.put_snapshots import finish_put  # here, since few ask for it
+
+        async for one in finish_put(connection, sources, run.origins.unstored, snapshot=snapshot, mirror=mirror):
+            if isinstance(one, Removed):
+                yield FailedFile(one.key, one.error) if one.error else RemovedFile(one.key, one.versions, one.size)
+
+
+def _limit_of(mirror: bool | int | str) -> MirrorLimit | None:
+    """Return how much may leave the view; None if nothing is to."""
+    if isinstance(mirror, bool):
+        return MirrorLimit() if mirror else None
+    return parse_mirror_limit(str(mirror))

@@ -8,8 +8,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.client.current import CurrentContents
 from capsa.client.link import HomeLink
-from capsa.client.snapshot import Snapshot
 from capsa.client.verifying import CopyVerifier, VerifiedVersion
 from capsa.core.caps import looks_like_cap
 from capsa.core.catalog.entries import VersionEntry
@@ -47,7 +47,7 @@ class CopyReport(Struct):
 
 async def verify_copies(
     link: HomeLink,
-    snapshot: Snapshot,
+    contents: CurrentContents,
     key: str = "",
     *,
     deep: bool = False,
@@ -65,8 +65,8 @@ async def verify_copies(
     """
     if looks_like_cap(key):  # a secret: it is not repeated
         raise UsageError("This is a cap, but a key is needed.", "See 'capsa ls' for the keys.")
-    views = await _select(snapshot, key)
-    catalog = None if as_key(key) else snapshot  # without it, nothing is found after the loss of this home
+    views = await _select(contents, key)
+    catalog = None if as_key(key) else contents  # without it, nothing is found after the loss of this home
     report = await _verify(
         CopyVerifier(link, deep=deep, repair=repair, progress=progress, shape=shape), views(), catalog, tell
     )
@@ -89,7 +89,7 @@ async def verify_copies(
 async def _verify(
     verifier: CopyVerifier,
     views: AsyncIterator[KeyView],
-    catalog: Snapshot | None,
+    catalog: CurrentContents | None,
     tell: Callable[[VerifiedVersion], None] = lambda found: None,
 ) -> CopyReport:
     report = CopyReport()
@@ -126,18 +126,18 @@ async def _finish_repairs(link: HomeLink) -> int:
         await asyncio.sleep(_LOOK_SECONDS)
 
 
-async def _select(snapshot: Snapshot, key: str) -> Callable[[], AsyncIterator[KeyView]]:
+async def _select(contents: CurrentContents, key: str) -> Callable[[], AsyncIterator[KeyView]]:
     """Return what yields the keys that are meant: the file or folder of that name, else those that begin so."""
-    selection = Selection(await snapshot.spelling(Selection.spellings(key)))
+    selection = Selection(await contents.spelling(Selection.spellings(key)))
 
     async def named() -> AsyncIterator[KeyView]:
         if selection.key and not key.endswith("/"):
-            yield await snapshot.look_up(selection.key)
-        async for view in snapshot.scan_all(selection.prefix):
+            yield await contents.look_up(selection.key)
+        async for view in contents.scan_all(selection.prefix):
             yield view
 
     async for view in named():
         if view.versions:
             return named
-    prefix = await snapshot.spelling(prefix_spellings(key), prefix=True)
-    return lambda: snapshot.scan_all(prefix)
+    prefix = await contents.spelling(prefix_spellings(key), prefix=True)
+    return lambda: contents.scan_all(prefix)

@@ -1,21 +1,22 @@
 """Write the owner's catalog through the home's node: encrypt its pages, and sign its heads.
 
-`capsa.client.snapshot` reads it.
+`capsa.client.contents` reads it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Final, TypeAlias
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.copies import VersionCopies
+from capsa.client.current import CurrentContents
 from capsa.client.proving import prove_each
 from capsa.client.recording import CatalogTransaction, Recorder, Replaced
-from capsa.client.snapshot import Snapshot
+from capsa.client.versions import version_id
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.commands import PutsStale, StalePuts
 from capsa.core.ids import ClaimId, NodeId
@@ -26,6 +27,7 @@ from capsa.errors import (
     IntegrityError,
     NotFoundError,
     RefusedError,
+    SurpriseError,
     UnreachableError,
 )
 
@@ -64,6 +66,10 @@ class Added(Struct, frozen=True):
     known_by: int | None = None
 
 
+Expected: TypeAlias = Callable[[str | None], bool]
+"""Whether a key may hold what it does before a version is added: called with the id of its version, None if none."""
+
+
 class Catalog:
     """Reads and writes the owner's catalog from this home."""
 
@@ -73,12 +79,13 @@ class Catalog:
         self._owner = recorder.owner
         self._shape = shape
         self._given_up: set[ClaimId] = set()
+        self._expected: dict[str, Expected] = {}
         self.under_replicated: dict[ClaimId, VersionCopies] = {}
         """The versions that `prove` found to lack copies, until they are reported."""
 
-    async def snapshot(self) -> Snapshot:
+    async def contents(self) -> CurrentContents:
         """Return the catalog as it is now."""
-        return await self._recorder.snapshot()
+        return await self._recorder.contents()
 
     async def prove(self, versions: Sequence[VersionEntry]) -> dict[ClaimId, VersionCopies]:
         """Return the copies of those versions that the home lacks or did not put, by their claims.
@@ -93,6 +100,10 @@ class Catalog:
             (copies.version.claim, copies) for copies in proven if copies.under_replicated and copies.present
         )
         return {copies.version.claim: copies for copies in proven}
+
+    def expect(self, key: str, expected: Expected) -> None:
+        """Have `add` refuse versions of this key by a `SurpriseError` unless it holds what is expected."""
+        self._expected[key] = expected
 
     async def add(self, versions: Sequence[NewVersion]) -> Added:
         """Add versions of keys and publish the new head; return the outcome for each key.
@@ -129,6 +140,10 @@ class Catalog:
             version = new.entry
             key_status, renews = key_statuses[version.key], version.is_folder_metadata
             current = next(iter(key_status.metadata), None) if renews else key_status.current
+            held = None if key_status.current is None else version_id(key_status.current)
+            if not self._expected.get(version.key, lambda _: True)(held):
+                results[version.key] = SurpriseError(version.key)
+                continue
             clash = key_status.clash(version.kind)
             clash = clash or next((folder for folder in folders_of(version.key) if folder in barring), None)
             if clash is not None:

@@ -8,8 +8,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.client.contents import Contents
 from capsa.client.link import HomeLink
-from capsa.client.snapshot import Snapshot
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.commands import Copies, CopiesReply, CopiesWithout
 from capsa.core.ids import BlockId, ClaimId, NodeId
@@ -94,7 +94,7 @@ def count_proven(version: VersionEntry, proven: int, *, own: bool) -> VersionCop
 
 async def each_copies(
     link: HomeLink,
-    snapshot: Snapshot,
+    contents: Contents,
     prefix: str = "",
     *,
     home: NodeId,
@@ -107,7 +107,7 @@ async def each_copies(
     `prove` and `without` as for `ask_copies`.
     """
     batch: list[VersionEntry] = []
-    async for view in snapshot.scan(prefix):
+    async for view in contents.scan(prefix):
         batch += view.versions if all_versions else view.versions[:1]
         if len(batch) >= BATCH_MAX:
             for copies in await ask_copies(link, batch, home=home, prove=prove, without=without):

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from capsa.client.bins.restoring import TrashRestorer
 from capsa.client.catalog import Catalog, NewVersion, exists_already
 from capsa.client.copies import ask_copies
+from capsa.client.current import Owner
 from capsa.client.link import HomeLink
 from capsa.client.puts.changes import ChangeDetector, FileStatus, What
 from capsa.client.puts.jobs import Batches, Job, Keeping, Preview, Progress, PutOptions, Stored, uncounted
@@ -25,7 +26,7 @@ from capsa.client.puts.sending import Draft, Sender
 from capsa.client.puts.upload import Signer
 from capsa.client.recording import Recorder
 from capsa.client.removal import Remover
-from capsa.client.snapshot import Owner
+from capsa.client.versions import version_id
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.pages import DEFAULT_SHAPE, MTIME_MAX_NS, MTIME_MIN_NS, Shape
 from capsa.errors import CapsaError, ChangedError, NoSpaceError, leading
@@ -60,23 +61,26 @@ class Files:
     ) -> None:
         self._link = link
         self._owner = owner
+        self.device = owner.device
+        self.workers = workers
+        self.clock = clock
         self._shape = shape
         self._signer = Signer(link, owner.keys.signing, owner.network, owner.device)
-        recorder = Recorder(link, owner, self._signer, clock=clock, entropy=entropy)
+        self.recorder = recorder = Recorder(link, owner, self._signer, clock=clock, entropy=entropy)
         self.catalog = Catalog(recorder, shape=shape)
-        self._journal = Journal(link, owner.keys, entropy)
-        self.remover = Remover(recorder, self._journal)
-        self.restorer = TrashRestorer(recorder, self.catalog, self._journal, shape=shape)
+        self.journal = Journal(link, owner.keys, entropy)
+        self.remover = Remover(recorder, self.journal)
+        self.restorer = TrashRestorer(recorder, self.catalog, self.journal, shape=shape)
         roots = RootReader(link, workers=workers, shape=shape)
-        self._detector = ChangeDetector(self.catalog, self._journal, roots, workers=workers, clock=clock)
+        self._detector = ChangeDetector(self.catalog, self.journal, roots, workers=workers, clock=clock)
         self._metadata = MetadataUpdater(
-            *(link, self._journal, roots, self.restorer),
+            *(link, self.journal, roots, self.restorer),
             convergence=owner.keys.convergence,
             workers=workers,
             clock=clock,
             entropy=entropy,
         )
-        self._sender = Sender(link, self._signer, self._journal, workers=workers, clock=clock, shape=shape)
+        self._sender = Sender(link, self._signer, self.journal, workers=workers, clock=clock, shape=shape)
 
     async def put(
         self,
@@ -150,7 +154,7 @@ class Files:
         if not batch:
             return []
         statuses = await self._detector.detect(batch, reread=options.reread)
-        await self._journal.remember([status.seen for status in statuses if status.seen and _is_same(status)])
+        await self.journal.remember([status.seen for status in statuses if status.seen and _is_same(status)])
         return statuses
 
     async def _describe_and_detect(
@@ -184,6 +188,7 @@ class Files:
                     retain_until=version.retain_until,
                     offline=now.offline,
                     away=now.away,
+                    version=version_id(version),
                 )
             )
         return outcomes
@@ -314,7 +319,7 @@ class Files:
             for draft, count in zip(drafts, durable, strict=True)
         ]
         added = await self.catalog.add(versions)
-        await self._journal.remember(
+        await self.journal.remember(
             [
                 SeenFile(draft.key, draft.file.fingerprint, entry.claim)
                 for draft in drafts
@@ -340,6 +345,7 @@ class Files:
             retain_until=entered.retain_until,
             redated=entered.mtime_ns in (MTIME_MIN_NS, MTIME_MAX_NS),
             growing=draft.file.growing,
+            version=version_id(entered),
         )
 
 

@@ -6,8 +6,8 @@ from bisect import bisect_left
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
+from capsa.client.contents import Contents
 from capsa.client.recording import CatalogTransaction
-from capsa.client.snapshot import Snapshot
 from capsa.core.catalog.entries import REMOVES_MAX, RemovalEntry, VersionEntry
 from capsa.core.catalog.reading import KeyRange
 from capsa.core.names import SEPARATOR, folders_of
@@ -41,16 +41,16 @@ async def forget_folders(
     return entries, gone
 
 
-async def _keeps_files(snapshot: Snapshot, folder: str, removed: Collection[str], in_order: Sequence[str]) -> bool:
+async def _keeps_files(contents: Contents, folder: str, removed: Collection[str], in_order: Sequence[str]) -> bool:
     """Whether a folder has files besides those in `removed`, which `in_order` has sorted.
 
     Large folders are removed in order, some files with each head: so look right behind the removed ones first.
     """
     inside = KeyRange.under(folder + SEPARATOR)
     end = len(in_order) if inside.high is None else bisect_left(in_order, inside.high)
-    if end and in_order[end - 1] in inside and await snapshot.views(inside.after(in_order[end - 1]), 1):
+    if end and in_order[end - 1] in inside and await contents.views(inside.after(in_order[end - 1]), 1):
         return True
-    async for view in snapshot.scan(folder + SEPARATOR):
+    async for view in contents.scan(folder + SEPARATOR):
         if view.key not in removed:
             return True
     return False

@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.client.snapshot import Snapshot
+from capsa.client.current import CurrentContents
 from capsa.core.catalog.entries import StoredEntry
 from capsa.core.catalog.taking import can_be_taken, next_share
 from capsa.core.commands import HeadLockTaken
@@ -32,7 +32,7 @@ class TakenOver(Struct, frozen=True):
         return TakenOver(Fold(self.fold.head, KEPT_APART))
 
 
-async def take_over(before: Snapshot, taken: HeadLockTaken, own: NodeId, now: float) -> list[TakenOver]:
+async def take_over(before: CurrentContents, taken: HeadLockTaken, own: NodeId, now: float) -> list[TakenOver]:
     """Return the entries to merge with the next head: a limited number, and none if pages are unavailable."""
     begun = {fold.head: fold.entries for fold in taken.folds}
     chosen = choose(before.newest.values(), taken.folds, own=own, revoked=taken.revoked, now=now)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from capsa.core.commands import Fetch, FetchSeveral
 from capsa.core.ids import BlockId, Buffer
@@ -13,6 +13,9 @@ from capsa.core.packing import unpack
 from capsa.errors import LostConnectionError, ProtocolError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Reply
 from capsa.net.session import Session
+
+if TYPE_CHECKING:
+    from capsa.client.recording import Recorder
 
 PATIENCE_SECONDS = 30.0
 """How long a command waits for a node that vanished."""
@@ -47,6 +50,8 @@ class HomeLink:
         self._session = session
         self._connecting = asyncio.Lock()
         self._silent_at: float | None = None
+        self.on_recorded: Callable[[Recorder], None] = lambda _: None
+        """Called when a command has changed the catalog over this line."""
         self.recording = asyncio.Lock()
         """For whoever takes the node's head lock over this line: the node cannot tell the line's users apart."""
 

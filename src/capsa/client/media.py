@@ -10,7 +10,7 @@ from typing import Final
 
 from capsa.client.diskpaths import name_of
 from capsa.core.names import last_part
-from capsa.core.pages import Root, check_media_type, name_on_page
+from capsa.core.pages import MEDIA_TYPE_SNAPSHOT, Root, check_media_type, name_on_page
 from capsa.errors import FormatError
 
 DEFAULT_MEDIA_TYPE: Final = "application/octet-stream"
@@ -72,7 +72,7 @@ def _valid(media_type: str | None) -> str | None:
         check_media_type(lower)
     except FormatError:
         return None
-    return lower
+    return None if lower == MEDIA_TYPE_SNAPSHOT else lower  # no file may pass for a snapshot, which is not listed
 
 
 def _by_name(name: str) -> str | None:

@@ -2,23 +2,27 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import suppress
 from typing import Final, TypeAlias
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
+from capsa.client.contents import Contents
 from capsa.client.copies import ask_copies
 from capsa.client.link import HomeLink
-from capsa.client.snapshot import Snapshot
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
+from capsa.core.claiming import ClaimsOfBatch, SnapshotClaims
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.names import SEPARATOR
 from capsa.core.offloading import PAGE_BLOCK_SIZE_MAX, Offload, OffloadReply, OffloadStep
 from capsa.core.packing import batched
 from capsa.core.quantities import count_of
 from capsa.core.restore import Selection
-from capsa.errors import CapsaError, NotFoundError, UnreachableError
+from capsa.errors import CapsaError, NotFoundError, UnknownKindError, UnreachableError
 
 _TOGETHER: Final = 256
 _SIZE_TOGETHER: Final = 1024 * 1024 * 1024
@@ -44,10 +48,20 @@ class _File(Struct, frozen=True):
 
     key: str
     versions: tuple[VersionEntry, ...]
+    in_snapshots: frozenset[ClaimId] = frozenset()
+    """The claims by which snapshots keep the same data."""
 
     @property
     def size(self) -> int:
         return sum(version.size for version in self.versions)
+
+    @property
+    def claims(self) -> set[ClaimId]:
+        return {version.claim for version in self.versions}
+
+    @property
+    def all_claims(self) -> set[ClaimId]:
+        return self.claims | self.in_snapshots
 
 
 class _Short(Struct):
@@ -63,7 +77,7 @@ class FileOffloader:
     def __init__(
         self,
         link: HomeLink,
-        snapshot: Snapshot,
+        contents: Contents,
         *,
         home: NodeId,
         undo: bool = False,
@@ -73,7 +87,7 @@ class FileOffloader:
     ) -> None:
         """With `undo`, files are fetched back. `progress` gets bytes. Files of up to `small` bytes are left alone."""
         self._link = link
-        self._snapshot = snapshot
+        self._contents = contents
         self._home = home
         self._undo = undo
         self._dry_run = dry_run
@@ -85,7 +99,7 @@ class FileOffloader:
 
         async def named() -> _Views:
             for some in batched(dict.fromkeys(keys), _TOGETHER):
-                for view in (await self._snapshot.look_up_all(some)).values():
+                for view in (await self._contents.look_up_all(some)).values():
                     yield view
 
         async for outcome in self._offload_all(named()):
@@ -95,9 +109,9 @@ class FileOffloader:
         """Offload all files in a selection, as `offload` does; nothing is yielded if there are none."""
 
         async def selected() -> _Views:
-            if selection.key and (view := await self._snapshot.look_up(selection.key)).versions:
+            if selection.key and (view := await self._contents.look_up(selection.key)).versions:
                 yield view
-            async for view in self._snapshot.scan(selection.prefix):
+            async for view in self._contents.scan(selection.prefix):
                 yield view
 
         async for outcome in self._offload_all(selected()):
@@ -128,17 +142,29 @@ class FileOffloader:
 
     async def _finish(self, batch: Sequence[_File | Offloaded]) -> list[Offloaded]:
         files = [one for one in batch if isinstance(one, _File)]
-        done = iter(await self._carry_out(files) if files else ())
+        done = iter(await self._carry_out(await self._with_snapshots(files)) if files else ())
         return [next(done) if isinstance(one, _File) else one for one in batch]
 
+    async def _with_snapshots(self, files: Sequence[_File]) -> list[_File]:
+        """Find the claims of snapshots on these files: they would keep the data here."""
+        found: defaultdict[str, set[ClaimId]] = defaultdict(set)
+        versions = [(version, file.key) for file in files for version in file.versions]
+        with suppress(UnknownKindError):  # a node that is too old to make snapshots has none
+            for some in batched(versions, _TOGETHER):
+                asked = SnapshotClaims(tuple(one.claim for one, _ in some), tuple(one.root for one, _ in some))
+                reply = await self._link.ask(asked, ClaimsOfBatch)
+                for claim, place in zip(reply.claims, reply.places, strict=True):
+                    found[some[place][1]].add(ClaimId(claim))
+        return [replace(file, in_snapshots=frozenset(found[file.key])) for file in files]
+
     async def _nothing(self, key: str) -> NotFoundError:
-        if await anext(aiter(self._snapshot.scan(key + SEPARATOR)), None) is not None:
+        if await anext(aiter(self._contents.scan(key + SEPARATOR)), None) is not None:
             return NotFoundError(f"{key} is a folder, not a file.", f"'capsa offload -r {key}' offloads all in it.")
         return NotFoundError(f"Nothing is stored under {key}.", "'capsa ls' lists all files.")
 
     async def _carry_out(self, files: Sequence[_File]) -> list[Offloaded]:
         versions = [version for file in files for version in file.versions]
-        claims = [version.claim for version in versions]
+        claims = [claim for file in files for claim in sorted(file.all_claims)]
         before = await self._find_offloaded(versions)
         if self._dry_run:
             return [self._done(file, before) for file in files]
@@ -151,16 +177,16 @@ class FileOffloader:
                 return [outcome for file in files for outcome in await self._carry_out([file])]
             return [self._done(file, before) for file in files]
         short = await self._take(OffloadStep.SPREAD, [claim for claim in claims if claim not in before])
-        refused = {claim for file in files if not short.claims.isdisjoint(_claims(file)) for claim in _claims(file)}
+        refused = {claim for file in files if not short.claims.isdisjoint(file.all_claims) for claim in file.all_claims}
         await self._take(OffloadStep.RETURN, sorted(refused - before))  # of which nothing was deleted yet
         left = await self._take(OffloadStep.FREE, [claim for claim in claims if claim not in refused])
         offloaded = await self._find_offloaded(versions)
         outcomes = []
         for file in files:
-            if _claims(file) <= offloaded and left.claims.isdisjoint(_claims(file)):
+            if file.claims <= offloaded and left.claims.isdisjoint(file.all_claims):
                 outcomes.append(self._done(file, before))
             else:
-                kept = not _claims(file) <= offloaded
+                kept = not file.claims <= offloaded
                 outcomes.append(Offloaded(file.key, error=_too_few((short if kept else left).reply, kept=kept)))
         return outcomes
 
@@ -189,10 +215,6 @@ class FileOffloader:
                     break
                 part = reply.part
         return short
-
-
-def _claims(file: _File) -> set[ClaimId]:
-    return {version.claim for version in file.versions}
 
 
 def _too_few(reply: OffloadReply, *, kept: bool) -> UnreachableError:

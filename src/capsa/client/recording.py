@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from typing import Final, TypeVar
 
 from msgspec import Struct
 
-from capsa.client.folding import fewer, take_over
+from capsa.client import rejoining
+from capsa.client.current import CurrentContents, Owner, ask_heads, read_contents
+from capsa.client.folding import TakenOver, fewer, take_over
 from capsa.client.link import HomeLink
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import Signer, keep_small
-from capsa.client.snapshot import Owner, Snapshot, ask_heads, take_snapshot
 from capsa.core.catalog.entries import Dot, Entry, VersionEntry
 from capsa.core.catalog.pages import NewPage, Page
 from capsa.core.catalog.update import Update, insert
@@ -29,11 +30,12 @@ from capsa.core.commands import (
     Retire,
     TakeHeadLock,
 )
-from capsa.core.folding import Fold, seen_by
+from capsa.core.folding import FOLDS_MAX, Fold, seen_by
 from capsa.core.heads import Head, make_head
-from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId
+from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId, NodeId
+from capsa.core.keys import ENTROPY_SIZE
 from capsa.core.packing import batched
-from capsa.errors import IntegrityError, LostConnectionError
+from capsa.errors import IntegrityError, LostConnectionError, NoSpaceError
 from capsa.net.session import Session
 from capsa.runtime import Clock, Entropy
 
@@ -72,9 +74,9 @@ class Recorder:
         self._entropy = entropy
         self._pages: dict[BlockId, Page] = {}
 
-    async def snapshot(self) -> Snapshot:
+    async def contents(self) -> CurrentContents:
         """Return the catalog as it is now."""
-        return await take_snapshot(self.link, self.owner, self._pages)
+        return await read_contents(self.link, self.owner, self._pages)
 
     async def transact(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
         """Do `work` while no other command writes from this home. Repeats all of it if the node restarts."""
@@ -85,14 +87,26 @@ class Recorder:
             return await self._once(work)
 
     async def _once(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
-        taken, _, session = await self.link.call(TakeHeadLock(), HeadLockTaken)
-        try:
-            heads = [*taken.heads, *(await ask_heads(self.link, taken.last) if taken.last else ())]
-            before = Snapshot(self.link, self.owner, heads, self._pages)
-            return await work(CatalogTransaction(self, before, taken, session))
-        finally:
-            with suppress(LostConnectionError):  # a lost session frees the lock by itself
-                await self.link.ask_on(session, FreeHeadLock(), Done)
+        while True:
+            taken, _, session = await self.link.call(TakeHeadLock(), HeadLockTaken)
+            try:
+                heads = [*taken.heads, *(await ask_heads(self.link, taken.last) if taken.last else ())]
+                before = await CurrentContents(self.link, self.owner, heads, self._pages).read_branches()
+                told = await rejoining.find_chain(self)
+                chain = NodeId(told.device)
+                if rejoining.has_forked(before, chain):
+                    await rejoining.take_chain(self, session)
+                    continue
+                transaction = CatalogTransaction(self, before, taken, session, chain)
+                try:
+                    if await rejoining.join_branches(transaction, taken, told.ended):
+                        continue
+                except NoSpaceError:
+                    pass  # `work` may be the removal that makes space; all branches are read until they are joined
+                return await work(transaction)
+            finally:
+                with suppress(LostConnectionError):  # a lost session frees the lock by itself
+                    await self.link.ask_on(session, FreeHeadLock(), Done)
 
     async def release(self, claims: Sequence[ClaimId]) -> None:
         """Release claims that no catalog names."""
@@ -115,6 +129,10 @@ class Recorder:
         for batch in batched(claims, RELEASE_CLAIMS_MAX):
             await self.link.ask(Reprieve(tuple(batch)), Done)
 
+    def new_seed(self) -> bytes:
+        """Return the random seed of a new key."""
+        return self._entropy.take(ENTROPY_SIZE)
+
     def new_claim(self) -> ClaimId:
         """Return a new random claim id."""
         return ClaimId(self._entropy.take(CLAIM_ID_SIZE))
@@ -123,8 +141,12 @@ class Recorder:
 class CatalogTransaction:
     """The right to publish one new head after the catalog `before`."""
 
-    def __init__(self, recorder: Recorder, before: Snapshot, taken: HeadLockTaken, session: Session) -> None:
+    def __init__(
+        self, recorder: Recorder, before: CurrentContents, taken: HeadLockTaken, session: Session, chain: NodeId
+    ) -> None:
+        """Build on what is known `before`; the head is one of the device `chain`."""
         self.before = before
+        self.chain = chain
         self._recorder = recorder
         self._taken = taken
         self._session = session
@@ -133,6 +155,11 @@ class CatalogTransaction:
     def lamport(self) -> int:
         """Return the time of the new entries."""
         return self.before.lamport + 1
+
+    @property
+    def revoked(self) -> Collection[bytes]:
+        """Return the owner's devices that were revoked."""
+        return self._taken.revoked
 
     def dot(self, index: int) -> Dot:
         """Return the name of the new entry with this index."""
@@ -150,8 +177,27 @@ class CatalogTransaction:
 
         Some entries of the owner's silent devices are merged with the new ones (`capsa.client.folding`).
         """
+        shares = await take_over(self.before, self._taken, self.chain, self._recorder.clock.now())
+        return await self._publish(entries, shares, ended, superseded)
+
+    async def merge(self, shares: Sequence[TakenOver]) -> None:
+        """Publish a head that only takes over entries of other catalogs."""
+        await self._publish((), shares)
+
+    async def end_chains(self, devices: Sequence[NodeId]) -> None:
+        """Publish that these chains, which this home has left, have ended."""
+        await self._recorder.link.ask_on(self._session, rejoining.closing(self._recorder, devices), Done)
+
+    async def _publish(
+        self,
+        entries: Sequence[Entry],
+        shares: Sequence[TakenOver],
+        ended: Sequence[ClaimId] = (),
+        superseded: Sequence[Replaced] = (),
+    ) -> Published:
         recorder, owner = self._recorder, self._recorder.owner
-        update, folds = await self._insert(entries)
+        update, folds = await self._insert(entries, shares)
+        folds = [*folds, *rejoining.settled(self.before, self.chain)][:FOLDS_MAX]
         copies = await self._store_pages(update.pages)
         complete = copies > owner.copies and self._builds_on_complete
         claims = list(ended)
@@ -175,16 +221,16 @@ class CatalogTransaction:
         # Only over the session that holds the lock: if another command had got the lock meanwhile, this head would be
         # the older one, and its entries would be reported as stored, but be in no catalog.
         published = await recorder.link.ask_on(self._session, publish, HeadPublished)
+        recorder.link.on_recorded(recorder)
         known = 1 + published.members
         return Published(known if complete else min(copies, known), published.withheld)
 
-    async def _insert(self, entries: Sequence[Entry]) -> tuple[Update, list[Fold]]:
+    async def _insert(self, entries: Sequence[Entry], shares: Sequence[TakenOver]) -> tuple[Update, list[Fold]]:
         """Return the new tree, and what it merges from other devices."""
         recorder, owner = self._recorder, self._recorder.owner
-        shares = await take_over(self.before, self._taken, owner.device, recorder.clock.now())
         while True:
             steps = insert(
-                self.before.roots.get(owner.device),
+                self.before.roots.get(self.chain),
                 entries,
                 taken=[entry for share in shares for entry in share.entries],
                 secret=owner.keys.convergence,
@@ -200,12 +246,14 @@ class CatalogTransaction:
     @property
     def _builds_on_complete(self) -> bool:
         """Whether all pages of the catalog as it was have their copies: the new one needs most of them, too."""
-        previous = self.before.newest.get(self._recorder.owner.device)
+        previous = self.before.newest.get(self.chain)
         return previous is None or previous.digest == self._taken.complete
 
     async def _store_pages(self, pages: Sequence[NewPage]) -> int:
         """Store and claim new pages; return the durable copies of the worst one, including the home's."""
         link, copies = self._recorder.link, self._recorder.owner.copies
+        if not pages:  # as when what is taken over was there already
+            return copies + 1
         blocks = [Block(page.id, memoryview(page.block)) for page in pages]
         await keep_small(link, pages[0].claim, copies, blocks, record=True)
         items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in pages]
@@ -213,20 +261,20 @@ class CatalogTransaction:
 
     def _next_head(self, update: Update) -> Head:
         before, taken, owner = self.before, self._taken, self._recorder.owner
-        previous = before.newest.get(owner.device)
+        previous = before.newest.get(self.chain)
         fallback = None
         if previous is not None:
             fallback = previous.ref if self._builds_on_complete else previous.complete
         return make_head(
             owner.keys,
             owner.network,
-            device=owner.device,
+            device=self.chain,
             sequence=taken.sequence,
             lamport=self.lamport,
             previous=previous.ref if previous else None,
             root=update.root,
             entries=update.entries,
             complete=fallback,
-            seen=seen_by(before.newest.values(), owner.device),
+            seen=seen_by(before.newest.values(), self.chain),
             created=int(self._recorder.clock.now()),
         )

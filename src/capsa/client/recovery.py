@@ -6,8 +6,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.client.current import CurrentContents, Owner
 from capsa.client.link import HomeLink
-from capsa.client.snapshot import Owner, Snapshot
 from capsa.core.catalog.pages import Page
 from capsa.core.commands import Done
 from capsa.core.heads import Head
@@ -67,7 +67,7 @@ async def recover(link: HomeLink, owner: Owner) -> Recovered:
     return Recovered(
         answered=len(heard.answered),
         others=heard.others,
-        keys=await _count_keys(Snapshot(link, owner, [head.signed for head in used], pages)),
+        keys=await _count_keys(CurrentContents(link, owner, [head.signed for head in used], pages)),
         fallen_back=tuple(fallen_back),
         unreadable=tuple(unreadable),
         behind=tuple(NodeId(line.device) for line in heard.behind),
@@ -77,14 +77,14 @@ async def recover(link: HomeLink, owner: Owner) -> Recovered:
 async def _can_read(link: HomeLink, owner: Owner, head: Head, pages: dict[BlockId, Page]) -> bool:
     """Whether all pages of a catalog are available."""
     try:
-        await _count_keys(Snapshot(link, owner, [head.signed], pages))
+        await _count_keys(CurrentContents(link, owner, [head.signed], pages))
     except _LOST:
         return False
     return True
 
 
-async def _count_keys(snapshot: Snapshot) -> int:
+async def _count_keys(contents: CurrentContents) -> int:
     count = 0
-    async for _ in snapshot.scan():
+    async for _ in contents.scan():
         count += 1
     return count

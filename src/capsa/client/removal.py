@@ -12,11 +12,12 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct, field
 
+from capsa.client.catalog import Expected
+from capsa.client.contents import Contents
 from capsa.client.folders import forget_folders
 from capsa.client.puts.journal import Journal
 from capsa.client.recording import CatalogTransaction, Recorder
-from capsa.client.snapshot import Snapshot
-from capsa.client.versions import pick
+from capsa.client.versions import pick, version_id
 from capsa.core.catalog.entries import REMOVES_MAX, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.reading import KeyRange
 from capsa.core.catalog.view import KeyView
@@ -26,14 +27,14 @@ from capsa.core.names import SEPARATOR
 from capsa.core.packing import batched
 from capsa.core.restore import Selection
 from capsa.core.times import rfc3339
-from capsa.errors import CapsaError, NotFoundError, RefusedError
+from capsa.errors import CapsaError, NotFoundError, RefusedError, SurpriseError
 
 KEYS_MAX: Final = 4096
 """Keys that are removed together: one head, one set of catalog pages."""
 VERSIONS_MAX: Final = 8192
 """Versions that are removed together; a key that has more takes several heads."""
 
-_Look: TypeAlias = Callable[[Snapshot], Awaitable[Sequence[KeyView]]]
+_Look: TypeAlias = Callable[[Contents], Awaitable[Sequence[KeyView]]]
 
 
 class Removed(Struct, frozen=True):
@@ -57,14 +58,17 @@ class Remover:
         self._recorder = recorder
         self._journal = journal
 
-    async def remove(self, keys: Sequence[str], version: str | None = None) -> AsyncIterator[Removed]:
+    async def remove(
+        self, keys: Sequence[str], version: str | None = None, expected: Expected | None = None
+    ) -> AsyncIterator[Removed]:
         """Remove all versions of each key, or the one that `version` names; yield the outcomes in order.
 
+        A key that does not hold what is `expected` when its removal is recorded fails of a `SurpriseError`.
         A key that fails (it is empty, or a version is retained) keeps all its versions, and does not stop the rest.
         Raises errors that end the command, such as those of the node; what was yielded before is removed.
         """
         left = list(dict.fromkeys(keys))
-        run = _Run(self._recorder, self._journal, version)
+        run = _Run(self._recorder, self._journal, version, expected)
         while left:
             outcomes = await run.step(partial(_of_keys, keys=left[:KEYS_MAX]))
             for outcome in outcomes:
@@ -84,24 +88,24 @@ class Remover:
 
     async def preview(self, keys: Sequence[str], version: str | None = None) -> AsyncIterator[Removed]:
         """Yield what `remove` would do, without doing it."""
-        snapshot, left = await self._recorder.snapshot(), list(dict.fromkeys(keys))
+        contents, left = await self._recorder.contents(), list(dict.fromkeys(keys))
         for some in batched(left, KEYS_MAX):
-            for view in await _of_keys(snapshot, keys=some):
-                yield await self._preview(snapshot, view, version)
+            for view in await _of_keys(contents, keys=some):
+                yield await self._preview(contents, view, version)
 
     async def preview_under(self, selection: Selection) -> AsyncIterator[Removed]:
         """Yield what `remove_under` would do, without doing it."""
-        snapshot = await self._recorder.snapshot()
+        contents = await self._recorder.contents()
         for keys in _ranges(selection):
             rest = keys
-            while views := await _in_range(snapshot, keys=rest):
+            while views := await _in_range(contents, keys=rest):
                 for view in views:
-                    yield await self._preview(snapshot, view, None)
+                    yield await self._preview(contents, view, None)
                 rest = rest.after(views[-1].key)
 
-    async def _preview(self, snapshot: Snapshot, view: KeyView, version: str | None) -> Removed:
+    async def _preview(self, contents: Contents, view: KeyView, version: str | None) -> Removed:
         try:
-            chosen = await _choose(snapshot, view, version, self._recorder.clock.now())
+            chosen = await _choose(contents, view, version, self._recorder.clock.now())
         except CapsaError as error:
             return Removed(view.key, error=error)
         return Removed(view.key, len(chosen), sum(entry.size for entry in chosen))
@@ -127,10 +131,13 @@ class _Step(Struct):
 class _Run:
     """The removals of one command, head by head."""
 
-    def __init__(self, recorder: Recorder, journal: Journal, version: str | None) -> None:
+    def __init__(
+        self, recorder: Recorder, journal: Journal, version: str | None, expected: Expected | None = None
+    ) -> None:
         self._recorder = recorder
         self._journal = journal
         self._version = version
+        self._expected = expected
         self._gone: dict[str, tuple[int, int]] = {}
         """For keys that need several heads: how many versions were removed so far, and their bytes."""
         self._tried: list[_Share] = []
@@ -163,6 +170,9 @@ class _Run:
             if not room:
                 break
             try:
+                held = version_id(view.versions[0]) if view.versions else None
+                if self._expected is not None and not self._expected(held):
+                    raise SurpriseError(view.key)
                 chosen = await _choose(transaction.before, view, self._version, self._recorder.clock.now())
             except CapsaError as error:
                 step.failed.append(Removed(view.key, error=error))
@@ -183,9 +193,9 @@ class _Run:
             step.shares += fresh
         return step
 
-    async def _published(self, snapshot: Snapshot) -> list[_Share]:
+    async def _published(self, contents: Contents) -> list[_Share]:
         """Return the removals that were published although the node went away before it answered."""
-        views = await snapshot.look_up_all(share.key for share in self._tried)
+        views = await contents.look_up_all(share.key for share in self._tried)
         return [share for share in self._tried if not set(share.versions) & set(views[share.key].versions)]
 
     def _count(self, share: _Share, withheld: bool) -> Removed | None:
@@ -211,10 +221,10 @@ def _removals(transaction: CatalogTransaction, index: int, share: _Share) -> lis
     ]
 
 
-async def _choose(snapshot: Snapshot, view: KeyView, wanted: str | None, now: float) -> tuple[VersionEntry, ...]:
+async def _choose(contents: Contents, view: KeyView, wanted: str | None, now: float) -> tuple[VersionEntry, ...]:
     """Return the versions of a key to remove, newest first; raises as `pick`, and `RefusedError` if one is retained."""
     if not view.versions:
-        raise await _nothing(snapshot, view.key)
+        raise await _nothing(contents, view.key)
     chosen = view.versions if wanted is None else (pick(view, wanted),)
     until = max(entry.retain_until for entry in chosen)
     if until > now:
@@ -222,19 +232,19 @@ async def _choose(snapshot: Snapshot, view: KeyView, wanted: str | None, now: fl
     return chosen
 
 
-async def _nothing(snapshot: Snapshot, key: str) -> NotFoundError:
-    if await snapshot.views(KeyRange.under(key + SEPARATOR), 1):
+async def _nothing(contents: Contents, key: str) -> NotFoundError:
+    if await contents.views(KeyRange.under(key + SEPARATOR), 1):
         return NotFoundError(f"{key} is a folder, not a file.", f"'capsa rm -r {key}' removes everything in it.")
     return NotFoundError(f"Nothing is stored under {key}.", "'capsa ls' lists all files.")
 
 
-async def _of_keys(snapshot: Snapshot, *, keys: Sequence[str]) -> list[KeyView]:
-    views = await snapshot.look_up_all(keys)
+async def _of_keys(contents: Contents, *, keys: Sequence[str]) -> list[KeyView]:
+    views = await contents.look_up_all(keys)
     return [views[key] for key in keys]
 
 
-async def _in_range(snapshot: Snapshot, *, keys: KeyRange) -> list[KeyView]:
-    return await snapshot.views(keys, KEYS_MAX)
+async def _in_range(contents: Contents, *, keys: KeyRange) -> list[KeyView]:
+    return await contents.views(keys, KEYS_MAX)
 
 
 def _ranges(selection: Selection) -> list[KeyRange]:

@@ -10,9 +10,9 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.client.copies import BATCH_MAX
+from capsa.client.current import CurrentContents
 from capsa.client.link import HomeLink
 from capsa.client.proving import block_ids
-from capsa.client.snapshot import Snapshot
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import PageRef
 from capsa.core.ids import BlockId, ClaimId, NodeId
@@ -84,7 +84,7 @@ class CopyVerifier:
         for found in await self._verify(batch) if batch else ():
             yield found
 
-    async def verify_catalog(self, snapshot: Snapshot) -> VerifiedVersion:
+    async def verify_catalog(self, contents: CurrentContents) -> VerifiedVersion:
         """Return what is found of all pages of the catalog."""
         found, batch = VerifiedVersion(), list[tuple[NodeId, PageRef]]()
 
@@ -97,10 +97,10 @@ class CopyVerifier:
                 else:
                     others[device].append(BlockId(page.id))
             for device, blocks in others.items():
-                await self._verify_blocks(found, blocks, device, snapshot.copies)
+                await self._verify_blocks(found, blocks, device, contents.copies)
             batch.clear()
 
-        async for page in snapshot.pages():
+        async for page in contents.pages():
             batch.append(page)
             if len(batch) == BATCH_MAX:
                 await verify()

@@ -42,7 +42,7 @@ _Size: TypeAlias = Annotated[int, Meta(ge=1, le=BLOCK_SIZE_MAX)]
 _Sizes: TypeAlias = Annotated[tuple[_Size, ...], Meta(min_length=1, max_length=PART_BLOCKS_MAX)]
 
 
-class _ItemBody(msgspec.Struct, frozen=True, array_like=True):
+class _ItemBody(msgspec.Struct, frozen=True, array_like=True, gc=False):
     claim: _ClaimId
     copies: Annotated[int, Meta(ge=0, le=COPIES_MAX)]
     retain_until: Annotated[int, Meta(ge=0, le=RETAIN_UNTIL_MAX)]
@@ -69,7 +69,7 @@ class _ReceiptBody(msgspec.Struct, frozen=True, array_like=True):
     nonce: _Nonce
 
 
-class ClaimItem(Struct, frozen=True):
+class ClaimItem(Struct, frozen=True, gc=False):
     """One claim's blocks within one part.
 
     `copies` are wanted on nodes other than the claim's home; `retain_until` is Unix time in seconds, 0 for no
@@ -194,13 +194,15 @@ def ids_digest(ids: Sequence[BlockId]) -> bytes:
 
 
 def _unpack(packed: bytes, size: int) -> list[bytes]:
+    if len(packed) == size:  # as of most small files: this is called a million times for as many
+        return [packed]
     if len(packed) % size:
         raise FormatError("A packed list of ids ends with an incomplete id.")
     return [packed[start : start + size] for start in range(0, len(packed), size)]
 
 
 def _item(body: _ItemBody) -> ClaimItem:
-    ids = tuple(BlockId(block) for block in _unpack(body.ids, ID_SIZE))
+    ids = tuple(map(BlockId, _unpack(body.ids, ID_SIZE)))
     return ClaimItem(ClaimId(body.claim), body.copies, body.retain_until, ids, body.sizes)
 
 
@@ -212,7 +214,7 @@ def _check_items(items: Sequence[ClaimItem]) -> None:
     for item in items:
         if not item.ids or len(item.ids) != len(item.sizes):
             raise FormatError("A claim has no blocks, or not one size for each.")
-        if not all(1 <= size <= BLOCK_SIZE_MAX for size in item.sizes):
+        if min(item.sizes) < 1 or max(item.sizes) > BLOCK_SIZE_MAX:
             raise FormatError("A claim has a block of invalid size.")
         if not 0 <= item.copies <= COPIES_MAX or not 0 <= item.retain_until <= RETAIN_UNTIL_MAX:
             raise FormatError("A claim has an invalid number of copies or an invalid retention.")

@@ -9,11 +9,16 @@ from typing import Annotated, Final
 
 from msgspec import Meta
 
+from capsa.core.absences import ABSENCE_MESSAGES
 from capsa.core.bins import BIN_MESSAGES
+from capsa.core.chains import CHAIN_MESSAGES
+from capsa.core.claiming import CLAIMING_MESSAGES
 from capsa.core.ending import End
 from capsa.core.evicting import EVICTION_MESSAGES
+from capsa.core.fingerprints import FINGERPRINT_MESSAGES
 from capsa.core.folding import FOLDS_MAX, Fold
 from capsa.core.inquiries import INQUIRY_MESSAGES, Away
+from capsa.core.leaving import LEAVING_MESSAGES
 from capsa.core.messages import (
     LIST_MAX,
     Blob,
@@ -32,7 +37,10 @@ from capsa.core.messages import (
 )
 from capsa.core.offloading import OFFLOAD_MESSAGES
 from capsa.core.openkeys import AreKeysKept, DropKeys, KeepKeys, KeysKept, KeysTaken, TakeKeys
+from capsa.core.publications import PUBLISH_MESSAGES
+from capsa.core.publishing import PUBLISHING_MESSAGES
 from capsa.core.recovery import RECOVERY_MESSAGES
+from capsa.core.secrets import CHANGING_MESSAGES
 from capsa.core.verifying import VERIFYING_MESSAGES
 
 Claims16 = Annotated[tuple[Claim16, ...], Meta(max_length=1024)]
@@ -56,7 +64,7 @@ class Greeted(Message, frozen=True, array_like=True):
 
     `members` counts the known nodes, this one too. `settled`: all of them are connected, or were tried in vain.
     `refusal` is what a member answered that did not admit the home. `serving` is false for a command that is the home's
-    node while it runs.
+    node while it runs. `version` is the build of capsa that a node runs; empty for an older one.
     """
 
     code = 101
@@ -69,6 +77,7 @@ class Greeted(Message, frozen=True, array_like=True):
     settled: bool
     refusal: Text = ""
     serving: bool = False
+    version: Text = ""
 
 
 class Keep(Message, frozen=True, array_like=True):
@@ -304,29 +313,6 @@ class Done(Message, frozen=True, array_like=True):
     code = 130
 
 
-class Recall(Message, frozen=True, array_like=True):
-    """Ask which files have not changed since the last put: keyed hashes of their keys, and of their fingerprints."""
-
-    code = 140
-    names: Ids
-    stamps: Ids
-
-
-class Recalled(Message, frozen=True, array_like=True):
-    """The indexes of the unchanged files."""
-
-    code = 141
-    indexes: Indexes
-
-
-class Remember(Message, frozen=True, array_like=True):
-    """Remember these fingerprints of files, in place of earlier ones. The reply is `Done`."""
-
-    code = 142
-    names: Ids
-    stamps: Ids
-
-
 class EmptyBin(Message, frozen=True, array_like=True):
     """Delete all blocks that no claim keeps, in the bin or not, and free their space. The reply is `BinEmptied`.
 
@@ -370,25 +356,21 @@ class Reprieve(Message, frozen=True, array_like=True):
     claims: Claims16
 
 
-class ForgetFiles(Message, frozen=True, array_like=True):
-    """Forget the fingerprints of these files, whose keys hold nothing now. The reply is `Done`."""
-
-    code = 147
-    names: Ids
-
-
 COMMAND_MESSAGES: tuple[type[Message], ...] = (
     *(Failure, Got, Done, Greet, Greeted, Keep, Kept, Offer, Wanted, Commit, Committed),
-    *(OpenPuts, PutsOpened, ForgetPuts, StalePuts, PutsStale, Fetch, FetchSeveral, GotSeveral),
-    *(Copies, CopiesWithout, CopiesReply),
+    *(OpenPuts, PutsOpened, ForgetPuts, StalePuts, PutsStale, Fetch, FetchSeveral, GotSeveral, Copies),
     *(TakeHeadLock, HeadLockTaken, FreeHeadLock, PublishHead, HeadPublished, Heads, HeadsReply, EndClaims),
-    *(KeepKeys, DropKeys, TakeKeys, KeysTaken, AreKeysKept, KeysKept),
-    *(Recall, Recalled, Remember, Retire, Reprieve, ForgetFiles),
-    *(EmptyBin, BinEmptied, End),
-    *EVICTION_MESSAGES,
-    *OFFLOAD_MESSAGES,
-    *RECOVERY_MESSAGES,
-    *BIN_MESSAGES,
-    *INQUIRY_MESSAGES,
-    *VERIFYING_MESSAGES,
+    *(CopiesWithout, CopiesReply, KeepKeys, DropKeys, TakeKeys, KeysTaken, AreKeysKept, KeysKept),
+    *FINGERPRINT_MESSAGES,
+    *(Retire, Reprieve, EmptyBin, BinEmptied, End),
+    *(*EVICTION_MESSAGES, *ABSENCE_MESSAGES, *CHAIN_MESSAGES, *LEAVING_MESSAGES),
+    *(
+        *PUBLISHING_MESSAGES,
+        *PUBLISH_MESSAGES,
+        *CHANGING_MESSAGES,
+        *OFFLOAD_MESSAGES,
+        *CLAIMING_MESSAGES,
+        *RECOVERY_MESSAGES,
+    ),
+    *(*BIN_MESSAGES, *INQUIRY_MESSAGES, *VERIFYING_MESSAGES),
 )

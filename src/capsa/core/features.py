@@ -17,7 +17,13 @@ from capsa.errors import FormatError
 GROWTH: Final = "growth"
 """Ignores further fields of signed values and pages, and passes on unchanged what it does not understand."""
 
-FEATURES: Final = (GROWTH,)
+SUCCESSION: Final = "succession"
+"""Knows that an owner may take over from the founder (`capsa.core.succession`)."""
+
+SECRETS: Final = "secrets"
+"""Takes a new secret of the network (`capsa.core.secrets`)."""
+
+FEATURES: Final = (GROWTH, SUCCESSION, SECRETS)
 """All newer formats that this version can read."""
 
 REPAIR: Final = "repair"
@@ -38,7 +44,13 @@ RELAY: Final = "relay"
 DIAL_BACK: Final = "dial-back"
 """The node tells others whether they can be dialled (`capsa.net.dialling_back`)."""
 
-ABILITIES: Final = (*FEATURES, REPAIR, SUMS, RETENTION, RELAYED, DIAL_BACK)
+PROBES: Final = "probes"
+"""The node takes part in probing (`capsa.core.rumours`)."""
+
+PUBLICATIONS: Final = "publications"
+"""The node keeps what members publish, and hands it on (`capsa.core.publications`)."""
+
+ABILITIES: Final = (*FEATURES, REPAIR, SUMS, RETENTION, RELAYED, DIAL_BACK, PROBES, PUBLICATIONS)
 """All that a node says in its hello: what it can read and what it does."""
 
 

@@ -58,7 +58,11 @@ class Folds(Struct, frozen=True):
 
     def whole(self, own: bytes, head: Head) -> bool:
         """Whether all entries of another device's head are in the catalog of our own newest head."""
-        return own == self.own and self.taken.get(head.digest) == head.entries
+        return own == self.own and self.has(head)
+
+    def has(self, head: Head) -> bool:
+        """Whether all entries of another head's catalog were taken over."""
+        return self.taken.get(head.digest) == head.entries
 
     def told(self, heads: Iterable[Head]) -> tuple[Fold, ...]:
         """Return what is known of these heads."""

@@ -7,7 +7,8 @@ the id fixes the key that is sealed, that AEAD key never meets a second plaintex
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import pairwise
@@ -34,6 +35,8 @@ VERSION: Final = 1
 SEEN_MAX: Final = 1024
 HEADS_KEPT_MAX: Final = 256
 """Heads that a member keeps of one device, in case its home never names a complete one."""
+HEADS_SIZE_MAX: Final = 16 * 1024 * 1024
+"""Bytes of heads that a member keeps of one owner: more than thirty devices have that never name a complete one."""
 NO_HEAD: Final = bytes(32)
 """Stands for the digest of a previous head, if there is none."""
 
@@ -235,6 +238,35 @@ def keep(heads: Iterable[Head]) -> list[Head]:
         kept += wanted[:HEADS_KEPT_MAX]
         kept += [head for head in wanted[HEADS_KEPT_MAX:] if head.ref == complete]
     return kept
+
+
+def hold_to_room(heads: Sequence[Head]) -> tuple[list[Head], set[OwnerId]]:
+    """Return those of the heads in the order of `keep` for which their owners have room, and who has too little.
+
+    Of these, the newest and the complete head of each device go before others.
+    """
+    sizes = Counter[OwnerId]()
+    for head in heads:
+        sizes[head.owner] += len(head.signed)
+    crowded = {owner for owner, size in sizes.items() if size > HEADS_SIZE_MAX}
+    if not crowded:
+        return list(heads), crowded
+    stay = [head for head in heads if head.owner not in crowded]
+    ranked: list[tuple[int, bytes, Head]] = []
+    chains: dict[Chain, list[Head]] = {}
+    for head in heads:
+        if head.owner in crowded:
+            chain = chains.setdefault(head.chain, [])
+            chain.append(head)
+            ranked.append((0 if head.ref == chain[0].complete else len(chain) - 1, head.digest, head))
+    left, full = dict.fromkeys(crowded, HEADS_SIZE_MAX), set[OwnerId]()
+    for _, _, head in sorted(ranked, key=lambda one: one[:2]):
+        left[head.owner] -= len(head.signed)
+        if left[head.owner] < 0:  # what follows goes, too, though it may be smaller: else the order of arrival matters
+            full.add(head.owner)
+        elif head.owner not in full:
+            stay.append(head)
+    return stay, crowded
 
 
 class Floors(Struct, frozen=True):

@@ -26,12 +26,16 @@ class NodeHolds(msgspec.Struct, frozen=True, array_like=True):
 
 
 class AwayLine(msgspec.Struct, frozen=True, array_like=True):
-    """A node that does not answer, for how long (negative: it never did), and how many of this home's blocks it has."""
+    """A node that does not answer, for how long (negative: it never did), and how many of this home's blocks it has.
+
+    `until` is the Unix time until which it announced to be away; 0 if it did not.
+    """
 
     node: Id
     name: Text
     seconds: float
     blocks: Count = 0
+    until: Count = 0
 
 
 Away: TypeAlias = Annotated[tuple[AwayLine, ...], Meta(max_length=1024)]
@@ -61,13 +65,17 @@ class ContactsReply(Message, frozen=True, array_like=True):
 
 
 class Peers(Message, frozen=True, array_like=True):
-    """Ask for all nodes of the network, as this one sees them."""
+    """Ask for the nodes of the network, as this one sees them: itself first, then the others by id.
+
+    `after` is the last node of the page before; empty for the first page.
+    """
 
     code = 126
+    after: Annotated[bytes, Meta(max_length=32)] = b""
 
 
 class PeerLine(msgspec.Struct, frozen=True, array_like=True):
-    """One node; `seen_seconds_ago` is negative if it never answered."""
+    """One node; `seen_seconds_ago` is negative if it never answered, `away_until` as `AwayLine.until`."""
 
     node: Id
     owner: Id
@@ -78,11 +86,13 @@ class PeerLine(msgspec.Struct, frozen=True, array_like=True):
     free: int
     capacity: int
     seen_seconds_ago: float
+    away_until: Count = 0
 
 
 class PeersReply(Message, frozen=True, array_like=True):
     code = 127
     nodes: Annotated[tuple[PeerLine, ...], Meta(max_length=1024)]
+    more: bool = False
 
 
 class Status(Message, frozen=True, array_like=True):
@@ -99,18 +109,33 @@ class NamedNode(msgspec.Struct, frozen=True, array_like=True):
     name: Text
 
 
+class SlowedOwner(msgspec.Struct, frozen=True, array_like=True):
+    """A member who asks too much of the node, and of what: `capsa.core.floods.Work`."""
+
+    owner: Id
+    name: Text
+    work: Annotated[tuple[Text, ...], Meta(max_length=16)]
+
+
 class StatusReply(Message, frozen=True, array_like=True):
     """`underreplicated` counts claims that lack copies; `reachable` is yes, no or unknown.
 
     `alarms` counts invites that admitted several owners, `forks` devices that signed two heads with one number.
     `duplicate`: another process runs with a copy of this home, so nothing new is stored from it.
-    `away` are nodes that do not answer, and whose copies of this home's blocks still count.
+    `away` are nodes that do not answer, and whose copies of this home's blocks still count: of more than 1,024, those
+    silent longest.
     `full`: the disk takes nothing new. `failure` says how it failed, if it did; then nothing at all is written to it.
     `outdated` are nodes that must be updated before newer formats are used.
     `repair_size` bytes of missing copies are still to be sent from here, in about `repair_seconds` (0: unknown).
     `distrusted` are nodes whose copies do not count, because they keep losing blocks; `missed` are blocks that another
     node misses on this one. `vanished` other nodes went silent at once: this one may be cut off.
-    `refusing` are nodes that keep no more for this home's owner.
+    `refusing` are nodes that keep no more for this home's owner. `keepers` are those whose copies of its blocks count.
+    `left`: this computer has left the network.
+    `flooding` names members who state more than there is room for, or brought in very many others.
+    `slowed`: members who asked too much of the node within a day.
+    `announced` counts those of the suspect and gone nodes that had announced to be away.
+    `joining`: the next command that stores something joins what another copy of this home stored; `joined` is when that
+    was done last, in Unix seconds, 0 for never.
     """
 
     code = 129
@@ -138,6 +163,13 @@ class StatusReply(Message, frozen=True, array_like=True):
     missed: Count = 0
     vanished: Count = 0
     refusing: Annotated[tuple[NamedNode, ...], Meta(max_length=1024)] = ()
+    keepers: Annotated[tuple[NamedNode, ...], Meta(max_length=1024)] = ()
+    announced: Count = 0
+    joining: bool = False
+    joined: Count = 0
+    left: bool = False
+    flooding: Annotated[tuple[Text, ...], Meta(max_length=1024)] = ()
+    slowed: Annotated[tuple[SlowedOwner, ...], Meta(max_length=1024)] = ()
 
 
 class Examine(Message, frozen=True, array_like=True):
@@ -205,6 +237,8 @@ class NodeTransfers(msgspec.Struct, frozen=True, array_like=True):
 
 
 class TransfersReply(Message, frozen=True, array_like=True):
+    """The asked node's line, and those of others; of more than 1,024, those with most blocks and bytes."""
+
     code = 161
     nodes: Annotated[tuple[NodeTransfers, ...], Meta(max_length=1024)]
 
@@ -252,6 +286,8 @@ class BalanceLine(msgspec.Struct, frozen=True, array_like=True):
 
 
 class BalanceReply(Message, frozen=True, array_like=True):
+    """The other owners; of more than 1,024, those for whom most is kept here and there."""
+
     code = 172
     owners: Annotated[tuple[BalanceLine, ...], Meta(max_length=1024)]
 

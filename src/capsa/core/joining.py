@@ -64,9 +64,8 @@ def check_joiner(roster: Roster, statements: Sequence[Signed], now: int, *, admi
 
     # Any stranger who knows the network's secret can send this, so the whole roster is evaluated only for
     # a valid invite.
-    known = (*roster.statements, *statements)
-    may_be_in = roster.may_know(owner, digest(join_statement))
-    if may_be_in and Roster.evaluate(roster.network, known).owner_of(node) == owner:
+    may_be_in = roster.may_know(owner, digest(join_statement)) and not roster.keeps_out(owner, statements)
+    if may_be_in and roster.supposing(statements).owner_of(node) == owner:
         return JoinRequest(owner, node, digest(join_statement), invite.subject, admitted=True)
     if roster.users_of(invite.subject) - {owner}:
         raise RefusedError("This invite was already used.", "Ask for a new one.")
@@ -74,10 +73,12 @@ def check_joiner(roster: Roster, statements: Sequence[Signed], now: int, *, admi
         raise NotMemberError("This invite has expired.", "Ask for a new one.")
     if roster.owner_of(admitter) is None:
         raise RefusedError("This node is not a member, and cannot admit others.", "Ask another node.")
+    if roster.keeps_out(owner, statements):
+        raise NotMemberError("This owner was revoked.", "Join as a new member, with new recovery words.")
     if not roster.lets_in(invite_statement):
         raise NotMemberError("This invite does not come from a member who may invite.", "Ask for a new one.")
     supposed = _supposed_admission(roster, admitter, digest(join_statement), owner, now)
-    outcome = Roster.evaluate(roster.network, (*known, supposed))
+    outcome = roster.supposing((*statements, supposed))
     if outcome.owner_of(node) != owner:
         raise NotMemberError(
             "Invalid invite: its signatures do not lead to the network's founder.", "Ask for a new one."

@@ -54,6 +54,9 @@ class Label(StrEnum):
     OPEN_PUT = "capsa/1 open put"
     # The key under which it hashes what files looked like when they were put (HKDF info, from the catalog key).
     FILE_STAMP = "capsa/1 file stamp"
+    # The sealing of the index of names, and the key and aad of its table's key (HKDF info, from the catalog key).
+    SEAL_NAMES = "capsa/1 seal names"
+    NAMES_TABLE = "capsa/1 names table"
     # The aad under which a passphrase's key seals the owner's entropy.
     KEYSTORE = "capsa/1 keystore"
     # Signatures; the kind of a signed value is the last word.
@@ -63,6 +66,10 @@ class Label(StrEnum):
     SIGN_REVOCATION = "capsa/1 sign revocation"
     SIGN_CERTIFICATE = "capsa/1 sign certificate"
     SIGN_FEATURES = "capsa/1 sign features"
+    SIGN_NAMING = "capsa/1 sign naming"
+    SIGN_TAKEOVER = "capsa/1 sign takeover"
+    SIGN_CONFIRMATION = "capsa/1 sign confirmation"
+    SIGN_SECRET = "capsa/1 sign secret"
     SIGN_RECORD = "capsa/1 sign record"
     SIGN_CLAIM = "capsa/1 sign claim"
     SIGN_RELEASE = "capsa/1 sign release"
@@ -71,9 +78,12 @@ class Label(StrEnum):
     SIGN_SESSION = "capsa/1 sign session"
     SIGN_CONSENT = "capsa/1 sign consent"
     SIGN_PRESENCE = "capsa/1 sign presence"
+    SIGN_RUMOUR = "capsa/1 sign rumour"
+    SIGN_PUBLICATION = "capsa/1 sign publication"
     # Hashes.
     HAVE_PROOF = "capsa/1 have proof"
     PLACEMENT = "capsa/1 placement"
+    NETWORK_SECRET = "capsa/1 network secret"
     RECORD_HEADER = "capsa/1 segment record header"
     TEXT_CHECKSUM = "capsa/1 text checksum"
     # The key under which the network's nodes announce themselves in a local network (HKDF info, from its secret).

@@ -38,7 +38,8 @@ LOST: Final = (
 AFTERWORD: Final = (
     "The words never expire. The card has the addresses of members on the day above. If no member answers there, ask "
     "any member for a new card ('capsa card'), and add it: 'capsa recover --kit FILE CARD'. Print a new kit every few "
-    "months."
+    "months. If the person who leads the network is gone, the member they named takes over: see 'capsa help "
+    "succession'."
 )
 
 

@@ -100,8 +100,8 @@ class Sync(Message, frozen=True, array_like=True):
     The marks are complete for one shard out of `shards`: the things whose name (digest, node id) begins with two bytes
     that leave `shard` when divided by `shards`.
 
-    `others` are values in forms that nodes of the first release would refuse, along with all that comes beside them.
-    Those nodes ignore the field, and leave it out: None.
+    `others` are values in forms that nodes of the first release would refuse, along with all that comes beside them;
+    those leave the field out: None. `sums` tell whether two nodes keep the same (`capsa.core.listing`).
     """
 
     code = 14
@@ -114,6 +114,7 @@ class Sync(Message, frozen=True, array_like=True):
     shard: Annotated[int, Meta(ge=0, lt=65536)] = 0
     shards: Annotated[int, Meta(ge=1, le=65536)] = 1
     others: Blobs | None = None
+    sums: Annotated[bytes, Meta(max_length=4096)] = b""
 
 
 class Admit(Message, frozen=True, array_like=True):

@@ -45,6 +45,9 @@ MEDIA_TYPE_FOLDER: Final = "inode/directory"
 MEDIA_TYPE_FOLDER_METADATA: Final = "inode/vnd.capsa.folder-metadata"
 """The type of an entry with the time and permissions of a folder that has files; it is not listed."""
 
+MEDIA_TYPE_SNAPSHOT: Final = "application/vnd.capsa.snapshot"
+"""The type of the small file that stands for a snapshot (`capsa.core.snapshots.record`); it is not listed."""
+
 _PREFIX_SIZE: Final = 4
 # The restricted names of RFC 6838, section 4.2, in lower case, without parameters.
 _MEDIA_TYPE: Final = re.compile(r"[a-z0-9][a-z0-9!#$&^_.+-]{0,126}/[a-z0-9][a-z0-9!#$&^_.+-]{0,126}")

@@ -38,6 +38,7 @@ _MONTHS_OR_MINUTES: Final = re.compile(rf"(?:.*y[a-z]*\s*)?({_NUMBER})\s*m", re.
 _PER_SECOND: Final = re.compile(r"\s*(?:/\s*s(?:ec|econd)?|ps)$", re.IGNORECASE)
 _BITS: Final = re.compile("(.*)bits?", re.IGNORECASE)
 _BITS_OR_BYTES: Final = re.compile("[kmgtKMGT]b$")
+_ENDS_WITH_YEAR: Final = re.compile(r"\s[0-9]{4}\s*$")
 _YEAR: Final = re.compile(r"(?:19|20|21)[0-9]{2}")
 _DURATION_MAX: Final = 1000 * 365 * 86400
 _RETENTION_STEPS: Final = 100
@@ -139,8 +140,8 @@ def parse_retention(text: str, now: float) -> tuple[int, int]:
         raise UsageError(f"{text!r} is a year, not a date.", f"Write {text.strip()}-12-31, or a duration such as 10y.")
     if looks_like_time(text):
         until, slack = parse_time(text), 0
-    elif not text.strip()[:1].isdecimal():
-        raise UsageError(f"{text!r} is neither a duration nor a date.", "Write it like 10y or 2036-12-31.")
+    elif not text.strip()[:1].isdecimal() or _ENDS_WITH_YEAR.search(text):  # such as 10 January 2036
+        raise UsageError(f"{text!r} is neither a duration nor a date.", "Write it like 3w, 10y or 2036-12-31.")
     else:
         duration = parse_duration(text)
         until, slack = math.ceil(now) + duration, duration // _RETENTION_STEPS

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from enum import StrEnum
 from itertools import islice
+from typing import Final
 
 from msgspec import Struct
 
@@ -22,6 +23,8 @@ class HolderStatus(StrEnum):
     PRESENT = "present"
     OFFLINE = "offline"
     """The node does not answer. Home machines sleep: its copies count for a while, shown as offline."""
+    AWAY = "away"
+    """The node is silent for long, but announced that. Its copies count where others are left, too."""
     LOST = "lost"
     """The node is silent for too long, no longer a member's, or keeps losing blocks: its copies are replaced."""
 
@@ -72,11 +75,33 @@ def indexes_of(bits: int) -> list[int]:
     return [index for index in range(bits.bit_length()) if bits >> index & 1]
 
 
-def status_of_holder(*, member: bool, alive: bool, absent_s: float, repair_after_s: float) -> HolderStatus:
+SILENT: Final = frozenset((HolderStatus.OFFLINE, HolderStatus.AWAY))
+"""Nodes that do not answer now, and whose copies count."""
+GONE: Final = frozenset((HolderStatus.AWAY, HolderStatus.LOST))
+"""Homes that do not repair their own files now, so that holders do."""
+_LEFT_MIN: Final = 2
+"""Other copies of a block, the home's own included, with which those on nodes that are away count."""
+
+
+def status_of_holder(
+    *, member: bool, alive: bool, absent_s: float, repair_after_s: float, announced: bool = False
+) -> HolderStatus:
     """Return whether a node's copies count; `absent_s` is how long it was silent while others answered."""
-    if not member or (not alive and absent_s > repair_after_s):
+    if not member:
         return HolderStatus.LOST
+    if not alive and absent_s > repair_after_s:
+        return HolderStatus.AWAY if announced else HolderStatus.LOST
     return HolderStatus.PRESENT if alive else HolderStatus.OFFLINE
+
+
+def counting_holders(
+    holders: Iterable[NodeId], statuses: Mapping[NodeId, HolderStatus], *, at_home: bool
+) -> set[NodeId]:
+    """Return those holders of a block whose copies count; `at_home` says whether its home has one as well."""
+    known = {node: statuses.get(node, HolderStatus.LOST) for node in holders}
+    left = {node for node, status in known.items() if status in (HolderStatus.PRESENT, HolderStatus.OFFLINE)}
+    away = {node for node, status in known.items() if status is HolderStatus.AWAY}
+    return left | away if len(left) + at_home >= _LEFT_MIN else left
 
 
 def count_copies(
@@ -88,12 +113,14 @@ def count_copies(
     not offloaded. A node without a status counts as lost.
     """
     present = [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.PRESENT]
-    counting = present + [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.OFFLINE]
+    left = present + [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.OFFLINE]
+    away = [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.AWAY]
     found: dict[ClaimId, CopyStatus] = {}
     for claim in claims:
+        own = claim.copies + 1 - claim.elsewhere
+        counting = left + away if away and _least(left, claim) + own >= _LEFT_MIN else left
         durable = min(_least(counting, claim), claim.elsewhere)
         online = durable if len(present) == len(counting) else min(_least(present, claim), claim.elsewhere)
-        own = claim.copies + 1 - claim.elsewhere
         found[claim.claim] = CopyStatus(durable + own, claim.copies + 1, durable - online)
     return found
 

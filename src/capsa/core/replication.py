@@ -44,6 +44,11 @@ def plan(
     return [Push(node, tuple(indexes)) for node, indexes in pushes.items()]
 
 
+def holders_first(preferred: Sequence[NodeId], having: Container[NodeId]) -> list[NodeId]:
+    """Put the nodes that have a block before those that would have to get it, each in the order of placement."""
+    return sorted(preferred, key=lambda node: node not in having)
+
+
 def missing_size(
     part: ClaimPart,
     claims: Container[ClaimId],

@@ -10,7 +10,7 @@ another owner's device, or enrol an owner without asking.
 from __future__ import annotations
 
 import re
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Final, Generic, TypeAlias, TypeVar
 
 import msgspec
 from blake3 import blake3
@@ -28,12 +28,19 @@ KIND_ADMISSION: Final = "admission"
 KIND_REVOCATION: Final = "revocation"
 KIND_CERTIFICATE: Final = "certificate"
 KIND_FEATURES: Final = "features"
+KIND_NAMING: Final = "naming"
+KIND_TAKEOVER: Final = "takeover"
+KIND_CONFIRMATION: Final = "confirmation"
 KIND_RECORD: Final = "record"
+
+CHAIN_NAME: Final = "(list of files)"
+"""The name in the certificate of a device that runs no node: its id only names heads (`capsa.core.chains`)."""
 
 VERSION: Final = 1
 NAME_LENGTH_MAX: Final = 64
 KEEPS_MAX: Final = 1024
 FEATURES_MAX: Final = 64
+WITNESSES_MAX: Final = 7
 ADDRESSES_MAX: Final = 16
 ADDRESS_LENGTH_MAX: Final = 256
 COPIES_MAX: Final = 64
@@ -114,6 +121,35 @@ class Features(msgspec.Struct, frozen=True, array_like=True):
     created: Seconds
 
 
+class Naming(msgspec.Struct, frozen=True, array_like=True):
+    """The choice of the owner who may take over from the signer, the network's leader; empty to take it back.
+
+    More than half of `witnesses` (owners) have to confirm a takeover. The leader's newest naming counts.
+    """
+
+    follower: Annotated[bytes, Meta(max_length=32)]
+    witnesses: Annotated[tuple[Hash32, ...], Meta(max_length=WITNESSES_MAX)]
+    created: Seconds
+
+
+class Takeover(msgspec.Struct, frozen=True, array_like=True):
+    """The named owner's statement that it leads the network from now on.
+
+    `naming` is a digest, `keeps` are those of earlier leaders' revocations that go on to bear on any owner.
+    """
+
+    naming: Hash32
+    keeps: Annotated[tuple[Hash32, ...], Meta(max_length=KEEPS_MAX)]
+    created: Seconds
+
+
+class Confirmation(msgspec.Struct, frozen=True, array_like=True):
+    """The countersignature of a witness's device under a takeover, given by digest."""
+
+    takeover: Hash32
+    created: Seconds
+
+
 class NodeRecord(msgspec.Struct, frozen=True, array_like=True):
     """A node's description of itself, signed by it. Sizes in bytes; the highest incarnation counts."""
 
@@ -127,7 +163,23 @@ class NodeRecord(msgspec.Struct, frozen=True, array_like=True):
     name: Name
 
 
-Body: TypeAlias = Founding | Grant | Admission | Revocation | Certificate | Features
+class AwayRecord(NodeRecord, frozen=True, array_like=True):
+    """The record of a node that will be away until a Unix time. Nodes of the first release never get it."""
+
+    away_until: Seconds
+
+
+Body: TypeAlias = Founding | Grant | Admission | Revocation | Certificate | Features | Naming | Takeover | Confirmation
+B = TypeVar("B", bound=Body)
+
+
+class SignedBody(msgspec.Struct, Generic[B], frozen=True):
+    """The body of a statement, with the statement's digest and signer."""
+
+    digest: bytes
+    signer: bytes
+    body: B
+
 
 _BODIES: dict[str, type[Body]] = {
     KIND_FOUNDING: Founding,
@@ -136,6 +188,9 @@ _BODIES: dict[str, type[Body]] = {
     KIND_REVOCATION: Revocation,
     KIND_CERTIFICATE: Certificate,
     KIND_FEATURES: Features,
+    KIND_NAMING: Naming,
+    KIND_TAKEOVER: Takeover,
+    KIND_CONFIRMATION: Confirmation,
 }
 
 
@@ -201,10 +256,20 @@ def verify_record(signed: Signed, network: NetworkId) -> NodeRecord:
     if signed.network != network:
         raise SignatureError("A node record belongs to another network.")
     body = decode(NodeRecord, signed.body, size_max=STATEMENT_SIZE_MAX, grows=True)
+    if encode(body) != signed.body:
+        body = _read_absence(signed.body) or body
     for text in (body.zone, body.name, *body.addresses):
         _check_text(text)
     check(signed)
     return body
+
+
+def _read_absence(data: bytes) -> AwayRecord | None:
+    """Return a record with an absence; None if a later version says something else there."""
+    try:
+        return decode(AwayRecord, data, size_max=STATEMENT_SIZE_MAX, grows=True)
+    except FormatError:
+        return None
 
 
 def check_address(address: str) -> None:
@@ -283,6 +348,25 @@ def revoke(
             f"A revocation keeps at most {KEEPS_MAX} statements.", "Keep fewer, and invite the other members again."
         )
     return sign(key, KIND_REVOCATION, network, encode(Revocation(subject, tuple(sorted(set(keeps))), created)))
+
+
+def name_follower(
+    leader: SigningKey, network: NetworkId, *, follower: bytes, witnesses: tuple[bytes, ...], created: int
+) -> Signed:
+    """Name the owner who may take over from the leader; nobody may, if `follower` is empty."""
+    return sign(leader, KIND_NAMING, network, encode(Naming(follower, tuple(sorted(witnesses)), created)))
+
+
+def take_over(
+    follower: SigningKey, network: NetworkId, *, naming: bytes, created: int, keeps: tuple[bytes, ...] = ()
+) -> Signed:
+    """Take over from the leader who signed the naming of this digest."""
+    return sign(follower, KIND_TAKEOVER, network, encode(Takeover(naming, tuple(sorted(keeps)), created)))
+
+
+def confirm(device: SigningKey, network: NetworkId, *, takeover: bytes, created: int) -> Signed:
+    """Countersign, with a witness's device, the takeover of this digest."""
+    return sign(device, KIND_CONFIRMATION, network, encode(Confirmation(takeover, created)))
 
 
 def record(device: SigningKey, network: NetworkId, values: NodeRecord) -> Signed:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from typing import Final
 
 from capsa.errors import UsageError
@@ -38,8 +38,8 @@ def parse_time(text: str) -> int:
     """
     text = text.strip()
     try:
-        if (found := _DAY.fullmatch(text)) is not None:
-            return _start_of(*_year_month_day(found, text))
+        if (day := parse_day(text)) is not None:
+            return int(datetime(day.year, day.month, day.day, tzinfo=UTC).timestamp())
         moment = datetime.fromisoformat(text)
         if moment.tzinfo is not None:
             return int(moment.timestamp())
@@ -48,15 +48,18 @@ def parse_time(text: str) -> int:
     raise UsageError(f"{text!r} has no time zone.", "Add Z for UTC, or an offset such as +01:00.")
 
 
-def _year_month_day(found: re.Match[str], text: str) -> tuple[int, int, int]:
+def parse_day(text: str) -> date | None:
+    """Return the day that is written in numbers, as `parse_time` reads it; None if the text is no such thing.
+
+    Raises `UsageError` if it may mean two days, `ValueError` if there is no such day.
+    """
+    found = _DAY.fullmatch(text)
+    if found is None:
+        return None
     if found["year"]:
-        return int(found["year"]), int(found["month"]), int(found["day"])
+        return date(int(found["year"]), int(found["month"]), int(found["day"]))
     year, one, other = int(found["last"]), int(found["one"]), int(found["other"])
     if one <= 12 and other <= 12 and one != other:
         meanings = f"{year:04}-{other:02}-{one:02} or {year:04}-{one:02}-{other:02}"
         raise UsageError(f"{text!r} may mean {meanings}.", "Write the one that you mean.")
-    return (year, other, one) if one > 12 else (year, one, other)
-
-
-def _start_of(year: int, month: int, day: int) -> int:
-    return int(datetime(year, month, day, tzinfo=UTC).timestamp())
+    return date(year, other, one) if one > 12 else date(year, one, other)

@@ -4,30 +4,45 @@
 least fixpoint of monotone rules. Revocations are negative, but whether one bears depends on statements alone
 (`capsa.core.ledger`) and never on who is a member, so no cycle of revocations leaves the outcome to a choice:
 
-* the founder's bears on any owner, and the founder's newest decides what stays;
+* the leader's bears on any owner, and the leader's newest decides what stays (the founder leads until somebody whom
+  it named takes over, see `capsa.core.succession`);
 * an inviter's takes back its own grants to that owner; an owner invited by two is out when both have done so;
 * an owner's bears on a device that it certified.
 
-Who is out vouches no more: its grants, its devices' admissions (and, put out by the founder, its revocations)
+Who is out vouches no more: its grants, its devices' admissions (and, put out by the leader, its revocations)
 count only where the revocation keeps them. Otherwise one could readmit oneself with one's old invite.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec import Struct
 
 from capsa.core.ids import NetworkId, NodeId, OwnerId
-from capsa.core.ledger import Ledger, Scope, SignedBody
+from capsa.core.invite_chains import InviteChain, closure, derive, inviter_of, ways_of
+from capsa.core.ledger import Ledger
 from capsa.core.signing import Signed
-from capsa.core.statements import Admission, Certificate, Founding, Grant, digest, read_statement
+from capsa.core.statements import (
+    CHAIN_NAME,
+    KIND_NAMING,
+    KIND_TAKEOVER,
+    Certificate,
+    Founding,
+    Grant,
+    Naming,
+    SignedBody,
+    digest,
+    read_statement,
+)
+from capsa.core.succession import Succession
 from capsa.errors import NotMemberError
 
-CHAIN_DEPTH_MAX: Final = 8
 PROOF_STATEMENTS_MAX: Final = 64
+BRANCH_MAX: Final = 2048
+"""Members who may come through one other before that one is named: an eighth of the room for all statements."""
 
 
 class Alarm(Struct, frozen=True):
@@ -37,53 +52,20 @@ class Alarm(Struct, frozen=True):
     owners: tuple[OwnerId, ...]
 
 
-class _InviteChain(Struct, frozen=True, eq=False):
-    """One way in which an owner became a member, and which of its statements count for that."""
-
-    owner: OwnerId
-    depth: int
-    invites: bool
-    scope: Scope
-    statements: tuple[bytes, ...]
-    parents: tuple[_InviteChain, ...] = ()
-
-    def covers(self, statement: bytes) -> bool:
-        return self.scope is None or statement in self.scope
-
-
-class _Join(Struct, frozen=True):
-    """A join that counts: its invite, its admission, and those who vouch for either."""
-
-    invite: SignedBody[Grant]
-    join: SignedBody[Grant]
-    admission: SignedBody[Admission]
-    certificate: SignedBody[Certificate]
-    inviter: _InviteChain
-    admitter: _InviteChain
-
-    @property
-    def rank(self) -> tuple[int, bool, int, bytes, bytes]:
-        """Return a sort key that prefers short proofs: short chains, and admitters that are in the chain anyway."""
-        elsewhere = self.admitter.owner != self.inviter.owner
-        return (self.inviter.depth, elsewhere, self.admitter.depth, self.admission.digest, self.invite.digest)
-
-
-_InviteChains: TypeAlias = dict[OwnerId, dict[tuple[Scope, bool], _InviteChain]]
-"""By owner, then by scope and the right to invite: the shortest chain."""
-
-
 class Roster:
     """The members of a network and their devices, derived from one set of statements. Immutable."""
 
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
-        self._chains = _derive(ledger)
-        self._full: dict[OwnerId, _InviteChain] = {}
+        self._chains = derive(ledger)
+        self._full: dict[OwnerId, InviteChain] = {}
         self._devices: dict[NodeId, SignedBody[Certificate]] = {}
         self._names: dict[OwnerId, tuple[int, str]] = {self.founder: (self.founding.created, self.founding.name)}
         self._works: defaultdict[bytes, set[bytes]] = defaultdict(set)
         self._users: defaultdict[bytes, set[OwnerId]] = defaultdict(set)
         self._lasting: set[bytes] = set()
+        self._needed: set[bytes] = set()
+        """Digests of what makes owners members, and of what the leader keeps."""
         self._index()
         self.alarms: tuple[Alarm, ...] = tuple(self._find_alarms())
 
@@ -95,9 +77,32 @@ class Roster:
         """
         return cls(Ledger.read(network, statements))
 
+    def supposing(self, statements: Iterable[Signed]) -> Roster:
+        """Return the members if these were stated, too; what would come too late is left out."""
+        new = [each for each in statements if digest(each) not in self._ledger.signed and not self.comes_too_late(each)]
+        return Roster.evaluate(self.network, (*self.statements, *new)) if new else self
+
+    def keeps_out(self, owner: OwnerId, statements: Iterable[Signed]) -> bool:
+        """Whether the leader revoked an owner, who is no member then whatever it brings.
+
+        Only statements about who leads could change that: then all has to be evaluated.
+        """
+        revoked = (self.leader, owner) in self._ledger.revocations
+        return revoked and not any(each.kind in (KIND_NAMING, KIND_TAKEOVER) for each in statements)
+
+    def comes_too_late(self, signed: Signed) -> bool:
+        """Whether a statement not known so far would change who followed a former leader."""
+        body = read_statement(signed) if signed.kind == KIND_NAMING else None
+        return isinstance(body, Naming) and self.succession.comes_too_late(signed.signer, body, digest(signed))
+
     @property
     def network(self) -> NetworkId:
         return self._ledger.network
+
+    @property
+    def ledger(self) -> Ledger:
+        """Return the statements, by kind."""
+        return self._ledger
 
     @property
     def founding(self) -> Founding:
@@ -106,6 +111,27 @@ class Roster:
     @property
     def founder(self) -> OwnerId:
         return self._ledger.founder
+
+    @property
+    def leader(self) -> OwnerId:
+        """Return the owner who can revoke any other, and always invite: the founder, until somebody took over."""
+        return self._ledger.leader
+
+    @property
+    def leaders(self) -> tuple[OwnerId, ...]:
+        """Return who led the network, first the founder, and last who leads it now."""
+        return self.succession.leaders
+
+    @property
+    def succession(self) -> Succession:
+        """Return who led the network, and who may follow."""
+        return self._ledger.succession
+
+    @property
+    def leaders_revocations(self) -> tuple[bytes, ...]:
+        """Return the digests of the revocations that bear on any owner: who takes over goes on with them."""
+        revocations = self._ledger.revocations.items()
+        return tuple(sorted(each.digest for (signer, _), each in revocations if signer == self.leader))
 
     @property
     def statements(self) -> tuple[Signed, ...]:
@@ -119,8 +145,8 @@ class Roster:
 
     @property
     def nodes(self) -> Mapping[NodeId, OwnerId]:
-        """Return the devices of members, each with its owner."""
-        return {node: OwnerId(certificate.signer) for node, certificate in self._devices.items()}
+        """Return the devices of members that may run nodes, each with its owner."""
+        return {node: OwnerId(each.signer) for node, each in self._devices.items() if each.body.name != CHAIN_NAME}
 
     def is_member(self, owner: OwnerId) -> bool:
         return owner in self._full
@@ -133,7 +159,8 @@ class Roster:
     def owners_without(self, nodes: Container[NodeId]) -> set[OwnerId]:
         """Return the members who have, or had, a device that is not one of these nodes."""
         certificates = self._ledger.certificates.items()
-        signers = {OwnerId(each.signer) for node, some in certificates if node not in nodes for each in some}
+        others = (each for node, some in certificates if node not in nodes for each in some)
+        signers = {OwnerId(each.signer) for each in others if each.body.name != CHAIN_NAME}
         return signers & self._full.keys()
 
     def was_admitted(self, node: NodeId) -> bool:
@@ -157,9 +184,38 @@ class Roster:
             or any(self.vouches_for(invite.signer) or invite.digest in self._lasting for invite in invites)
         )
 
+    def answers_for(self, digest: bytes, signer: bytes) -> bytes | None:
+        """Return the member, or the one-time key, whose share of the room a statement uses; None if it stays anyway.
+
+        So stay the leader's, and those by which anybody is a member. Inviter and invited know a one-time key: neither
+        answers for what the other signs with it.
+        """
+        if signer == self.leader or digest in self._needed:
+            return None
+        owner = OwnerId(signer) if OwnerId(signer) in self._full else self.owner_of(NodeId(signer))
+        return signer if owner is None and signer in self._ledger.invites else owner
+
     def name_of(self, owner: OwnerId) -> str:
         """Return the last name that an owner, a revoked one too, gave itself; empty for a stranger."""
         return self._names.get(owner, (0, ""))[1]
+
+    def way_in(self, owner: OwnerId) -> tuple[OwnerId, bytes] | None:
+        """Return who invited a member, and the digest of its admission; None for the founder and for others."""
+        chain = self._full.get(owner)
+        return (chain.parents[0].owner, chain.statements[-1]) if chain is not None and chain.parents else None
+
+    def crowding(self) -> frozenset[OwnerId]:
+        """Return those through whom more than `BRANCH_MAX` members came, whom they may have made up.
+
+        Of several on one way it is the one furthest from the leader, who is never among them.
+        """
+        found, came = set[OwnerId](), Counter[OwnerId]()
+        for owner in sorted(self._full, key=lambda each: -self._full[each].depth):
+            if came[owner] > BRANCH_MAX and owner != self.leader:
+                found.add(owner)
+            elif way := self.way_in(owner):
+                came[way[0]] += came[owner] + 1
+        return frozenset(found)
 
     def lets_in(self, invite: Signed) -> bool:
         """Whether an invite, known here or not, counts by what its signer may say; who admits on it is not asked."""
@@ -167,7 +223,7 @@ class Roster:
         statement = (
             SignedBody(digest(invite), invite.signer, body) if isinstance(body, Grant) and body.one_time else None
         )
-        return statement is not None and _inviter(self._ledger, statement, self._chains) is not None
+        return statement is not None and inviter_of(self._ledger, statement, self._chains) is not None
 
     def may_know(self, owner: OwnerId, join_digest: bytes) -> bool:
         """Whether an owner is a member, or was admitted on this join grant: a certificate may be all that lacks."""
@@ -193,10 +249,11 @@ class Roster:
         certificate = self._devices.get(node)
         if certificate is None:
             raise NotMemberError("This device does not belong to a member.")
-        digests = _closure(self._full[OwnerId(certificate.signer)]) | {certificate.digest: None}
+        digests = closure(self._full[OwnerId(certificate.signer)]) | {certificate.digest: None}
         if len(digests) > PROOF_STATEMENTS_MAX:
             raise NotMemberError(
-                "The chain of admissions behind this device is too long.", "Have it admitted by the founder's node."
+                "The chain of admissions behind this device is too long.",
+                "Have it admitted by the leader's node.",
             )
         return tuple(self._ledger.signed[digest] for digest in digests)
 
@@ -216,15 +273,22 @@ class Roster:
             joiner = OwnerId(join.body.subject)
             if any(self.was_admitted(NodeId(each.signer)) for each in self._ledger.admissions.get(join.digest, ())):
                 self._users[join.signer].add(joiner)
-            for entry in _ways_of(self._ledger, join, self._chains):
+            entries = list(ways_of(self._ledger, join, self._chains))
+            if entries or joiner == self.leader != self.founder:  # who leads is one even if all are out who let it in
                 self._names[joiner] = max(self._names.get(joiner, (0, "")), (join.body.created, join.body.name))
+            for entry in entries:
                 self._works[entry.invite.signer].add(entry.invite.digest)
                 self._works[entry.admission.signer].add(entry.admission.digest)
                 self._works[entry.certificate.signer].add(entry.admission.digest)
                 self._lasting.add(entry.certificate.digest)
-        for (signer, _), revocation in self._ledger.revocations.items():
-            self._works[signer].add(revocation.digest)
+        for revocation in self._ledger.revocations.values():
+            self._works[revocation.signer].add(revocation.digest)
+            if revocation.signer == self.leader:
+                self._needed.update(revocation.body.keeps)
             self._lasting.update((revocation.digest, *revocation.body.keeps))
+        self._lasting.update(self.succession.evidence)
+        self._needed.update(self.succession.evidence)
+        self._needed.update(d for some in self._chains.values() for chain in some.values() for d in chain.statements)
 
     def _find_alarms(self) -> Iterator[Alarm]:
         for one_time, invites in sorted(self._ledger.invites.items()):
@@ -232,109 +296,3 @@ class Roster:
             owners = self.users_of(one_time)
             if inviters and len(owners) > 1:
                 yield Alarm(tuple(sorted(inviters)), tuple(sorted(owners)))
-
-
-def _derive(ledger: Ledger) -> _InviteChains:
-    """Compute the least fixpoint: in each round, owners that the last one added or raised let others in.
-
-    A round reads only what earlier rounds found, so its outcome does not depend on the order within it.
-    """
-    founder = _InviteChain(ledger.founder, 0, True, None, (ledger.founding.digest,))
-    chains: _InviteChains = {ledger.founder: {(None, True): founder}}
-    dependents = _dependents(ledger)
-    changed = {ledger.founder}
-    while changed:
-        touched = sorted({index for owner in changed for index in dependents.get(owner, ())})
-        best: dict[tuple[OwnerId, Scope, bool], _Join] = {}
-        for index in touched:
-            for entry in _ways_of(ledger, ledger.joins[index], chains):
-                joiner = OwnerId(entry.join.body.subject)
-                scope = ledger.owner_scope(entry.invite.signer, joiner)
-                key = (joiner, scope, entry.invite.body.may_invite and entry.join.body.may_invite)
-                if key not in best or entry.rank < best[key].rank:
-                    best[key] = entry
-        changed = set()
-        for (joiner, scope, invites), entry in best.items():
-            known = chains.setdefault(joiner, {})
-            if (scope, invites) not in known or entry.inviter.depth + 1 < known[scope, invites].depth:
-                known[scope, invites] = _chain_of(entry, scope, invites)
-                changed.add(joiner)
-    return chains
-
-
-def _chain_of(entry: _Join, scope: Scope, invites: bool) -> _InviteChain:
-    statements = (entry.invite.digest, entry.join.digest, entry.certificate.digest, entry.admission.digest)
-    parents = (entry.inviter, entry.admitter)
-    owner = OwnerId(entry.join.body.subject)
-    return _InviteChain(owner, entry.inviter.depth + 1, invites, scope, statements, parents)
-
-
-def _dependents(ledger: Ledger) -> Mapping[OwnerId, set[int]]:
-    """Return, by owner, the joins (by index) that may depend on it, as inviter or through a device."""
-    dependents: defaultdict[OwnerId, set[int]] = defaultdict(set)
-    for index, join in enumerate(ledger.joins):
-        for invite in ledger.invites.get(join.signer, ()):
-            dependents[OwnerId(invite.signer)].add(index)
-        for admission in ledger.admissions.get(join.digest, ()):
-            for certificate in ledger.certificates.get(NodeId(admission.signer), ()):
-                dependents[OwnerId(certificate.signer)].add(index)
-    return dependents
-
-
-def _ways_of(ledger: Ledger, join: SignedBody[Grant], chains: _InviteChains) -> Iterator[_Join]:
-    """Yield all ways in which this join counts, given what is known of those who vouch for it."""
-    if join.body.subject == ledger.founder:
-        return
-    for invite in ledger.invites.get(join.signer, ()):
-        inviter = _inviter(ledger, invite, chains)
-        for admission in ledger.admissions.get(join.digest, ()) if inviter else ():
-            expires = (each for each in (invite.body.expires, join.body.expires) if each)
-            if admission.body.owner != join.body.subject or any(admission.body.admitted > each for each in expires):
-                continue
-            for certificate, admitter in _admitters(ledger, admission, chains):
-                assert inviter is not None
-                yield _Join(invite, join, admission, certificate, inviter, admitter)
-
-
-def _inviter(ledger: Ledger, invite: SignedBody[Grant], chains: _InviteChains) -> _InviteChain | None:
-    """Return the inviter's shortest chain on whose strength this invite counts."""
-    if invite.signer != ledger.founder and not ledger.founding.body.members_invite:
-        return None
-    able = (
-        chain
-        for chain in chains.get(OwnerId(invite.signer), {}).values()
-        if chain.invites and chain.depth < CHAIN_DEPTH_MAX and chain.covers(invite.digest)
-    )
-    return min(able, key=lambda chain: chain.depth, default=None)
-
-
-def _admitters(
-    ledger: Ledger, admission: SignedBody[Admission], chains: _InviteChains
-) -> Iterator[tuple[SignedBody[Certificate], _InviteChain]]:
-    """Yield each owner whose device signed this admission, and on whose strength it counts."""
-    for certificate in ledger.certificates.get(NodeId(admission.signer), ()):
-        kept = ledger.device_scope(certificate.signer, admission.signer)
-        if kept is not None and admission.digest not in kept:
-            continue
-        able = (
-            chain for chain in chains.get(OwnerId(certificate.signer), {}).values() if chain.covers(admission.digest)
-        )
-        admitter = min(able, key=lambda chain: chain.depth, default=None)
-        if admitter is not None:
-            yield certificate, admitter
-
-
-def _closure(chain: _InviteChain) -> dict[bytes, None]:
-    """Return the digests of all statements that a chain rests on, each once, after those it rests on itself."""
-    digests: dict[bytes, None] = {}
-    done: set[int] = set()
-    stack = [(chain, False)]
-    while stack:
-        current, expanded = stack.pop()
-        if expanded:
-            digests |= dict.fromkeys(current.statements)
-        elif id(current) not in done:
-            done.add(id(current))
-            stack.append((current, True))
-            stack.extend((parent, False) for parent in reversed(current.parents))
-    return digests

@@ -22,8 +22,11 @@ from capsa.core.statements import (
     KIND_RECORD,
     KIND_REVOCATION,
     STATEMENT_SIZE_MAX,
+    Admission,
+    AwayRecord,
     Certificate,
     Features,
+    Grant,
     NodeRecord,
     is_statement_kind,
     network_id,
@@ -45,11 +48,15 @@ class Statement(Struct, frozen=True):
     signed: Signed
     blob: bytes
     certifies: tuple[bytes, bytes] | None
+    created: int = 0
+    """When it was stated, by its signer's clock, in Unix seconds."""
+    enables: bytes = b""
+    """The one-time key or device (by key), or the join (by digest), that counts on its strength."""
 
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """A verified node record and its verbatim bytes. `grown`: it has fields of a later version."""
+    """A verified node record and its verbatim bytes. `grown`: it has fields that the first release lacks."""
 
     node: NodeId
     values: NodeRecord
@@ -82,12 +89,18 @@ def read_value(blob: bytes, network: NetworkId) -> Value:
         return Head.parse(blob, network)
     if signed.kind == KIND_RECORD:
         values = verify_record(signed, network)
-        return Record(NodeId(signed.signer), values, blob, grown=encode(values) != signed.body)
+        return Record(
+            NodeId(signed.signer), values, blob, grown=isinstance(values, AwayRecord) or encode(values) != signed.body
+        )
     verify_statement(signed, network)
     body = read_statement(signed)
     if body is None or isinstance(body, Features):
         return Unread(signed, blob, as_statement=True)
-    return Statement(signed, blob, (signed.signer, body.device) if isinstance(body, Certificate) else None)
+    certifies = (signed.signer, body.device) if isinstance(body, Certificate) else None
+    if isinstance(body, Admission):
+        return Statement(signed, blob, certifies, body.admitted, body.grant)
+    enables = body.device if isinstance(body, Certificate) else body.subject if isinstance(body, Grant) else b""
+    return Statement(signed, blob, certifies, body.created, enables)
 
 
 def check_value(blob: bytes, network: NetworkId) -> Value | None:

@@ -1,4 +1,4 @@
-"""Limit the number of unfinished handshakes, in all and for each host."""
+"""Limit the number of unfinished handshakes, and of sessions for admission, in all and for each host."""
 
 from __future__ import annotations
 

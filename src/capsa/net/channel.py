@@ -51,6 +51,9 @@ class ChannelOwner(Protocol):
 class Channel(ABC):
     """Turns a connection's bytes into messages, and messages into bytes."""
 
+    secret: bytes = b""
+    """The network secret that opened it, where there is one."""
+
     def __init__(self, owner: ChannelOwner, memory: BulkMemory) -> None:
         self._owner = owner
         self._connection: Connection | None = None

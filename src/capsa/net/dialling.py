@@ -27,15 +27,15 @@ Attempt: TypeAlias = Callable[[str, asyncio.Lock], Awaitable[T]]
 """Dials an address. It must hold the lock before it does what only one attempt may do, and keep it if that worked."""
 
 
-def order_addresses(addresses: Iterable[str], *, worked: str | None = None) -> list[str]:
+def order_addresses(addresses: Iterable[str], *, worked: str | None = None, former: Sequence[str] = ()) -> list[str]:
     """Return each address once, in the order to try: the one that `worked` last, the cheapest, relays at the end.
 
-    Relays stay in the order given: one that worked may have changed bytes since.
+    Before relays come the `former` addresses, in the order given. So do relays: one that worked may have changed since.
     """
 
-    def turn(address: str) -> tuple[bool, bool, int]:
-        relayed = is_relayed(address)
-        return relayed, not relayed and address != worked, cost_of(address)
+    def turn(address: str) -> tuple[bool, int, bool, int]:
+        relayed, age = is_relayed(address), former.index(address) + 1 if address in former else 0
+        return relayed, age, not relayed and address != worked, cost_of(address)
 
     return sorted(dict.fromkeys(addresses), key=turn)
 
@@ -106,3 +106,16 @@ def _next(direct: deque[str], relays: deque[str], running: Collection[str]) -> d
     if direct and len(running) - relayed < AT_ONCE_MAX:
         return direct
     return relays if relays and not relayed else None
+
+
+def resolve(dial: asyncio.Future[T], session: T) -> None:
+    """Give all who wait for a dial its session, unless they have one."""
+    if not dial.done():
+        dial.set_result(session)
+
+
+def fail(dial: asyncio.Future[T], error: CapsaError) -> None:
+    """Raise an error in all who wait for a dial, unless it has ended."""
+    if not dial.done():
+        dial.set_exception(error)
+        dial.exception()  # marks it as retrieved, if no caller waits any longer

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from enum import StrEnum
+from collections.abc import Collection, Sequence
+from enum import Enum, StrEnum, auto
 from typing import Final, Protocol
 
 from msgspec import Struct
@@ -39,8 +40,19 @@ LOCAL: Final = Peer(NodeId(b""), None, admitted=True)
 """The other end of a control channel: a process of the same user on this computer."""
 
 
+class Standing(Enum):
+    """What a session is good for, by the network secret that opened it."""
+
+    CURRENT = auto()
+    """Everything."""
+    OUTDATED = auto()
+    """The other side can take a newer secret, and is to begin anew with that."""
+    ENDED = auto()
+    """Nothing: the time of this secret is over, and the other side cannot take another."""
+
+
 class Authenticator(Protocol):
-    """Proves this side's identity, and checks that of others. Both methods return at once."""
+    """Proves this side's identity, and checks that of others. All methods return at once."""
 
     @property
     def node(self) -> NodeId:
@@ -54,7 +66,24 @@ class Authenticator(Protocol):
 
     @property
     def secret(self) -> bytes:
-        """Return the network's secret, 32 bytes. It hides the network, but authorises nobody."""
+        """Return the network's newest secret, 32 bytes. It hides the network, but authorises nobody."""
+        ...
+
+    @property
+    def secrets(self) -> Sequence[bytes]:
+        """Return all secrets with which others may begin a session, the newest first."""
+        ...
+
+    def is_member(self, peer: Peer) -> bool:
+        """Whether a peer that proved to be a member's is that still: it may answer late, and be revoked meanwhile."""
+        ...
+
+    def standing(self, secret: bytes, features: Collection[str]) -> Standing:
+        """Return what a session with a member is good for that this secret opened; the member has these features."""
+        ...
+
+    def hear_secret(self, peer: Peer, secret: bytes) -> None:
+        """Remember a newer secret that a member told, to begin anew with it."""
         ...
 
     def prove(self, role: Role, static_public: bytes) -> bytes:
@@ -90,6 +119,19 @@ class SharedSecret:
     @property
     def secret(self) -> bytes:
         return self._secret
+
+    @property
+    def secrets(self) -> Sequence[bytes]:
+        return (self._secret,)
+
+    def is_member(self, peer: Peer) -> bool:
+        return True
+
+    def standing(self, secret: bytes, features: Collection[str]) -> Standing:
+        return Standing.CURRENT
+
+    def hear_secret(self, peer: Peer, secret: bytes) -> None:
+        """Do nothing: this secret never changes."""
 
     def prove(self, role: Role, static_public: bytes) -> bytes:
         return self._key.public + self._key.sign(session_message(self._network, role, static_public))

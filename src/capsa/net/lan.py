@@ -38,8 +38,13 @@ _log = logging.getLogger(__name__)
 class Discovery(Protocol):
     """A way to find nodes without knowing an address."""
 
-    async def run(self, listen: Sequence[str], found: Callable[[str], None]) -> None:
-        """Announce the addresses listened on, and call `found` with those of others, until cancelled."""
+    async def run(
+        self, listen: Sequence[str], found: Callable[[str], None], secrets: Callable[[], Sequence[bytes]]
+    ) -> None:
+        """Announce the addresses listened on, and call `found` with those of others, until cancelled.
+
+        `secrets` returns those of the network now, the newest first.
+        """
         ...
 
 
@@ -68,34 +73,40 @@ def announced_ports(own: IPv4Address, listen: Sequence[str]) -> list[int]:
 class LanDiscovery:
     """A `Discovery` by multicast DNS, on every interface with a private IPv4 address."""
 
-    def __init__(self, secret: bytes, *, clock: Clock, entropy: Entropy) -> None:
-        self._announcer = Announcer(secret)
+    def __init__(self, *, clock: Clock, entropy: Entropy) -> None:
         self._clock = clock
         self._entropy = entropy
 
-    async def run(self, listen: Sequence[str], found: Callable[[str], None]) -> None:
+    async def run(
+        self, listen: Sequence[str], found: Callable[[str], None], secrets: Callable[[], Sequence[bytes]]
+    ) -> None:
         logging.getLogger("zeroconf").setLevel(logging.CRITICAL)  # others could fill the log with malformed packets
         loop = asyncio.get_running_loop()
         spots: dict[IPv4Interface, _Spot] = {}
+        known: tuple[bytes, ...] = ()
+        announcers: tuple[Announcer, ...] = ()
         try:
             while True:
                 there = own_interfaces()
+                if known != (now := tuple(secrets())):
+                    known, announcers = now, tuple(map(Announcer, now))
+                    while spots:  # all begin anew
+                        await spots.popitem()[1].close()
                 for own in [own for own, spot in spots.items() if own not in there or spot.renew_at <= loop.time()]:
                     await spots.pop(own).close()
                 for own in there:
                     if own not in spots:
-                        spots[own] = spot = _Spot(self._announcer, own, self._clock, found)
-                        names = {self._name(own.ip, port): port for port in announced_ports(own.ip, listen)}
+                        spots[own] = spot = _Spot(announcers, own, self._clock, found)
+                        ports = announced_ports(own.ip, listen)
+                        names = {self._name(announcers[0], own.ip, port): port for port in ports}
                         await spot.open(names, f"{self._entropy.take(8).hex()}.local.")
                 await asyncio.sleep(LOOK_SECONDS)
         finally:
             for spot in spots.values():
                 await spot.close()
 
-    def _name(self, host: IPv4Address, port: int) -> str:
-        return self._announcer.name(
-            _MAPPED + host.packed, port, nonce=self._entropy.take(NONCE_SIZE), now=self._clock.now()
-        )
+    def _name(self, announcer: Announcer, host: IPv4Address, port: int) -> str:
+        return announcer.name(_MAPPED + host.packed, port, nonce=self._entropy.take(NONCE_SIZE), now=self._clock.now())
 
 
 def own_interfaces() -> list[IPv4Interface]:
@@ -119,8 +130,10 @@ def own_interfaces() -> list[IPv4Interface]:
 class _Spot:
     """Announces and listens on one interface."""
 
-    def __init__(self, announcer: Announcer, own: IPv4Interface, clock: Clock, found: Callable[[str], None]) -> None:
-        self._announcer = announcer
+    def __init__(
+        self, announcers: Sequence[Announcer], own: IPv4Interface, clock: Clock, found: Callable[[str], None]
+    ) -> None:
+        self._announcers = announcers
         self._own = own
         self._clock = clock
         self._found = found
@@ -162,6 +175,7 @@ class _Spot:
         name = name.removesuffix(f".{SERVICE}").lower()
         if name in self._names or state_change.name != "Added":
             return
-        place = self._announcer.read(name, self._clock.now())
+        now = self._clock.now()
+        place = next((place for each in self._announcers if (place := each.read(name, now))), None)
         if place is not None and (host := IPv6Address(place[0]).ipv4_mapped) in self._own.network:
             self._found(f"tcp://{host}:{place[1]}")

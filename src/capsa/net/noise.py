@@ -8,10 +8,14 @@ Noise and not TLS, because Python's `ssl` cannot accept an unknown self-signed c
 
 from __future__ import annotations
 
+import hmac
+from collections.abc import Sequence
+from hashlib import sha256
 from typing import Any, Final
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from noise.connection import Keypair, NoiseConnection
 from noise.exceptions import NoiseInvalidMessage, NoiseValueError
 
@@ -20,11 +24,39 @@ from capsa.errors import NotMemberError, ProtocolError
 
 PATTERN: Final = "Noise_XXpsk0_25519_AESGCM_SHA256"
 KEY_SIZE: Final = 32
+_NONCE: Final = bytes(12)
 
 
 def static_public(private: bytes) -> bytes:
     """Return the X25519 public key (32 bytes) of a private one."""
     return X25519PrivateKey.from_private_bytes(private).public_key().public_bytes_raw()
+
+
+def secret_of(message: Buffer, secrets: Sequence[bytes], prologue: bytes) -> bytes | None:
+    """Return which of these secrets the first message of a handshake was made with; None if it was none of them.
+
+    Takes 12 µs for each, and no Diffie-Hellman. The steps are those of the Noise specification (section 5) for `psk, e`
+    and an empty payload.
+    """
+    ephemeral, tag = bytes(message[:KEY_SIZE]), bytes(message[KEY_SIZE:])
+    name = PATTERN.encode()  # 32 bytes, so it is not hashed
+    begun = sha256(name + prologue).digest()
+    for secret in secrets:
+        chaining, mixed = _hkdf(name, secret)
+        _, key = _hkdf(chaining, ephemeral)
+        hashed = sha256(sha256(begun + mixed).digest() + ephemeral).digest()
+        try:
+            AESGCM(key).decrypt(_NONCE, tag, hashed)
+        except InvalidTag:
+            continue
+        return secret
+    return None
+
+
+def _hkdf(chaining: bytes, material: bytes) -> tuple[bytes, bytes]:
+    key = hmac.digest(chaining, material, "sha256")
+    first = hmac.digest(key, b"\x01", "sha256")
+    return first, hmac.digest(key, first + b"\x02", "sha256")
 
 
 class Handshake:

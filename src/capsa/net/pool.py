@@ -28,11 +28,13 @@ from capsa.errors import (
     UsageError,
 )
 from capsa.net.accept_limiter import AcceptLimiter
+from capsa.net.addresses import AddressMemory, OtherNodeError, OwnAddressError
 from capsa.net.base import Listener, Server, Transport
 from capsa.net.channel import Channel, ChannelOwner
-from capsa.net.dialling import connect, order_addresses, race
+from capsa.net.dialling import fail, order_addresses, race, resolve
 from capsa.net.identity import Authenticator, Role
 from capsa.net.memory import BulkMemory
+from capsa.net.rekeying import Rekeying
 from capsa.net.rpc import Answer
 from capsa.net.secure import SecureChannel
 from capsa.net.session import Handler, Session
@@ -42,7 +44,7 @@ from capsa.runtime import Entropy
 HANDSHAKE_TIMEOUT_SECONDS: Final = 10.0
 """From accepting a connection to the peer's hello."""
 JOINER_SECONDS: Final = 60.0
-"""How long a session for admission lasts: one invite can open any number of them."""
+"""How long a session for admission lasts. One invite can open any number: of too many, the oldest ends."""
 DIAL_TIMEOUT_SECONDS: Final = 10.0
 """From dialling an address to the peer's hello."""
 SESSIONS_MAX: Final = 256
@@ -54,14 +56,6 @@ VERSION: Final = 1
 SessionMaker: TypeAlias = Callable[[Callable[[ChannelOwner], Channel], Codec, Handler], Session]
 
 _log = logging.getLogger(__name__)
-
-
-class OwnAddressError(RefusedError):
-    """The node at an address has our own device key."""
-
-
-class UnprovenError(LostConnectionError):
-    """What answered at an address hung up before it proved to be a node of this network."""
 
 
 def _nothing(session: Session) -> None: ...
@@ -78,9 +72,9 @@ class Pool(Server):
     `on_open` is called for each greeted session that stays, `on_close` when such a session ended. A peer that is not
     admitted yet gets a session too, but is not listed in `sessions`; the handler decides what it may ask. `on_rival` is
     called with the old and the new session when a peer's place is taken by one with another boot id, and must end the
-    old one, at once or after a question. `keep` tells whose idle session stays open whatever their number. `greet`
-    makes our hello (default: the version and a random boot id). `make_session` is called for each connection, either
-    way.
+    old one, at once or after a question. `keep` tells whose idle session stays open whatever their number. `worked`
+    remembers the addresses at which nodes answered. `greet` makes our hello (default: the version and a random boot
+    id). `make_session` is called for each connection, either way.
     """
 
     def __init__(
@@ -96,6 +90,7 @@ class Pool(Server):
         on_close: Callable[[Session], None] = _nothing,
         on_rival: Callable[[Session, Session], None] = _end_old,
         keep: Callable[[NodeId], bool] = lambda _: False,
+        worked: AddressMemory | None = None,
         make_session: SessionMaker = Session,
     ) -> None:
         super().__init__()
@@ -115,10 +110,11 @@ class Pool(Server):
         self._sessions: dict[NodeId, Session] = {}
         self._opened_at: dict[Session, float] = {}
         self._dials: dict[NodeId, asyncio.Future[Session]] = {}
-        self._worked: dict[NodeId, str] = {}
-        """The address at which each node answered last."""
+        self._worked = worked or AddressMemory()
         self._meeting: defaultdict[NodeId, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._accept_limiter = AcceptLimiter()
+        self._joiners = AcceptLimiter()
+        self._rekeying = Rekeying(authenticator, lambda secret: self._session(Role.INITIATOR, secret))
         self._memory = BulkMemory()
         self.sessions: Mapping[NodeId, Session] = MappingProxyType(self._sessions)
         """The session with each admitted peer."""
@@ -147,22 +143,29 @@ class Pool(Server):
                 raise
 
     async def meet(self, address: str) -> Session:
-        """Dial an address of an unknown node, as `dial`; if that node is connected by a cheaper one, keep that."""
-        async with self._proven(address, None) as session, self._meeting[session.peer.node]:
+        """Dial an address of an unknown node, as `dial`; if that node is connected by a cheaper one, keep that.
+
+        A node that is not admitted yet gets a session, too, in which it may ask for that.
+        """
+        async with self._proven(address, None, joiners=True) as session, self._meeting[session.peer.node]:
             current = self._sessions.get(session.peer.node)
             if current is None or cost_of(current.remote) >= cost_of(address):
                 return await self._say_hello(session, address)
             session.abort()
             return current
 
-    async def _say_hello(self, session: Session, address: str) -> Session:
+    async def _say_hello(self, session: Session, address: str, *, last: bool = False) -> Session:
         self._spawn(session)
         reply = await session.call(self._greet(session), timeout=DIAL_TIMEOUT_SECONDS)
         if not isinstance(reply.body, Hello):
             raise ProtocolError(f"The node at {address} did not answer the greeting.")
+        if await self._rekeying.renew(session, address, reply.body, seconds=DIAL_TIMEOUT_SECONDS, last=last):
+            session.close()
+            async with self._proven(address, session.peer.node) as renewed:
+                return await self._say_hello(renewed, address, last=True)
         stands = self._greeted(session, reply.body)
         if session.peer.admitted:
-            self._worked[session.peer.node] = address
+            self._worked.worked(session.peer.node, address)
         return stands
 
     async def check(self, address: str, *, expect: NodeId) -> None:
@@ -171,34 +174,33 @@ class Pool(Server):
             session.abort()
 
     @asynccontextmanager
-    async def _proven(self, address: str, expect: NodeId | None) -> AsyncIterator[Session]:
+    async def _proven(self, address: str, expect: NodeId | None, *, joiners: bool = False) -> AsyncIterator[Session]:
         """Connect, and let the other side prove who it is; an error in the context ends the session."""
         await self._running.wait()
         transport = self._transport(address)
-        session = self._session(Role.INITIATOR)
-        session.dialled = True
+        session: Session | None = None
         try:
             async with asyncio.timeout(DIAL_TIMEOUT_SECONDS):
-                await connect(transport, address, session.channel)
-                try:
-                    peer = await session.opened()
-                except LostConnectionError as error:
-                    raise UnprovenError(error.message, error.hint) from error
+                session = await self._rekeying.open(transport, address)
+                peer = session.peer
                 if peer.node == self._authenticator.node:
                     raise OwnAddressError(f"The node at {address} is this node, or has its device key.")
                 if expect is not None and peer.node != expect:
-                    raise NotMemberError(f"The node at {address} is not the expected one.")
+                    raise OtherNodeError(f"The node at {address} is not the expected one.")
+                if not (peer.admitted or joiners):
+                    raise NotMemberError(f"The node at {address} is not a member of the network yet.")
                 yield session
-        except TimeoutError:
-            session.abort()
-            raise DeadlineError(f"No answer from {address} within {DIAL_TIMEOUT_SECONDS:g} seconds.") from None
-        except BaseException:
-            session.abort()
+        except BaseException as error:
+            if session is not None:
+                session.abort()
+            if isinstance(error, TimeoutError):
+                raise DeadlineError(f"No answer from {address} within {DIAL_TIMEOUT_SECONDS:g} seconds.") from None
             raise
 
     async def session(self, node: NodeId, addresses: Sequence[str]) -> Session:
         """Return the open session with `node`, or a new one by that of `addresses` that answers first.
 
+        Those at which it answered before are tried after these.
         Callers that wait for the same node share one attempt, which continues if one of them is cancelled. Raises
         `UnreachableError` if no address works.
         """
@@ -214,26 +216,31 @@ class Pool(Server):
             self._tasks.create_task(self._race(node, tuple(addresses), dial))
         return await asyncio.shield(dial)
 
-    async def redial(self, node: NodeId, addresses: Sequence[str]) -> Session:
-        """Open a session as `dial`, by that of `addresses` that answers first; it replaces one that is open already."""
-        known = [address for address in addresses if address.partition(":")[0] in self._transports]
-        ordered = order_addresses(known or addresses, worked=self._worked.get(node))
+    async def redial(self, node: NodeId, addresses: Sequence[str], former: Sequence[str] = ()) -> Session:
+        """Open a session as `dial`, by what answers first; it replaces one. `former` ones are tried last."""
+        known = [one for one in (*addresses, *former) if one.partition(":")[0] in self._transports]
+        ordered = order_addresses(known or addresses, worked=self._worked.last(node), former=former)
         if not ordered:
             raise UnreachableError("No address of the node is known.")
-        return await race(ordered, lambda address, turn: self.dial(address, expect=node, turn=turn))
+
+        async def attempt(address: str, turn: asyncio.Lock) -> Session:
+            with self._worked.trying(node, address, online=bool(self._sessions)):
+                return await self.dial(address, expect=node, turn=turn)
+
+        return await race(ordered, attempt)
 
     # --- dialling --------------------------------------------------------------------------------
 
     async def _race(self, node: NodeId, addresses: Sequence[str], dial: asyncio.Future[Session]) -> None:
         """Open a session for all that wait for one."""
         try:
-            _resolve(dial, await self.redial(node, addresses))
+            resolve(dial, await self.redial(node, addresses, self._worked.former(node, addresses)))
         except CapsaError as error:
-            _fail(dial, UnreachableError(f"The node cannot be reached: {error.message}", error.hint))
+            fail(dial, UnreachableError(f"The node cannot be reached: {error.message}", error.hint))
         finally:
             if self._dials.get(node) is dial:
                 del self._dials[node]
-            _fail(dial, LostConnectionError("This node is stopping."))  # has no effect after one of the above
+            fail(dial, LostConnectionError("This node is stopping."))  # has no effect after one of the above
 
     def _transport(self, address: str) -> Transport:
         scheme = address.partition(":")[0]
@@ -262,14 +269,16 @@ class Pool(Server):
             peer = await session.opened()
             self._accept_limiter.leave(session)
             if not peer.admitted:
+                self._joiners.enter(session)
                 alarms.append(loop.call_later(JOINER_SECONDS, session.close))
             await session.run()
         except CapsaError as error:
-            _log.info("refused a connection from %s: %s", session.remote or "an unknown address", error.message)
+            _log.debug("refused a connection from %s: %s", session.remote or "an unknown address", error.message)
         finally:
             for alarm in alarms:
                 alarm.cancel()
             self._accept_limiter.leave(session)
+            self._joiners.leave(session)
             self._closed(session)
 
     def _give_up(self, session: Session) -> None:
@@ -278,7 +287,7 @@ class Pool(Server):
 
     # --- sessions --------------------------------------------------------------------------------
 
-    def _session(self, role: Role) -> Session:
+    def _session(self, role: Role, secret: bytes | None = None) -> Session:
         return self._make_session(
             lambda owner: SecureChannel(
                 owner,
@@ -287,6 +296,7 @@ class Pool(Server):
                 self._memory,
                 static_private=self._static_private,
                 ephemeral_private=self._entropy.take(32),
+                secret=secret,
             ),
             self._codec,
             self._handle,
@@ -306,11 +316,13 @@ class Pool(Server):
     async def _handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
         """Answer hellos; pass on other requests once the peer has said hello."""
         if isinstance(message, Hello):
-            hello = self._greet(session)
-            self._greeted(session, message)
+            hello = self._rekeying.greet(session, message, self._greet(session))
+            if not session.outdated:
+                self._greeted(session, message)
             return hello, ()
         if session.hello is None and not session.dialled:
             raise BusyError("Say hello first.")
+        self._rekeying.check(session, message)
         return await self._handler(session, message, payload)
 
     def _greeted(self, session: Session, hello: Hello) -> Session:
@@ -347,7 +359,7 @@ class Pool(Server):
         self._on_open(session)
         dial = self._dials.get(node)
         if dial is not None and session.peer.admitted:
-            _resolve(dial, session)
+            resolve(dial, session)
         return session
 
     def _stands(self, new: Session, current: Session) -> bool:
@@ -377,14 +389,3 @@ class Pool(Server):
         if self._sessions.get(session.peer.node) is session:
             del self._sessions[session.peer.node]
         self._on_close(session)
-
-
-def _resolve(dial: asyncio.Future[Session], session: Session) -> None:
-    if not dial.done():
-        dial.set_result(session)
-
-
-def _fail(dial: asyncio.Future[Session], error: CapsaError) -> None:
-    if not dial.done():
-        dial.set_exception(error)
-        dial.exception()  # marks it as retrieved, if no caller waits any longer

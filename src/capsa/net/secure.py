@@ -8,6 +8,7 @@ the buffers for records are made after the handshake and grow with use.
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from typing import Final
 
 from capsa.core.keys import Label
@@ -25,7 +26,7 @@ from capsa.errors import ProtocolError
 from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.identity import PROOF_SIZE_MAX, Authenticator, Role
 from capsa.net.memory import BulkMemory
-from capsa.net.noise import Handshake, static_public
+from capsa.net.noise import Handshake, secret_of, static_public
 from capsa.net.throttle import LimitedConnection
 
 _KEY: Final = 32
@@ -45,7 +46,10 @@ _SLOW_SECONDS: Final = 0.25
 
 
 class SecureChannel(Channel):
-    """Noise_XXpsk0 over a connection; `static_private` is the process's key, `ephemeral_private` is used once."""
+    """Noise_XXpsk0 over a connection; `static_private` is the process's key, `ephemeral_private` is used once.
+
+    An initiator begins with `secret`, by default the newest; a responder takes any that its authenticator knows.
+    """
 
     def __init__(
         self,
@@ -56,19 +60,24 @@ class SecureChannel(Channel):
         *,
         static_private: bytes,
         ephemeral_private: bytes,
+        secret: bytes | None = None,
     ) -> None:
         super().__init__(owner, memory)
         self._loop = asyncio.get_running_loop()
         self._role = role
         self._authenticator = authenticator
         self._static_public = static_public(static_private)
-        self._handshake: Handshake | None = Handshake(
+        self._prologue = Label.PROLOGUE.encode() + authenticator.network
+        begin = partial(
+            Handshake,
             role is Role.INITIATOR,
             static_private=static_private,
             ephemeral_private=ephemeral_private,
-            secret=authenticator.secret,
-            prologue=Label.PROLOGUE.encode() + authenticator.network,
+            prologue=self._prologue,
         )
+        self.secret = secret or authenticator.secret
+        self._handshake: Handshake | None = begin(secret=self.secret)
+        self._begin_again = begin if role is Role.RESPONDER else None
         self._step = 0
         self._sealer: NoiseSealer
         self._opener: NoiseOpener
@@ -140,6 +149,8 @@ class SecureChannel(Channel):
             buffer[:LENGTH_SIZE] = self._in
             self._in = buffer
             return
+        if self._step == 0:
+            handshake = self._handshake = self._begun_with(self._in[LENGTH_SIZE:]) or handshake
         proof = handshake.read(self._in[LENGTH_SIZE:])
         self._in = memoryview(bytearray(LENGTH_SIZE))
         self._end_at = 0
@@ -158,6 +169,16 @@ class SecureChannel(Channel):
         self._handshake = None
         self._in = memoryview(bytearray(_IN_SIZE_MIN))
         self._opened(peer)
+
+    def _begun_with(self, message: memoryview) -> Handshake | None:
+        """Return a handshake with the older secret that the other side began with; None if it took the newest."""
+        begin, self._begin_again = self._begin_again, None  # it holds the ephemeral key
+        others = [secret for secret in self._authenticator.secrets if secret != self.secret]
+        secret = secret_of(message, (self.secret, *others), self._prologue) if others else None
+        if begin is None or secret is None or secret == self.secret:
+            return None
+        self.secret = secret
+        return begin(secret=secret)
 
     # --- records ---------------------------------------------------------------------------------
 

@@ -84,6 +84,8 @@ class Session:
         """Whether this side dialled."""
         self.retiring = False
         """Whether it takes no new work, and ends once idle."""
+        self.outdated = False
+        """Whether an old secret of the network opened it, so that it serves only to ask for the newest."""
         loop = asyncio.get_running_loop()
         self.used_at = loop.time()
         """When a request last passed, either way (`loop.time()`)."""

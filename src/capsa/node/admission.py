@@ -15,7 +15,8 @@ from capsa.core.statements import Certificate, admit, read_statement
 from capsa.errors import CapsaError, LostConnectionError, NotMemberError, ProtocolError, RefusedError
 from capsa.net.dialling import order_addresses, race
 from capsa.net.identity import Peer
-from capsa.net.pool import Pool, UnprovenError
+from capsa.net.pool import Pool
+from capsa.net.rekeying import UnprovenError
 from capsa.net.session import Session
 from capsa.node.membership import Members
 from capsa.node.settings import NodeConfig
@@ -23,6 +24,7 @@ from capsa.runtime import Clock
 
 _log = logging.getLogger(__name__)
 _ASKED_AT_ONCE = 8
+_CALLERS_MAX = 16
 _ROUNDS = 16
 """Exchanges within which a member tells all that makes an owner a member, however much else it knows."""
 
@@ -39,6 +41,14 @@ class Admissions:
         """Why a member would not admit this node, when last asked."""
         self._failures: dict[str, CapsaError] = {}
         self._told: set[str] = set()
+        self._callers: asyncio.Queue[Session] = asyncio.Queue(_CALLERS_MAX)
+        """Sessions that members opened with this node before it was admitted."""
+
+    def opened(self, session: Session) -> None:
+        """Note a session: over one that a member opened, this node can ask to be admitted."""
+        if session.peer.admitted and not session.dialled and not self._members.admitted:
+            with suppress(asyncio.QueueFull):  # members dial again
+                self._callers.put_nowait(session)
 
     async def admit(self, peer: Peer, message: Admit) -> tuple[Admitted, Learned]:
         """Countersign a joiner's grant; the answer, and what is news for all members.
@@ -70,7 +80,8 @@ class Admissions:
         """Ask the members whose addresses we have until one admits us.
 
         A joiner asks one after the other: two that admit it do work that one would do. A returning device has to find
-        out who is still there, and asks several at once.
+        out who is still there, and asks several at once. A joiner also asks the members that connect to it: they may be
+        behind routers that let nothing in.
         """
         returning = self._returning()
         pause = self._config.timing.dial_retry
@@ -81,7 +92,7 @@ class Admissions:
                 await self._ask_in_turn(pool)
             if not self._members.admitted:
                 self._tell_failures()
-                await asyncio.sleep(pause)
+                await (asyncio.sleep(pause) if returning else self._ask_callers(pause))
                 pause = min(2 * pause, self._config.timing.dial_retry_max)
 
     def _returning(self) -> bool:
@@ -129,6 +140,22 @@ class Admissions:
             except CapsaError as error:
                 self._note(address, error, returning=False)
 
+    async def _ask_callers(self, seconds: float) -> None:
+        """Ask each member that has connected to this node, or does so within a time."""
+        end = asyncio.get_running_loop().time() + seconds
+        while not self._members.admitted:
+            try:
+                async with asyncio.timeout_at(end):
+                    session = await self._callers.get()
+            except TimeoutError:
+                return
+            if session.closed:
+                continue
+            try:
+                await self._be_admitted(session)
+            except CapsaError as error:
+                self._note(session.remote, error, returning=False)
+
     async def _dial(self, pool: Pool, address: str, *, returning: bool, turn: asyncio.Lock | None = None) -> Session:
         """Dial as `Pool.dial`, and note why that failed."""
         try:
@@ -154,7 +181,7 @@ class Admissions:
             self.refusal = error
             _log.warning("not admitted by %s: %s", address, error.message)
         else:
-            _log.info("no member of the network answers at %s: %s", address, error.message)
+            _log.debug("no member of the network answers at %s: %s", address, error.message)
             self._failures.setdefault(address, error)
 
     def _tell_failures(self) -> None:

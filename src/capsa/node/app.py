@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 from msgspec import Struct
 
 from capsa.core.commands import COMMAND_MESSAGES
+from capsa.core.diary import Outlook
 from capsa.core.envelope import Codec
 from capsa.core.ids import NodeId
 from capsa.errors import leading
@@ -25,6 +26,7 @@ from capsa.node.care import Care
 from capsa.node.control import Control
 from capsa.node.copying import Copying
 from capsa.node.ending import Ending
+from capsa.node.outlook import Lookout
 from capsa.node.peers import Peers
 from capsa.node.serving import Serving
 from capsa.node.settings import NodeConfig
@@ -62,6 +64,7 @@ class Node:
         self._workers = workers
         self._discovery = discovery
         self._commands: CommandServer | None = None
+        self._lookout: Lookout | None = None
         self._boot = entropy.take(16)
         self.ending = Ending()
         """The owner's request to end it, which who runs this node heeds."""
@@ -107,6 +110,7 @@ class Node:
             clock=clock,
             ending=self.ending,
         )
+        self._lookout = Lookout(config, storage=storage, peers=peers, copying=copying, care=care)
         serving = Serving(config, storage=storage, peers=peers, copying=copying)
         commands = self._commands = CommandServer(control.handle, COMMAND_MESSAGES, on_close=control.closed)
 
@@ -127,6 +131,10 @@ class Node:
                     async with asyncio.timeout(config.timing.ask):
                         await peers.listening.announced.wait()
             ready(Ready(config.node, peers.listening.addresses()))
+
+    async def look(self) -> Outlook | None:
+        """Return what this node sees, for its log; None before it has begun."""
+        return None if self._lookout is None else await self._lookout.look()
 
     async def wait_unused(self) -> None:
         """Wait until no program asks anything of this node."""

@@ -78,19 +78,23 @@ class Attendance:
                 alive=view.state is NodeState.ALIVE or not (view.known or absent_s),
                 absent_s=absent_s,
                 repair_after_s=self._config.timing.repair_after,
+                announced=self._members.away_until(view.node) > 0,
             )
         return statuses
 
     def vanished(self) -> Vanished:
         """How many members vanished at once, if so many did that this node may be cut off."""
         assumed_s = assumed_for(self._config.timing.repair_after)
-        return find_vanished(self._members.table.view(self._now()), least=VANISHED_MIN, assumed_s=assumed_s)
+        return find_vanished(self._members.views(), least=VANISHED_MIN, assumed_s=assumed_s)
 
     def away(self, nodes: Iterable[NodeId]) -> list[AwayLine]:
         """How these nodes are called, and for how long they have been silent; the longest first."""
         views = {view.node: view for view in self._members.table.view(self._now())}
         ages = {node: view.seen_age_s for node in nodes if (view := views.get(node)) is not None}
-        lines = [AwayLine(node, self._name_of(node), -1.0 if age is None else age) for node, age in ages.items()]
+        lines = [
+            AwayLine(node, self._name_of(node), -1.0 if age is None else age, until=self._members.away_until(node))
+            for node, age in ages.items()
+        ]
         return sorted(lines, key=lambda line: (-line.seconds, line.node))
 
     def _name_of(self, node: NodeId) -> str:

@@ -42,6 +42,7 @@ class Care:
             workers=workers,
             clock=clock,
             active=self.active_puts,
+            former_members=copying.former_members,
             released=storage.released,
             discarded=guests.measure,
         )

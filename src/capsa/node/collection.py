@@ -27,6 +27,7 @@ from capsa.net.session import MessageHandler, Session
 from capsa.node.active_puts import ActivePuts
 from capsa.node.clocks import Clocks
 from capsa.node.duplicates import Duplicates
+from capsa.node.former_members import FormerMemberClaims
 from capsa.node.membership import Members
 from capsa.node.refill import UNDER_WAY
 from capsa.node.settings import NodeConfig
@@ -81,6 +82,7 @@ class Collector:
         workers: Workers,
         clock: Clock,
         active: ActivePuts,
+        former_members: FormerMemberClaims,
         released: asyncio.Event,
         discarded: Callable[[], Awaitable[None]],
     ) -> None:
@@ -93,12 +95,15 @@ class Collector:
         self._workers = workers
         self._clock = clock
         self._active = active
+        self._former_members = former_members
         self._released = released
         self._discarded = discarded
         self._collecting = asyncio.Lock()
         self._to_compact = asyncio.Event()
         self._compacting = asyncio.Lock()
         self._unconfirmed: Unconfirmed | None = None
+        self._hindered_by = ""
+        """What the log says of it."""
         self._counted_until = asyncio.get_running_loop().time()
 
     @property
@@ -139,13 +144,16 @@ class Collector:
         try:
             await self._clocks.ask()
             reason = await self.hindrance()
-            if reason:
+            if reason and reason != self._hindered_by:
                 _log.info("garbage collection postponed: %s", reason)
+            self._hindered_by = reason
+            if reason:
                 return
             async with self._collecting:
                 if discarding and (blocks := await self._discard_ripe()):  # first: the bin takes room
                     _log.info("%d unclaimed blocks were deleted", blocks)
                     await self._discarded()
+                await self._former_members.look(self._clocks.allowance)
                 await self._bin_collectable()
         except CapsaError as error:
             _log.warning("garbage collection postponed: %s", error.message)
@@ -157,8 +165,7 @@ class Collector:
         refilling = await self._workers.run(Lane.DISK, self._state.value, UNDER_WAY)
         if refilling and self._members.others():
             return "this node is still fetching its blocks from the other nodes"
-        views = self._members.table.view(asyncio.get_running_loop().time())
-        if vanished := find_vanished(views):
+        if vanished := find_vanished(self._members.views()):
             return f"{vanished.nodes} of {vanished.members} other nodes vanished at once: this computer may be cut off"
         if self._clocks.allowance(self._clock.now()) is Allowance.NOTHING:
             return "the other nodes do not confirm this computer's clock"

@@ -6,29 +6,39 @@ import math
 from collections.abc import Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from capsa.core import commands as c
 from capsa.core import openkeys as keys
 from capsa.core import recovery as h
 from capsa.core.bins import TakeBack
+from capsa.core.chains import ChainTold, ChangeChain, TellChain, first_number
+from capsa.core.claiming import Adopt
 from capsa.core.ending import End
 from capsa.core.evicting import Evict
 from capsa.core.gossip import Learned
 from capsa.core.heads import Head
-from capsa.core.ids import BlockId
+from capsa.core.ids import BlockId, NodeId
 from capsa.core.messages import LIST_MAX, Got, Message
 from capsa.core.offloading import Offload
+from capsa.core.publications import Publish
+from capsa.core.secrets import ChangeSecret
 from capsa.errors import DiskError, RefusedError, UnknownKindError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
+from capsa.node.announcing import Announcer
 from capsa.node.bins import Bins
 from capsa.node.care import Care
+from capsa.node.claiming import Claiming
 from capsa.node.claims.lifecycle import PageChange
 from capsa.node.copying import Copying
 from capsa.node.ending import Ending
 from capsa.node.headlock import HeadLock
 from capsa.node.inquiries import Inquiries
 from capsa.node.keyring import Keyring
+from capsa.node.leaving import Leaving
 from capsa.node.peers import Peers
+from capsa.node.publishing import Publishing
 from capsa.node.putting import Putting
 from capsa.node.serving import several
 from capsa.node.settings import NodeConfig
@@ -43,7 +53,7 @@ _HEADS_SIZE_MAX: Final = 256 * 1024
 _CHANGING: Final = frozenset(
     (
         *(c.Keep, c.Commit, c.OpenPuts, c.ForgetPuts, c.StalePuts, c.TakeHeadLock, c.PublishHead, c.EndClaims),
-        *(c.EmptyBin, Evict, TakeBack, Offload),
+        *(c.EmptyBin, Evict, TakeBack, Offload, ChangeChain, Adopt, Publish),
     )
 )
 """What stores, claims, releases or names something for the owner."""
@@ -77,10 +87,13 @@ class Control:
             config, storage=storage, peers=peers, copying=copying, care=care, workers=workers, clock=clock
         )
         self._workers = workers
+        self._leaving = Leaving(config, storage=storage, peers=peers, copying=copying, workers=workers)
+        self._clock = clock
         self._head_lock = HeadLock()
         self._keyring = Keyring(config.owner, clock)
         inquiries = Inquiries(config, storage=storage, peers=peers, copying=copying, care=care, workers=workers)
         verifier = Verifier(config, storage=storage, peers=peers, copying=copying, workers=workers, clock=clock)
+        claiming = Claiming(config, storage=storage, peers=peers, copying=copying, workers=workers)
         bins = Bins(config, store=storage.store, members=self._members, links=peers.links, fetcher=self._fetcher)
         self._handlers: dict[type[Message], MessageHandler] = {
             c.Greet: self._greet,
@@ -97,8 +110,16 @@ class Control:
             keys.DropKeys: self._drop_keys,
             keys.TakeKeys: self._take_keys,
             keys.AreKeysKept: self._are_keys_kept,
+            ChangeSecret: peers.rotating.change,
+            TellChain: self._tell_chain,
+            ChangeChain: self._change_chain,
+            **Announcer(config, peers).handlers,
+            **self._leaving.handlers,
+            **Publishing(self._members, self._gossiper).handlers,
+            **peers.publications.handlers,
             **putting.handlers,
             **bins.handlers,
+            **claiming.handlers,
             **care.collector.handlers,
             **copying.moving.handlers,
             **copying.offloader.handlers,
@@ -115,6 +136,7 @@ class Control:
             )
         if type(message) in _CHANGING:
             self._duplicates.check_alone()
+            self._leaving.check_stays()
             if self._config.read_only:
                 raise DiskError(
                     "The disk of this home is mounted read-only: files can be listed and read, but not stored.",
@@ -128,6 +150,7 @@ class Control:
         self._putting.closed(session)
 
     async def _greet(self, session: Session, message: c.Greet, payload: memoryview) -> Answer:
+        self._ending.check()
         roster = self._members.roster
         admitted = roster.is_member(self._config.owner)
         facts = (self._config.network, self._config.owner, self._config.node)
@@ -140,6 +163,7 @@ class Control:
             settled=admitted and self._gossiper.settled(),
             refusal=refusal.message if refusal and not admitted else "",
             serving=self._config.serving,
+            version=self._config.version,
         ), ()
 
     async def _end(self, session: Session, message: End, payload: memoryview) -> Answer:
@@ -166,9 +190,12 @@ class Control:
         await self._head_lock.take(session)
         await self._gossiper.catch_up()
         heads, last = _fitting(self._members.own_heads())
-        floor = self._members.floor(self._config.node)
-        sequence = await self._workers.run(Lane.DISK, self._state.next_number, _SEQUENCE, floor)
-        own = [head.digest for head, _ in self._members.own_newest() if head.device == self._config.node]
+        device = self._members.chain.own.device
+        floor, key = self._members.floor(device), _SEQUENCE
+        if device != self._config.node:
+            floor, key = max(floor, first_number(device)), f"{_SEQUENCE} {device.hex()}"
+        sequence = await self._workers.run(Lane.DISK, self._state.next_number, key, floor)
+        own = [head.digest for head, _ in self._members.own_newest() if head.device == device]
         standing = await self._workers.run(Lane.DISK, self._state.claims.check_pages, own[0] if own else b"")
         return c.HeadLockTaken(
             sequence,
@@ -186,15 +213,34 @@ class Control:
 
     async def _publish_head(self, session: Session, message: c.PublishHead, payload: memoryview) -> Answer:
         head = self._parse_head(message.head)
-        if head.owner != self._config.owner or head.device != self._config.node:
+        if head.owner != self._config.owner or head.device != self._members.chain.own.device:
             raise RefusedError("This home publishes only its own heads.")
         if not self._head_lock.held_by(session):
             raise RefusedError("A command must hold the head lock to publish a head.", "Run the command again.")
         change = PageChange(head.previous, message.complete, message.written, message.replaced)
         withheld = [self._releases.parse(signed) for signed in message.releases]
         await self._members.publish(head, message.closes, withheld, change, message.folds)
-        told = await self._gossiper.spread(Learned(heads=(head,)).news())
+        news = replace(Learned(heads=(head,)).news(), statements=self._members.chain.own.statements)
+        told = await self._gossiper.spread(news)
         return c.HeadPublished(told, not await self._releases.release_withheld(told=told)), ()
+
+    async def _tell_chain(self, session: Session, message: TellChain, payload: memoryview) -> Answer:
+        own = self._members.chain.own
+        return ChainTold(own.device, own.ended, own.joined), ()
+
+    async def _change_chain(self, session: Session, message: ChangeChain, payload: memoryview) -> Answer:
+        if not self._head_lock.held_by(session):
+            raise RefusedError("A command must hold the head lock to change the chain.", "Run the command again.")
+        ends, chain = [self._parse_head(signed) for signed in message.ends], self._members.chain
+        if any(head.owner != self._config.owner or head.device not in chain.own.ended for head in ends):
+            raise RefusedError("This home ends only chains of its own.")
+        if message.device:
+            await chain.move(NodeId(message.device), message.statements)
+        learned = await self._members.learn(statements=message.statements, heads=message.ends)
+        await self._gossiper.spread(learned.news())
+        if ends:
+            await chain.close([head.device for head in ends], int(self._clock.now()))
+        return c.Done(), ()
 
     async def _hear_all(self, session: Session, message: h.HearAll, payload: memoryview) -> Answer:
         asked = set() if message.after else await self._gossiper.ask_all()
@@ -243,10 +289,15 @@ class Control:
 
 
 def _fitting(heads: Sequence[Head]) -> tuple[Sequence[Head], bytes]:
-    """The first heads, as many as an answer has room for; if there are more, also the last one's device."""
-    size = 0
+    """The first heads, as many as an answer has room for; if there are more, also the last one's device.
+
+    All of one device, of which there are a few at the most, are in one answer.
+    """
+    size = end = 0
     for place, head in enumerate(heads):
         size += len(head.signed)
-        if place == LIST_MAX or (place and size > _HEADS_SIZE_MAX):
-            return heads[:place], heads[place - 1].device
+        if place and head.device != heads[place - 1].device:
+            end = place
+        if end and (place == LIST_MAX or size > _HEADS_SIZE_MAX):
+            return heads[:end], heads[end - 1].device
     return heads, b""

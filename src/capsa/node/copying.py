@@ -10,6 +10,7 @@ from capsa.node.arrivals import Arrivals
 from capsa.node.balances import Balances
 from capsa.node.comparing import Comparing
 from capsa.node.fetching import Fetcher
+from capsa.node.former_members import FormerMemberClaims
 from capsa.node.holders import HolderWatch
 from capsa.node.last_copies import LastCopies
 from capsa.node.moving import Moving
@@ -137,6 +138,9 @@ class Copying:
             workers=workers,
         )
         self.balances = Balances(config, storage=storage, peers=peers, workers=workers)
+        self.former_members = FormerMemberClaims(
+            config, storage=storage, members=peers.members, workers=workers, clock=clock
+        )
         self.limits = OwnerLimits(config, storage=storage, balances=self.balances)
         self.last_copies = LastCopies(
             config,
@@ -150,6 +154,7 @@ class Copying:
             clock=clock,
         )
         self._serving = config.serving
+        self._listening = peers.listening
 
     def met(self, session: Session) -> None:
         """Continue with what waited for this node: a session with it opened."""
@@ -161,6 +166,7 @@ class Copying:
     async def open(self) -> None:
         """Recall for whom this node stores nothing, and which lost nodes were made up for."""
         await self.moving.open()
+        self._listening.is_leaving = lambda: self.moving.departure is not None
         await self.orphans.open()
 
     async def run(self) -> None:

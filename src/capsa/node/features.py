@@ -10,7 +10,9 @@ from capsa.core.inquiries import NamedNode
 from capsa.core.signing import encode_signed
 from capsa.core.statements import say_features
 from capsa.net.pool import Pool
+from capsa.net.session import Session
 from capsa.node.gossip import Gossiper
+from capsa.node.listing import name_nodes
 from capsa.node.membership import Members
 from capsa.node.settings import NodeConfig
 from capsa.runtime import Clock
@@ -25,6 +27,13 @@ class NodeFeatures:
         self._members = members
         self._gossiper = gossiper
         self._clock = clock
+        self._said: dict[NodeId, Collection[str]] = {}
+        """By each node in its last hello."""
+
+    def met(self, session: Session) -> None:
+        """Note what a node says in its hello: in a large network, its session may end, and it is still there."""
+        if session.hello is not None:
+            self._said[session.peer.node] = session.hello.features
 
     async def tell(self) -> None:
         """Sign and spread what this node can read, unless that is what it said last."""
@@ -36,21 +45,31 @@ class NodeFeatures:
         self._gossiper.pass_on(await self._members.learn(statements=(encode_signed(signed),)), None)
 
     def can(self, node: NodeId, feature: str) -> bool:
-        """Whether a node that is connected said in its hello that it has a feature."""
-        session = self._pool.sessions.get(node)
-        return session is not None and session.hello is not None and feature in session.hello.features
+        """Whether a node that is there said in its hello that it has a feature."""
+        return self._is_there(node) and feature in self._said.get(node, ())
 
     def lacks(self, node: NodeId, feature: str) -> bool:
-        """Whether a node that is connected did not say so."""
-        return node in self._pool.sessions and not self.can(node, feature)
+        """Whether a node that is there did not say so."""
+        return self._is_there(node) and not self.can(node, feature)
 
     def outdated(self) -> tuple[NamedNode, ...]:
         """Return the members' nodes that cannot read all that this one can, as far as is known; at most `LIST_MAX`."""
+        return self.without(*FEATURES)
+
+    def without(self, *features: str) -> tuple[NamedNode, ...]:
+        """Return the members' nodes that lack any of these features, as far as is known; at most `LIST_MAX`."""
+        nodes = self._members.roster.nodes
+        return name_nodes(self._members, {node for one in features for node in self.lacking(one, nodes)})
+
+    def lacking(self, feature: str, nodes: Collection[NodeId]) -> list[NodeId]:
+        """Return those of these nodes that do not have a feature, as far as is known."""
         can: dict[NodeId, Collection[str]] = {
             node: said.names for node, said in said_features(self._members.statements()).items()
         }
         can |= {node: session.hello.features for node, session in self._pool.sessions.items() if session.hello}
         can[self._config.node] = FEATURES
-        owners = self._members.roster.nodes
-        waited_for = {node for one in FEATURES for node in nodes_without(one, owners, can)}
-        return self._members.named(waited_for)
+        return nodes_without(feature, nodes, can)
+
+    def _is_there(self, node: NodeId) -> bool:
+        """Whether a node is connected, or can be again at once."""
+        return node in self._pool.sessions or (node in self._said and self._members.table.is_probed(node))

@@ -170,11 +170,11 @@ class Fetcher:
             without.add(node)
             return None
         except DeadlineError:
-            _log.info("node %s did not answer when asked for a block", node.hex()[:8])
+            _log.debug("node %s did not answer when asked for a block", node.hex()[:8])
             self._links.distrust(node)
             return None
         except CapsaError as error:
-            _log.info("node %s did not send a block: %s", node.hex()[:8], error.message)
+            _log.debug("node %s did not send a block: %s", node.hex()[:8], error.message)
             return None
         if isinstance(reply.body, Got) and block_id(reply.payload) == block:
             self._transfers.fetched(node, len(reply.payload))
@@ -198,11 +198,11 @@ class Fetcher:
                 raise ProtocolError("A node sent an unexpected answer when asked for blocks.")
             given = unpack(reply.body.ids, reply.body.sizes, reply.payload) if reply.body.ids else []
         except (DeadlineError, TimeoutError):
-            _log.info("node %s did not send blocks in time", node.hex()[:8])
+            _log.debug("node %s did not send blocks in time", node.hex()[:8])
             self._links.distrust(node)  # the next ones are not to wait for it again
             return []
         except CapsaError as error:
-            _log.info("node %s did not send blocks: %s", node.hex()[:8], error.message)
+            _log.debug("node %s did not send blocks: %s", node.hex()[:8], error.message)
             return []
         wanted = frozenset(blocks)
         if not all(block in wanted and block_id(data) == block for block, data in given):

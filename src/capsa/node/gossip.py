@@ -1,4 +1,4 @@
-"""Exchange lists of members with connected peers, pass on news, and notice nodes that do not answer.
+"""Exchange lists of members with connected peers, and pass on news.
 
 A node that is given one address learns all members from whoever answers there, and they it (docs/protocol.md).
 """
@@ -9,18 +9,22 @@ import asyncio
 import logging
 from collections.abc import Sequence
 from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import asdict, replace
 
 from capsa.core.gossip import Learned
 from capsa.core.ids import NodeId
-from capsa.core.membership import NodeState
-from capsa.core.messages import Ping, Sync
+from capsa.core.lots import Lots
+from capsa.core.messages import LIST_MAX, Sync
 from capsa.core.signing import encode_signed
-from capsa.core.statements import NodeRecord, record
-from capsa.errors import CapsaError, DeadlineError, NotMemberError
-from capsa.net.pool import Pool
+from capsa.core.statements import AwayRecord, NodeRecord, record
+from capsa.errors import CapsaError, NotMemberError
+from capsa.net.pool import JOINER_SECONDS, Pool
 from capsa.net.session import Session
 from capsa.node.links import Links
 from capsa.node.membership import Members
+from capsa.node.probing import Probing
 from capsa.node.settings import NodeConfig
 from capsa.node.state import State
 from capsa.runtime import Clock, Entropy, Lane, Workers
@@ -29,7 +33,11 @@ _log = logging.getLogger(__name__)
 _EXCHANGE_ROUNDS = 4
 _HEARING_ROUNDS = 64
 """Exchanges within which a member has told all: far more than the bounds of what is kept need."""
+_ASKED_AT_ONCE: Final = 64
+"""Members whose lists are asked for at the same time."""
 _INCARNATION = "incarnation"
+FANOUT: Final = 8
+"""Nodes that are told news at once in a large network. All but one in e^8 hear it so, the others by exchanged lists."""
 
 
 class Gossiper:
@@ -55,47 +63,54 @@ class Gossiper:
         self._workers = workers
         self._clock = clock
         self._entropy = entropy
+        self.probing = Probing(config, pool=pool, members=members, links=links, entropy=entropy)
         self._news: asyncio.Queue[tuple[Sync, NodeId | None]] = asyncio.Queue()
         self._telling: set[NodeId] = set()
         self._late: set[NodeId] = set()
         """Of those that are being told something: who was not told what came up since."""
         self._opened: asyncio.Queue[Session] = asyncio.Queue()
         self._retry_at: dict[str, tuple[float, float]] = {}
-        self._tried: set[NodeId] = set()
         self._untried = set(config.bootstrap)
+        self._answered: dict[str, NodeId] = {}
+        """The node that answered last at an address we were given."""
         self._heard_out: set[NodeId] = set()
         self._caught_up = asyncio.Event()
 
     # --- told by the pool and by requests
 
     def opened(self, session: Session) -> None:
-        """A session opened: lists are exchanged with it."""
+        """A session opened: lists are exchanged with it; not each time where sessions come and go all the time."""
         if session.peer.admitted:
-            self.heard(session)
+            self.probing.opened(session)
             self._links.changed()
-            self._opened.put_nowait(session)
+            if session.peer.node not in self._heard_out or not self._members.table.probing:
+                self._opened.put_nowait(session)
 
     def closed(self, session: Session) -> None:
         """A session ended."""
         self._links.changed()
-        if session.peer.node not in self._pool.sessions:
-            self._members.table.lost(session.peer.node, self._now())
+        self.probing.closed(session)
 
     def heard(self, session: Session) -> None:
         """Something came from a peer."""
-        if self._members.roster.owner_of(session.peer.node) is not None:
-            self._members.table.heard(session.peer.node, self._now())
+        self.probing.heard(session)
 
     async def answer(self, session: Session, sync: Sync) -> Sync:
-        """A peer's list: take it in, pass on what is news, tell what the peer lacks."""
-        self.pass_on(await self._members.absorb(sync), session.peer.node)
-        return self._members.answer(sync)
+        """A peer's list: take it in, pass on what is news, tell what the peer lacks.
+
+        Heads that this makes us forget are told to their owner's devices: maybe another copy of a home signed them.
+        """
+        learned = await self._members.absorb(sync)
+        self.pass_on(learned, session.peer.node)
+        reply, owner = self._members.answer(sync), self._members.roster.owner_of(session.peer.node)
+        doubtful = [head.signed for head in learned.doubtful if head.owner == owner and not head.grown]
+        return replace(reply, heads=(*doubtful, *reply.heads)[:LIST_MAX]) if doubtful else reply
 
     def settled(self) -> bool:
         """Whether every known node is connected, or was tried in vain."""
         if self._untried and not self._pool.sessions:
             return False
-        return all(node in self._pool.sessions or node in self._tried for node in self._members.others())
+        return all(node in self._pool.sessions or node in self.probing.tried for node in self._members.others())
 
     async def catch_up(self) -> None:
         """Wait until every member that can be reached has told what it knows, once since this node started.
@@ -112,34 +127,37 @@ class Gossiper:
         """Exchange lists with every member that can be reached, until none has more to tell; who answered."""
         await self.catch_up()
         answered: set[NodeId] = set()
-        while asked := set(self._links.connected()) - answered:
+        in_turn = asyncio.Semaphore(_ASKED_AT_ONCE)
+        while asked := set(self._links.within_reach()) - answered:
             async with asyncio.TaskGroup() as group:
-                tasks = {node: group.create_task(self._hear_out(node)) for node in asked}
+                tasks = {node: group.create_task(self._hear_out(node, in_turn)) for node in asked}
             there = {node for node, task in tasks.items() if task.result()}
             if not there:
                 break
             answered |= there
         return answered
 
-    async def _hear_out(self, node: NodeId) -> bool:
+    async def _hear_out(self, node: NodeId, in_turn: asyncio.Semaphore) -> bool:
         """Whether a node answered; all its lists are taken in then."""
-        session = self._pool.sessions.get(node)
-        if session is None:
-            return False
-        for _ in range(_HEARING_ROUNDS):
-            learned = await self._exchange(session)
-            if learned is None:
+        async with in_turn:
+            try:
+                session = self._pool.sessions.get(node) or await self._links.session(node)
+            except CapsaError:
                 return False
-            if not learned:
-                break
-        return True
+            for _ in range(_HEARING_ROUNDS):
+                learned = await self._exchange(session)
+                if learned is None:
+                    return False
+                if not learned:
+                    break
+            return True
 
     # --- what this node says
 
-    async def announce(self, addresses: Sequence[str], free: int, full: bool) -> None:
+    async def announce(self, addresses: Sequence[str], free: int, full: bool, away_until: int = 0) -> Sync:
         """Sign and spread this node's record; does nothing for a node that does not serve or is not admitted."""
         if not self._config.serving or not self._members.admitted:
-            return
+            return Sync()
         floor = int(self._clock.now())
         incarnation = await self._workers.run(Lane.DISK, self._state.next_number, _INCARNATION, floor)
         values = NodeRecord(
@@ -152,8 +170,12 @@ class Gossiper:
             incarnation=incarnation,
             name=self._config.name,
         )
+        if away_until:
+            values = AwayRecord(**asdict(values), away_until=away_until)
         signed = encode_signed(record(self._config.device, self._config.network, values))
-        self.pass_on(await self._members.learn(records=(signed,)), None)
+        learned = await self._members.learn(records=(signed,))
+        self.pass_on(learned, None)
+        return learned.news()
 
     async def spread(self, news: Sync) -> int:
         """Tell all connected members now; how many have it."""
@@ -161,47 +183,31 @@ class Gossiper:
             tasks = [group.create_task(self._tell(news, node)) for node in self._links.connected()]
         return sum(task.result() for task in tasks)
 
+    async def publish(self, statements: Sequence[bytes]) -> int:
+        """Tell all connected members of new statements, and act on them here; how many have them."""
+        self._end_revoked()
+        self._links.changed()
+        return await self.spread(Sync(statements=tuple(statements)))
+
     # --- tasks
 
     async def run(self) -> None:
         """Ping, exchange, pass on and dial until cancelled."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._watch(group))
+            group.create_task(self.probing.run(group, self._look_around))
             group.create_task(self._exchange_with_new(group))
             group.create_task(self._exchange_with_random())
             group.create_task(self._pass_on_news(group))
             group.create_task(self._dial_bootstrap(group))
 
-    async def _watch(self, group: asyncio.TaskGroup) -> None:
-        while True:
-            step = self._members.table.tick(self._now())
-            for event in step.events:
-                _log.info("node %s is %s", event.node.hex()[:8], event.state)
-                self._links.changed()
-                if event.state is NodeState.GONE and event.node in self._pool.sessions:
-                    self._pool.sessions[event.node].abort(DeadlineError("The node has not answered for too long."))
-            if self._members.admitted:
-                for node in step.pings:
-                    group.create_task(self._ping(node))
-            self._look_whether_caught_up()
-            self._end_revoked()  # a handshake, too, may teach of a revocation
-            await asyncio.sleep(self._config.timing.tick)
+    def _look_around(self) -> None:
+        """Note what came about without a message: a handshake, too, may teach of a revocation."""
+        self._look_whether_caught_up()
+        self._end_revoked()
 
     def _look_whether_caught_up(self) -> None:
         if self._members.admitted and self.settled() and self._heard_out >= self._pool.sessions.keys():
             self._caught_up.set()
-
-    async def _ping(self, node: NodeId) -> None:
-        try:
-            session = await self._links.session(node)
-            await session.call(Ping(), timeout=self._config.timing.ask)
-            self.heard(session)
-        except CapsaError as error:
-            _log.debug("node %s does not answer: %s", node.hex()[:8], error.message)
-            self._members.table.missed(node)
-            self._links.silent(node)
-        finally:
-            self._tried.add(node)
 
     async def _exchange_with_new(self, group: asyncio.TaskGroup) -> None:
         while True:
@@ -221,29 +227,43 @@ class Gossiper:
         Whether something was learnt; None if the other side does not answer.
         """
         news = False
-        told: set[bytes] = set()
         try:
-            say = self._members.offer()
-            for _ in range(_EXCHANGE_ROUNDS):
-                reply = await session.call(say, timeout=self._config.timing.ask)
-                if not isinstance(reply.body, Sync):
-                    return None
-                self.heard(session)
-                learned = await self._members.absorb(reply.body)
-                news = news or bool(learned)
-                self.pass_on(learned, session.peer.node)
-                say = self._members.answer(reply.body)
-                blobs = {*say.statements, *say.records, *say.heads, *(say.others or ())}
-                if blobs <= told:
-                    break
-                told |= blobs
+            reply = await session.call(self._members.compare(), timeout=self._config.timing.ask)
+            if not isinstance(reply.body, Sync):
+                return None
+            self.heard(session)
+            news = await self._take_in(reply.body, session)
+            for offer in self._members.offers(reply.body):
+                news = await self._compare_names(offer, session) or news
         except CapsaError as error:
-            _log.info("could not exchange lists of members with %s: %s", session.remote, error.message)
+            _log.debug("could not exchange lists of members with %s: %s", session.remote, error.message)
             return None
         finally:
             self._heard_out.add(session.peer.node)
         self._look_whether_caught_up()
         return news
+
+    async def _compare_names(self, say: Sync, session: Session) -> bool:
+        """Tell what we have and what the other lacks, until neither lacks anything; whether something was learnt."""
+        news = False
+        told: set[bytes] = set()
+        for _ in range(_EXCHANGE_ROUNDS):
+            reply = await session.call(say, timeout=self._config.timing.ask)
+            if not isinstance(reply.body, Sync):
+                break
+            self.heard(session)
+            news = await self._take_in(reply.body, session) or news
+            say = self._members.answer(reply.body)
+            blobs = {*say.statements, *say.records, *say.heads, *(say.others or ())}
+            if blobs <= told:
+                break
+            told |= blobs
+        return news
+
+    async def _take_in(self, sync: Sync, session: Session) -> bool:
+        learned = await self._members.absorb(sync)
+        self.pass_on(learned, session.peer.node)
+        return bool(learned)
 
     def pass_on(self, learned: Learned, source: NodeId | None) -> None:
         """Tell all connected members but `source` what was learnt, as soon as may be."""
@@ -263,12 +283,19 @@ class Gossiper:
     async def _pass_on_news(self, group: asyncio.TaskGroup) -> None:
         while True:
             news, source = await self._news.get()
-            for node in self._links.connected():
+            for node in self._some_connected():
                 if node in self._telling:
                     self._late.add(node)
                 elif node != source:
                     self._telling.add(node)
                     group.create_task(self._tell_in_turn(news, node))
+
+    def _some_connected(self) -> list[NodeId]:
+        """Return those to pass on news to: all that are connected; in a large network some, which pass it on."""
+        connected = self._links.connected()
+        if not self._members.table.probing or len(connected) <= FANOUT:
+            return connected
+        return Lots(self._entropy.take(16)).shuffled(connected)[:FANOUT]
 
     async def _tell_in_turn(self, news: Sync, node: NodeId) -> None:
         """Tell a member, and all that came up meanwhile at once: nobody waits for it, and nothing piles up."""
@@ -291,15 +318,20 @@ class Gossiper:
                 await self._members.absorb(reply.body)
             return True
         except CapsaError as error:
-            _log.info("news did not reach node %s: %s", node.hex()[:8], error.message)
+            _log.debug("news did not reach node %s: %s", node.hex()[:8], error.message)
             return False
 
     async def _dial_bootstrap(self, group: asyncio.TaskGroup) -> None:
-        """Dial the addresses we were given, for as long as nobody is connected; members' own are pinged anyway."""
+        """Dial the addresses we were given, for as long as nobody is connected; members' own are pinged anyway.
+
+        Those named for this run are dialled until the node there is connected: it may be one that we are to admit.
+        """
         timing = self._config.timing
         while True:
-            if self._members.admitted and not self._pool.sessions:
-                for address in self._config.bootstrap:
+            if self._members.admitted:
+                sessions = self._pool.sessions
+                missing = [one for one in self._config.named if self._answered.get(one) not in sessions]
+                for address in missing if sessions else self._config.bootstrap:
                     due, pause = self._retry_at.get(address, (0.0, timing.dial_retry))
                     if self._now() >= due:
                         self._retry_at[address] = (self._now() + pause, min(2 * pause, timing.dial_retry_max))
@@ -308,12 +340,32 @@ class Gossiper:
 
     async def _dial(self, address: str) -> None:
         try:
-            await self._pool.meet(address)
-            self._retry_at.pop(address, None)
+            session = await self._pool.meet(address)
+            if not session.peer.admitted:
+                await self._let_in(session, address)
+                session = await self._pool.meet(address)
+            self._answered[address] = session.peer.node
+            if session.peer.admitted:
+                self._retry_at.pop(address, None)
+            else:
+                session.close()
         except CapsaError as error:
-            _log.info("no member of the network answers at %s: %s", address, error.message)
+            _log.debug("no member of the network answers at %s: %s", address, error.message)
         finally:
             self._untried.discard(address)
+
+    async def _let_in(self, session: Session, address: str) -> None:
+        """Wait while a node that is no member's yet asks to be admitted; it ends the session then."""
+        self._untried.discard(address)
+        _, pause = self._retry_at.get(address, (0.0, self._config.timing.dial_retry))
+        self._retry_at[address] = (self._now() + JOINER_SECONDS, pause)
+        try:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(JOINER_SECONDS):
+                    await session.wait_closed()
+        finally:
+            session.close()
+            self._retry_at[address] = (self._now() + pause, pause)
 
     def _now(self) -> float:
         return asyncio.get_running_loop().time()

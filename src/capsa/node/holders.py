@@ -19,7 +19,7 @@ from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.packing import batched
-from capsa.core.repair import HolderStatus, bits_of, indexes_of
+from capsa.core.repair import GONE, HolderStatus, bits_of, indexes_of
 from capsa.errors import CapsaError, IntegrityError, NotFoundError
 from capsa.node.claims.copies import Confirmation, PartHeld
 from capsa.node.comparing import Comparing
@@ -79,7 +79,7 @@ class HolderWatch:
         self._released_in = storage.segments.released_in
         self._replicator = replicator
         self._comparing = comparing
-        self._lost: set[NodeId] = set()
+        self._gone = set[tuple[NodeId, HolderStatus]]()
         self._met: set[NodeId] = set()
         """The nodes that opened a session since they were asked last."""
         self._asked_at: dict[NodeId, float] = {}
@@ -157,11 +157,11 @@ class HolderWatch:
 
     async def _look(self, group: asyncio.TaskGroup) -> None:
         """Count anew where a node's copies are lost, or count again; ask those that came back for what they have."""
-        lost = {node for node, status in self._attendance.holders().items() if status is HolderStatus.LOST}
-        for node in lost ^ self._lost:
+        gone = {(node, status) for node, status in self._attendance.holders().items() if status in GONE}
+        for node in sorted({node for node, _ in gone ^ self._gone}):
             await self._recount(node)
-        self._lost = lost
-        for node in self._links.connected():
+        self._gone = gone
+        for node in self._links.within_reach():
             if self._is_due(node):
                 self._met.discard(node)
                 self._asked_at[node] = self._now()
@@ -180,7 +180,7 @@ class HolderWatch:
         parts = await self._workers.run(Lane.DISK, self._copies.parts_of, node)
         await self._in_batches([part.digest for part in parts], self._copies.recount)
         if parts:
-            _log.info("the copies on node %s were counted again", node.hex()[:8])
+            _log.debug("the copies on node %s were counted again", node.hex()[:8])
 
     async def _in_batches(
         self, parts: Sequence[bytes], count: Callable[[Sequence[bytes], Mapping[NodeId, HolderStatus]], None]
@@ -244,7 +244,7 @@ class HolderWatch:
                 await self._compare(node, whole)
         except CapsaError as error:
             self._met.add(node)  # so that it is asked again soon
-            _log.info("node %s could not be asked which blocks it holds: %s", node.hex()[:8], error.message)
+            _log.debug("node %s could not be asked which blocks it holds: %s", node.hex()[:8], error.message)
 
     async def _audit(self, node: NodeId) -> Sequence[PartHeld]:
         """Ask a holder for proof of some blocks; if one is missing, for a list of its claims, and proof of all.

@@ -6,6 +6,9 @@
     capsa.toml       remembered options of `up`     state.db       what cannot be rebuilt
     papers           the statements and addresses that the home was made with
     store/           segments and index             lock, control.sock
+    names/           the index of names: it may be deleted
+    kept.json        when folders that the node keeps by itself were stored
+    http.token       the secret of programs that use HTTP, and http.address, where the node answers
 
 Everything secret has mode 0600 in folders of mode 0700.
 """

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
 from typing import Annotated
 
 import msgspec
@@ -16,8 +17,9 @@ from capsa.core.statements import Certificate, Hash32, read_statement
 from capsa.core.trust import PROOF_STATEMENTS_MAX, Roster
 from capsa.core.values import Statement, check_value
 from capsa.errors import IntegrityError, NotMemberError
-from capsa.net.identity import PROOF_SIZE_MAX, Peer, Role, session_message
+from capsa.net.identity import PROOF_SIZE_MAX, Peer, Role, Standing, session_message
 from capsa.node.membership import Members
+from capsa.node.secrets import NetworkSecrets
 from capsa.node.settings import NodeConfig
 from capsa.runtime import Clock
 
@@ -31,13 +33,16 @@ class _Proof(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Identity:
-    """The `Authenticator` of a node."""
+    """The `Authenticator` of a node; without `secrets` it knows the one that its home was made with."""
 
-    def __init__(self, config: NodeConfig, members: Members, clock: Clock) -> None:
+    def __init__(
+        self, config: NodeConfig, members: Members, clock: Clock, secrets: NetworkSecrets | None = None
+    ) -> None:
         self._device: DeviceKey = config.device
         self._config = config
         self._members = members
         self._clock = clock
+        self._secrets = secrets
 
     @property
     def node(self) -> NodeId:
@@ -49,7 +54,21 @@ class Identity:
 
     @property
     def secret(self) -> bytes:
-        return self._config.secret
+        return self.secrets[0]
+
+    @property
+    def secrets(self) -> Sequence[bytes]:
+        return (self._config.secret,) if self._secrets is None else self._secrets.all
+
+    def is_member(self, peer: Peer) -> bool:
+        return self._members.roster.owner_of(peer.node) is not None
+
+    def standing(self, secret: bytes, features: Collection[str]) -> Standing:
+        return Standing.CURRENT if self._secrets is None else self._secrets.standing(secret, features)
+
+    def hear_secret(self, peer: Peer, secret: bytes) -> None:
+        if self._secrets is not None:
+            self._secrets.hear(peer, secret)
 
     def prove(self, role: Role, static_public: bytes) -> bytes:
         """Our membership, or, before we are admitted, what entitles us to be."""
@@ -61,7 +80,7 @@ class Identity:
         return encode(_Proof(self.node, signature, tuple(statements)))
 
     def check(self, role: Role, static_public: bytes, payload: bytes) -> Peer:
-        """Who the other side is; `NotMemberError` unless it is a member's device, or a joiner who dialled us.
+        """Who the other side is; `NotMemberError` unless it is a member's device, or a joiner that we may admit.
 
         A device that its owner certified since the loss of all others is let in on that certificate alone.
         """
@@ -78,16 +97,17 @@ class Identity:
             return Peer(node, owner, admitted=True)
         values = [check_value(blob, self._config.network) for blob in blobs]
         statements = [value.signed for value in values if isinstance(value, Statement)]  # a later version may say more
-        if self._holds_alone(node, statements):
-            supposed = Roster.evaluate(self._config.network, (*self._members.roster.statements, *statements))
-            owner = supposed.owner_of(node)
+        claimed = self._proven_alone(node, statements)
+        if claimed is not None:
+            roster = self._members.roster
+            owner = None if roster.keeps_out(claimed, statements) else roster.supposing(statements).owner_of(node)
             if owner is None:
                 raise NotMemberError("The other side is no longer a member.")
             self._members.learn_soon(blobs)
             return Peer(node, owner, admitted=True)
-        if role is not Role.INITIATOR or not self._members.admitted:
+        if not self._members.admitted:
             raise NotMemberError("The other side is not a member of the network.")
-        owner = self._certifier(node, statements)
+        owner = self._certifier(node, statements) if role is Role.INITIATOR else None
         if owner is not None:
             self._members.learn_soon(blobs)
             return Peer(node, owner, admitted=True)
@@ -96,16 +116,16 @@ class Identity:
             raise NotMemberError("A joiner's certificate is for another device.")
         return Peer(node, request.owner, admitted=False)
 
-    def _holds_alone(self, node: NodeId, statements: list[Signed]) -> bool:
-        """Whether these make the device a member's as far as they know.
+    def _proven_alone(self, node: NodeId, statements: list[Signed]) -> OwnerId | None:
+        """Return the owner whose device this is as far as these statements know; None if they do not make it one.
 
         A member's proof does. All that is known here, revocations above all, may only then have its say: to evaluate
         it costs much more, and whoever knows the network's secret can make us look at a proof.
         """
         try:
-            return Roster.evaluate(self._config.network, statements).owner_of(node) is not None
+            return Roster.evaluate(self._config.network, statements).owner_of(node)
         except NotMemberError:  # the founding is missing
-            return False
+            return None
 
     def _certifier(self, node: NodeId, statements: list[Signed]) -> OwnerId | None:
         """The member who says with one certificate, and nothing else, that a device unknown so far is its own.
@@ -119,4 +139,4 @@ class Identity:
         signer = OwnerId(statements[0].signer)
         if not isinstance(body, Certificate) or body.device != node or not self._members.roster.is_member(signer):
             return None
-        return Roster.evaluate(self._config.network, (*self._members.roster.statements, *statements)).owner_of(node)
+        return self._members.roster.supposing(statements).owner_of(node)

@@ -10,14 +10,15 @@ from msgspec.structs import astuple, replace
 
 from capsa.core import inquiries as q
 from capsa.core.ids import BlockId, NodeId
-from capsa.core.messages import Message
+from capsa.core.messages import LIST_MAX, Message
 from capsa.core.owner_limit import is_reached
-from capsa.core.repair import HolderStatus
+from capsa.core.repair import SILENT, HolderStatus
 from capsa.errors import CapsaError, DiskError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
 from capsa.node.care import Care
 from capsa.node.copying import Copying
+from capsa.node.listing import contacts, name_nodes, name_slowed, page_of, peer_lines
 from capsa.node.peers import Peers
 from capsa.node.refill import UNDER_WAY
 from capsa.node.settings import NodeConfig
@@ -64,7 +65,9 @@ class Inquiries:
         peers, storage = self._peers, self._storage
         stats, damaged, failure = await self._figures()
         repairs = (self._copying.replicator.progress, self._copying.orphans.progress)
-        states = [line.state for line in peers.members.lines() if line.node != self._config.node]
+        blocks = await self._workers.run(Lane.DISK, storage.state.copies.holders)
+        lines = [line for line in peer_lines(peers.members, self._config.node) if line.node != self._config.node]
+        states = [line.state for line in lines]
         return q.StatusReply(
             admitted=peers.members.roster.is_member(self._config.owner),
             blocks=stats.blocks,
@@ -83,14 +86,26 @@ class Inquiries:
             full=await storage.is_full(),
             failure=failure.message[:_FAILURE_SIZE_MAX] if failure else "",
             outdated=peers.features.outdated(),
-            away=await self._away(),
+            away=self._away(blocks),
             repair_size=sum(repair.left for repair in repairs),
             repair_seconds=max(repair.remaining_s for repair in repairs),
-            distrusted=peers.members.named(peers.standings.distrusted),
+            distrusted=name_nodes(peers.members, peers.standings.distrusted),
             missed=peers.standings.missed,
             vanished=peers.attendance.vanished().nodes,
-            refusing=peers.members.named(self._copying.sending.refusing()),
+            refusing=name_nodes(peers.members, self._copying.sending.refusing()),
+            keepers=name_nodes(peers.members, self._keepers(blocks), people=True),
+            left=self._left(),
+            slowed=name_slowed(peers.members),
+            announced=sum(line.away_until > 0 for line in lines if line.state != "alive"),
+            joining=peers.members.chain.own.unsettled,
+            joined=peers.members.chain.own.joined,
+            flooding=tuple(peers.members.flooding()[:LIST_MAX]),
         ), ()
+
+    def _left(self) -> bool:
+        roster, node = self._peers.members.roster, self._config.node
+        is_out = roster.was_admitted(node) and roster.owner_of(node) is None
+        return is_out and self._copying.moving.departure is not None
 
     async def _figures(self) -> tuple[StoreStats, int, CapsaError | None]:
         """Return what the store holds, how many blocks are damaged, and how it failed; zeros if it cannot count."""
@@ -100,13 +115,16 @@ class Inquiries:
         except DiskError as error:
             return StoreStats(0, 0, 0, 0), 0, error
 
-    async def _away(self) -> tuple[q.AwayLine, ...]:
+    def _away(self, blocks: Mapping[NodeId, int]) -> tuple[q.AwayLine, ...]:
         """Return the nodes that do not answer, and whose copies of this home's blocks still count."""
-        blocks = await self._workers.run(Lane.DISK, self._storage.state.copies.holders)
         attendance = self._peers.attendance
         statuses = attendance.holders()
-        offline = [node for node in blocks if statuses.get(node) is HolderStatus.OFFLINE]
-        return tuple(replace(line, blocks=blocks[NodeId(line.node)]) for line in attendance.away(offline))
+        offline = [node for node in blocks if statuses.get(node) in SILENT]
+        return tuple(replace(line, blocks=blocks[NodeId(line.node)]) for line in attendance.away(offline)[:LIST_MAX])
+
+    def _keepers(self, blocks: Mapping[NodeId, int]) -> list[NodeId]:
+        statuses = self._peers.attendance.holders()
+        return [node for node in blocks if statuses.get(node, HolderStatus.LOST) is not HolderStatus.LOST]
 
     async def _describe_care(self, session: Session, message: q.Care, payload: memoryview) -> Answer:
         stats, _, _ = await self._figures()
@@ -143,15 +161,18 @@ class Inquiries:
     # --- others
 
     async def _list_peers(self, session: Session, message: q.Peers, payload: memoryview) -> Answer:
-        return q.PeersReply(tuple(self._peers.members.lines())), ()
+        return page_of(peer_lines(self._peers.members, self._config.node), message.after), ()
 
     async def _contacts(self, session: Session, message: q.Contacts, payload: memoryview) -> Answer:
         members = self._peers.members
-        return q.ContactsReply(tuple(q.ContactLine(*line) for line in members.contacts()), members.founding), ()
+        return q.ContactsReply(tuple(contacts(members, self._config.node)), members.founding), ()
 
     async def _transfers(self, session: Session, message: q.Transfers, payload: memoryview) -> Answer:
         totals = self._copying.transfers.tallies().items()
-        return q.TransfersReply(tuple(q.NodeTransfers(node, *astuple(total)) for node, total in totals)), ()
+        lines = [q.NodeTransfers(node, *astuple(total)) for node, total in totals]
+        if len(lines) > LIST_MAX:
+            lines.sort(key=lambda line: (line.node == self._config.node, sum(astuple(line)[1:])), reverse=True)
+        return q.TransfersReply(tuple(lines[:LIST_MAX])), ()
 
     async def _balance(self, session: Session, message: q.Balance, payload: memoryview) -> Answer:
         balances, limits, roster = self._copying.balances, self._copying.limits, self._peers.members.roster
@@ -161,12 +182,14 @@ class Inquiries:
             # A command without a node takes nothing from anybody: that says nothing of this owner.
             limited = self._config.serving and kept_for > 0 and is_reached(kept_for, limit)
             lines.append(q.BalanceLine(owner, roster.name_of(owner), kept_for, kept_by[owner], limit, limited))
-        return q.BalanceReply(tuple(lines)), ()
+        if len(lines) > LIST_MAX:
+            lines.sort(key=lambda line: line.kept_for + line.kept_by, reverse=True)
+        return q.BalanceReply(tuple(lines[:LIST_MAX])), ()
 
     async def _holders(self, session: Session, message: q.Holders, payload: memoryview) -> Answer:
         blocks = tuple(BlockId(block) for block in message.ids)
         here = set(blocks) - set(await self._storage.store.missing(blocks))
-        others = () if message.here_only else self._peers.links.connected()
+        others = () if message.here_only else self._peers.links.within_reach()
         async with asyncio.TaskGroup() as group:
             asked = {node: group.create_task(self._held_by(node, blocks, here)) for node in others}
         lines = [q.NodeHolds(self._config.node, tuple(i for i, block in enumerate(blocks) if block in here))]

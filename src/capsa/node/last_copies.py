@@ -104,7 +104,7 @@ class LastCopies:
         for node, bits in (await self._workers.run(Lane.DISK, self._copies.held, part.digest)).items():
             if node in late:
                 away |= bits
-            elif statuses.get(node, HolderStatus.LOST) is not HolderStatus.LOST:
+            elif statuses.get(node, HolderStatus.LOST) in (HolderStatus.PRESENT, HolderStatus.OFFLINE):
                 there |= bits
         preferring, found = self._placement.preferring(part.home), dict[NodeId, list[int]]()
         alone = indexes_of(away & ~there)
@@ -127,10 +127,10 @@ class LastCopies:
                 read=self._store.get,
                 held=lambda pieces: held.extend(piece.index for piece in pieces),
             )
-            _log.info("%d bytes were copied to node %s: other nodes that have them are away", sent, node.hex()[:8])
+            _log.debug("%d bytes were copied to node %s: other nodes that have them are away", sent, node.hex()[:8])
         except CapsaError as error:
             self._failed.add(node)
-            _log.info("node %s did not take copies: %s", node.hex()[:8], error.message)
+            _log.debug("node %s did not take copies: %s", node.hex()[:8], error.message)
         if held and part.home == self._config.node:
             answer, now = Confirmation(bits_of(held), bits_of(held)), self._clock.now()
             statuses = self._attendance.holders()

@@ -54,6 +54,12 @@ class Links:
         """Nodes with an open session, by id."""
         return sorted(self._pool.sessions)
 
+    def within_reach(self) -> list[NodeId]:
+        """Nodes to ask something of each, by id: those connected; in a large network also those that can be dialled."""
+        if not self._members.table.probing:
+            return self.connected()
+        return sorted({*self._pool.sessions, *self.reachable()})
+
     def reachable(self) -> set[NodeId]:
         """Nodes that are not gone, and have a session or may answer a dial; looked at anew when something changed."""
         now = asyncio.get_running_loop().time()

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 from urllib.parse import urlsplit
 
+from capsa.core.messages import Sync
 from capsa.errors import CapsaError, RefusedError
 from capsa.net.base import Listener
 from capsa.net.pool import Pool
+from capsa.node.absence import Absence
 from capsa.node.features import NodeFeatures
 from capsa.node.gossip import Gossiper
 from capsa.node.membership import Members
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
+from capsa.runtime import Clock
 
 _log = logging.getLogger(__name__)
 _FREE_STEPS: Final = 64
@@ -37,6 +40,7 @@ class Listening:
         pool: Pool,
         gossiper: Gossiper,
         features: NodeFeatures,
+        clock: Clock,
     ) -> None:
         self._config = config
         self._storage = storage
@@ -47,6 +51,11 @@ class Listening:
         self._listeners: list[Listener] = []
         self.announced = asyncio.Event()
         """Set once others were told where this node listens, or that failed."""
+        self.absence = Absence(clock)
+        self._said: tuple[Sequence[str], int, bool, int] | None = None
+        self._telling = asyncio.Lock()
+        self.is_leaving: Callable[[], bool] = lambda: False
+        """Whether this node takes nothing more because it leaves the network."""
 
     def addresses(self) -> tuple[str, ...]:
         """Where this node listens, ports resolved."""
@@ -90,17 +99,27 @@ class Listening:
 
     async def announce(self) -> None:
         """Tell others where this node listens and what room it has: now, and whenever that has changed."""
-        capacity = self._config.capacity
-        said: tuple[Sequence[str], int, bool] | None = None
+        is_new = True
         while True:
-            free, full = await self._storage.room()
-            facts = (self.advertised(), free - free % max(1, capacity // _FREE_STEPS), full or free * 20 < capacity)
-            if facts != said:
-                try:
-                    await self._gossiper.announce(*facts)  # first: an invite made now has to say where we listen
+            try:
+                is_new = await self.tell() is not None or is_new  # first: an invite made now has to say where we listen
+                if is_new:
                     await self._features.tell()
-                    said = facts
-                except CapsaError as error:
-                    _log.warning("this node's record could not be updated: %s", error.message)
+                    is_new = False
+            except CapsaError as error:
+                _log.warning("this node's record could not be updated: %s", error.message)
             self.announced.set()
             await asyncio.sleep(self._config.timing.announce)
+
+    async def tell(self) -> Sync | None:
+        """Tell others of this node, and return what they are told; None if nothing has changed."""
+        capacity = self._config.capacity
+        free, full = await self._storage.room()
+        free -= free % max(1, capacity // _FREE_STEPS)
+        async with self._telling:
+            facts = (self.advertised(), free, full or free * 20 < capacity or self.is_leaving(), self.absence.until())
+            if facts == self._said:
+                return None
+            news = await self._gossiper.announce(*facts)
+            self._said = facts
+        return news

@@ -7,29 +7,34 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from blake3 import blake3
 
+from capsa.core.absences import away_until
+from capsa.core.chains import leaves
 from capsa.core.claims import ReleaseNote
 from capsa.core.folding import Fold, Folds
 from capsa.core.gossip import Gossip, Learned
 from capsa.core.heads import Chain, Floors, Head, forked, keep, newest
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.inquiries import NamedNode, PeerLine
 from capsa.core.membership import Membership, NodeView, Settings
-from capsa.core.messages import LIST_MAX, Sync
-from capsa.core.placement import Candidate, Orders
-from capsa.core.signing import KIND_FOUNDING, Signed, decode_signed, encode_signed
+from capsa.core.messages import Sync
+from capsa.core.placement import Orders
+from capsa.core.rumours import sign_rumour
+from capsa.core.signing import KIND_FOUNDING, Signed, decode_signed
 from capsa.core.statements import NodeRecord
 from capsa.core.trust import Alarm, Roster
 from capsa.core.values import Record, Statement, Unread, Value, check_value, digest_of
 from capsa.errors import DiskError, HomeError, IntegrityError, NoSpaceError
 from capsa.node.claims.lifecycle import PageChange
+from capsa.node.floods import FloodGuard
 from capsa.node.folds import FOLDS, recall, to_keep
+from capsa.node.learned import as_candidate, as_rows, to_forget, together
+from capsa.node.own_chain import ChainKeeper
 from capsa.node.settings import NodeConfig
 from capsa.node.state import State
-from capsa.runtime import Lane, Workers, wait_uncancelled
+from capsa.runtime import Clock, Lane, Workers, wait_uncancelled
 
 _log = logging.getLogger(__name__)
 
@@ -37,8 +42,9 @@ _log = logging.getLogger(__name__)
 class Members:
     """The network as this node knows it; what is learnt is durable before it is acted on."""
 
-    def __init__(self, config: NodeConfig, *, state: State, workers: Workers) -> None:
+    def __init__(self, config: NodeConfig, *, state: State, workers: Workers, clock: Clock | None = None) -> None:
         self._config = config
+        self._clock = clock
         self._state = state
         self._workers = workers
         founding = next((blob for blob in config.credentials if decode_signed(blob).kind == KIND_FOUNDING), None)
@@ -49,7 +55,9 @@ class Members:
             )
         self.founding = founding
         self._gossip = Gossip(founding, Roster.evaluate)
-        self._table = Membership(config.node, Settings())
+        self._table = Membership(
+            config.node, Settings(), sign=lambda rumour: sign_rumour(config.device, config.network, rumour)
+        )
         self._listed: dict[NodeId, Record] | None = None
         self._orders: tuple[set[NodeId], Orders] | None = None
         self._owed: list[Learned] = []
@@ -58,6 +66,10 @@ class Members:
         """How often a peer passed on a head of our owner's that is older than what was seen before."""
         self._fallbacks: dict[bytes, bytes] = {}
         self._folds = Folds()
+        self.changes = 0
+        """Counts up whenever statements came or went."""
+        self.chain = ChainKeeper(config, state=state, workers=workers)
+        self.floods = FloodGuard(config.owner, self._called)
         self._warned: set[Alarm | Chain] = set()
         self._saving = asyncio.Lock()
 
@@ -67,8 +79,9 @@ class Members:
         self._floors = Floors(await self._workers.run(Lane.DISK, self._state.floors))
         self._fallbacks = await self._workers.run(Lane.DISK, self._state.fallbacks)
         self._folds = await self._workers.run(Lane.DISK, recall, self._state)
-        self._gossip.learn(statements=list(self._config.credentials))
         values = [value for blob in (*statements, *records, *heads) if (value := self._recalled(blob)) is not None]
+        await self._workers.run(Lane.DISK, self.chain.recall, [value for value in values if isinstance(value, Head)])
+        self._gossip.learn(statements=[*self._config.credentials, *self.chain.own.statements])
         self._note(self._gossip.take(values))
         self._warn()
         await self._forget_outdone(values)
@@ -115,14 +128,26 @@ class Members:
         """Who is there, by silence."""
         return self._table
 
+    def views(self) -> list[NodeView]:
+        """How members' other nodes are. Those of revoked owners and devices have not vanished: they were sent away."""
+        return [view for view in self._table.view(self._now()) if self.roster.owner_of(view.node) is not None]
+
     def others(self) -> list[NodeId]:
         """All other nodes that have a record."""
         return [node for node in self._records() if node != self._config.node]
+
+    def records(self) -> list[Record]:
+        """The newest record of each member's node, this one's too, by id."""
+        return self._gossip.records()
 
     def record(self, node: NodeId) -> NodeRecord | None:
         """What a node says of itself."""
         record = self._records().get(node)
         return record.values if record else None
+
+    def away_until(self, node: NodeId) -> int:
+        """Until when a node is away by its own word (Unix time), if others go by that; else 0."""
+        return 0 if self._clock is None else away_until(self.record(node), self._clock.now())
 
     def addresses(self, node: NodeId) -> tuple[str, ...]:
         """Where a node says it listens."""
@@ -132,13 +157,20 @@ class Members:
     def own_heads(self) -> list[Head]:
         """The head of each of our owner's devices to read its catalog from: the newest, or what it falls back to.
 
-        In the order of devices, without those whose whole catalog is in that of this home.
+        In the order of devices, without those whose whole catalog is in that of this home. If this home's chain has
+        forked, there are several of one device: the older ones may have entries that the newest has not.
         """
         known = {head.digest: head for head in self._gossip.heads() if head.owner == self._config.owner}
         best = newest(known.values())
-        own = best.get((self._config.owner, self._config.node))
-        read = [known.get(self._fallbacks.get(head.digest, b""), head) for _, head in sorted(best.items())]
-        return read if own is None else [head for head in read if not self._folds.whole(own.digest, head)]
+        own = best.get((self._config.owner, self.chain.own.device))
+        split = forked(known.values())
+        read = {head.digest: head for head in self.chain.own.branches}
+        read |= {head.digest: head for chain in split for head in leaves(h for h in known.values() if h.chain == chain)}
+        for head in best.values():
+            used = head if head == own else known.get(self._fallbacks.get(head.digest, b""), head)
+            read[used.digest] = used
+        found = sorted(read.values(), key=lambda head: (head.device, head.sequence, head.digest))
+        return found if own is None else [head for head in found if not self._folds.whole(own.digest, head)]
 
     def folds(self) -> tuple[Fold, ...]:
         """What is in this home's catalog of those that are read beside it."""
@@ -174,6 +206,10 @@ class Members:
             alarm for alarm in self.roster.alarms if sum(self.roster.is_member(owner) for owner in alarm.owners) > 1
         ]
 
+    def flooding(self) -> list[str]:
+        """Return the names of members who state more than there is room for, or brought in very many others."""
+        return sorted(self._called(owner) for owner in self._gossip.flooding() | self.roster.crowding())
+
     def forked(self) -> set[Chain]:
         """Members' devices that signed several heads of one number, as far back as heads are kept."""
         return forked(self._gossip.heads())
@@ -182,66 +218,27 @@ class Members:
         """All that is known to be stated."""
         return self._gossip.statements()
 
-    def named(self, nodes: Iterable[NodeId]) -> tuple[NamedNode, ...]:
-        """Return those of these nodes that are members', with owners and names, by id; at most `LIST_MAX`."""
-        owners = self.roster.nodes
-        some = sorted(owners.keys() & set(nodes))[:LIST_MAX]
-        records = {node: self.record(node) for node in some}
-        return tuple(
-            NamedNode(node, owners[node], (record.name if record else "") or self.roster.name_of(owners[node]))
-            for node, record in records.items()
-        )
+    def statements_after(self, digest: bytes, count: int) -> list[bytes]:
+        """So many of them, signed bytes, from after this digest on."""
+        return self._gossip.statements_after(digest, count)
+
+    def knows(self, digest: bytes) -> bool:
+        """Whether the statement of this digest is known."""
+        return self._gossip.keeps(digest)
 
     def orders(self) -> Orders:
-        """Placement over the nodes that were not absent for too long."""
+        """Placement over the nodes that were not absent for too long, unless they announced it."""
         absent = self._table.absent()
+        if absent:  # those who are away still hold what they have
+            absent = {node for node in absent if not self.away_until(node)}
         if self._orders is None or self._orders[0] != absent:
             present = (record for node, record in self._records().items() if node not in absent)
-            self._orders = (absent, Orders(_candidate(record) for record in present))
+            self._orders = (absent, Orders(as_candidate(record) for record in present))
         return self._orders[1]
 
     def joiner_credentials(self) -> list[bytes]:
         """What a node that is not admitted yet shows: all it was made with but the founding."""
         return [blob for blob in self._config.credentials if blob != self.founding]
-
-    def contacts(self) -> list[tuple[NodeId, OwnerId, tuple[str, ...]]]:
-        """Nodes that listen, those that are there first."""
-        views = {view.node: view for view in self._table.view(self._now())}
-        listed = [record for record in self._gossip.records() if record.values.addresses]
-
-        def away(record: Record) -> tuple[bool, bool]:
-            view = views.get(record.node)
-            return record.node != self._config.node, view is not None and view.state != "alive"
-
-        return [
-            (record.node, OwnerId(record.values.owner), record.values.addresses) for record in sorted(listed, key=away)
-        ][:16]
-
-    def lines(self) -> list[PeerLine]:
-        """Every node, this one first."""
-        views: dict[NodeId, NodeView] = {view.node: view for view in self._table.view(self._now())}
-        lines = []
-        for record in sorted(self._gossip.records(), key=lambda record: record.node != self._config.node):
-            view = views.get(record.node)
-            mine = record.node == self._config.node
-            age = 0.0 if mine else view.seen_age_s if view and view.seen_age_s is not None else -1.0
-            state = "alive" if mine else str(view.state) if view else "suspect"
-            values = record.values
-            owner = OwnerId(values.owner)
-            lines.append(
-                PeerLine(
-                    record.node,
-                    owner,
-                    values.name or self.roster.name_of(owner),
-                    values.zone,
-                    state,
-                    values.addresses,
-                    values.free,
-                    values.capacity,
-                    age,
-                )
-            )
-        return lines
 
     # --- learning
 
@@ -249,14 +246,24 @@ class Members:
         """What we have, by name."""
         return self._gossip.offer()
 
+    def compare(self) -> Sync:
+        """Sums over what we have."""
+        return self._gossip.compare()
+
+    def offers(self, reply: Sync) -> list[Sync]:
+        """What we have by name, where a peer that replied to `compare` has something else."""
+        return self._gossip.offers(reply)
+
     def answer(self, sync: Sync) -> Sync:
         """What we have, and what the sender lacks."""
         return self._gossip.answer(sync)
 
     async def absorb(self, sync: Sync) -> Learned:
         """Take in what a peer sent, durably; `ProtocolError` if it does not hold."""
-        learned = self._gossip.absorb(sync)
+        learned = self._gossip.absorb(sync, self.floods.admits)
+        self.floods.crowding(self._gossip.flooding())
         self._count_old(learned.outdone)
+        await self.chain.hear((*learned.heads, *learned.outdone))
         return await self._keep(learned)
 
     def _count_old(self, outdone: Sequence[Head]) -> None:
@@ -264,7 +271,7 @@ class Members:
         for head in outdone:
             if head.owner == self._config.owner and head.sequence < self.floor(head.device):
                 self.old_heads += 1
-                _log.info("received an old head (number %d) of node %s again", head.sequence, head.device.hex()[:8])
+                _log.debug("received an old head (number %d) of node %s again", head.sequence, head.device.hex()[:8])
 
     async def learn(
         self, *, statements: Sequence[bytes] = (), records: Sequence[bytes] = (), heads: Sequence[bytes] = ()
@@ -288,9 +295,23 @@ class Members:
         A put that stayed open beside its head would be taken for one that was never finished, and released. Raises
         as `State.publish`, and takes nothing in then. Once begun it is carried out even if the caller is cancelled.
         """
+        async with self.chain.changing:
+            await self._publish(head, claims, withheld, change, news)
+
+    async def _publish(
+        self,
+        head: Head,
+        claims: Sequence[bytes],
+        withheld: Sequence[ReleaseNote],
+        change: PageChange,
+        news: Sequence[Fold],
+    ) -> None:
         floors = self._floors.raised((head,))
-        folds = self._folds.after(head.previous, head.digest, news).only({each.digest for each in self._gossip.heads()})
-        values = {FOLDS: to_keep(folds)} if folds.taken != self._folds.taken else {}
+        folds = self._folds.after(head.previous, head.digest, news)
+        chain, values = self.chain.values_after(head, folds.has)
+        folds = folds.only({each.digest for each in (*self._gossip.heads(), *chain.branches)})
+        if folds.taken != self._folds.taken:
+            values = {**values, FOLDS: to_keep(folds)}
         job = asyncio.ensure_future(
             self._workers.run(
                 Lane.DISK,
@@ -303,7 +324,7 @@ class Members:
         finally:
             if not job.cancelled() and job.exception() is None:
                 self._note(self._gossip.learn(heads=(head.signed,)))
-                self._folds = folds
+                self._folds, self.chain.own = folds, chain
         job.result()
 
     async def fall_back(self, newest: bytes, to: bytes) -> None:
@@ -331,10 +352,10 @@ class Members:
             self._warn()
         self._owed.append(learned)
         async with self._saving:
-            owed = _together(self._owed)
+            owed = together(self._owed)
             count = len(self._owed)
             if owed or owed.gone:
-                gone = [digest for digest in owed.gone if not self._gossip.keeps(digest)]
+                gone = to_forget(owed, self._config.owner, self._gossip.keeps)
                 await self._workers.run(Lane.DISK, self._state.learnt, *as_rows(owed), self._floors.sequences, gone)
             del self._owed[:count]
         return learned
@@ -347,8 +368,12 @@ class Members:
     def _note(self, learned: Learned) -> None:
         if learned:
             self._listed = self._orders = None
+        if learned.statements or learned.gone:
+            self.changes += 1
         # Only our own owner signs what its devices have seen: nobody else can raise these, or make them many.
         self._floors = self._floors.raised(head for head in learned.heads if head.owner == self._config.owner)
+        for name in learned.gone:
+            self._table.forget(NodeId(name))
         for record in learned.records:
             self._table.learn(record.node, record.values, self._now())
 
@@ -361,7 +386,9 @@ class Members:
                 _log.warning("one invite admitted several owners: %s", owners)
         for owner, device in forks - self._warned:
             _log.warning(
-                "node %s of %s signed two catalog heads with the same number", device.hex()[:8], self._called(owner)
+                "two copies of a home have each added to its list of files: node %s of %s",
+                device.hex()[:8],
+                self._called(owner),
             )
         self._warned |= {*alarms, *forks}
 
@@ -370,28 +397,3 @@ class Members:
 
     def _now(self) -> float:
         return asyncio.get_running_loop().time()
-
-
-def _together(many: Sequence[Learned]) -> Learned:
-    return Learned(
-        tuple(signed for one in many for signed in one.statements),
-        tuple(record for one in many for record in one.records),
-        tuple(head for one in many for head in one.heads),
-        tuple(blob for one in many for blob in one.others),
-        gone=tuple(digest for one in many for digest in one.gone),
-    )
-
-
-def as_rows(
-    learned: Learned,
-) -> tuple[list[tuple[bytes, bytes]], list[tuple[bytes, bytes]], list[tuple[bytes, bytes]]]:
-    """The rows in which `State.learnt` keeps what was learnt; what is not understood lies with the statements."""
-    statements = [(digest_of(blob), blob) for blob in (*map(encode_signed, learned.statements), *learned.others)]
-    records: list[tuple[bytes, bytes]] = [(record.node, record.signed) for record in learned.records]
-    heads = [(head.digest, head.signed) for head in learned.heads]
-    return statements, records, heads
-
-
-def _candidate(record: Record) -> Candidate:
-    values = record.values
-    return Candidate(record.node, OwnerId(values.owner), values.zone, values.capacity, values.full)

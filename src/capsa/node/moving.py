@@ -11,7 +11,10 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping, Sequence, Set
+from contextlib import suppress
 from typing import Final
+
+from msgspec import Struct, field
 
 from capsa.core.claims import ClaimPart
 from capsa.core.evicting import Evict, Evicted, EvictedOwner
@@ -19,7 +22,7 @@ from capsa.core.features import REPAIR
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
 from capsa.core.messages import LIST_MAX, GivenUp, Message
 from capsa.core.repair import HolderStatus
-from capsa.errors import CapsaError, NoSpaceError, RefusedError
+from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
 from capsa.node.answers import Piece
@@ -34,9 +37,28 @@ from capsa.runtime import Lane, Workers
 
 _log = logging.getLogger(__name__)
 _EVICTED: Final = "evicted"
+_LEAVING: Final = "leaving"
 _CROWDED_PERCENT: Final = 90
 """How full the space for others may be before surplus copies go."""
 _ROOMY_PERCENT: Final = 80
+
+
+class Departure(Struct):
+    """Bytes for others that are here: still to be `moving`, and `stuck`, as no other node takes them.
+
+    `looked` says whether all was tried at least once. Others were found to hold the blocks `left_behind`, which are
+    still here.
+    """
+
+    moving: int = 0
+    stuck: int = 0
+    looked: bool = False
+    left_behind: set[BlockId] = field(default_factory=set)
+
+    @property
+    def done(self) -> bool:
+        """Whether nothing is left to be tried."""
+        return self.looked and not self.moving
 
 
 class Moving:
@@ -68,11 +90,24 @@ class Moving:
         self.leaving: set[BlockId] = set()
         """Blocks that may be about to be deleted here: nobody may count on them."""
         self.evicted: set[OwnerId] = set()
+        self.departure: Departure | None = None
+        """What is left to move before this node leaves the network; None if it stays."""
 
     async def open(self) -> None:
         """Recall who was evicted."""
         packed = await self._workers.run(Lane.DISK, self._storage.state.value, _EVICTED) or b""
         self.evicted |= {OwnerId(packed[at : at + ID_SIZE]) for at in range(0, len(packed), ID_SIZE)}
+        if await self._workers.run(Lane.DISK, self._storage.state.value, _LEAVING):
+            self.departure = Departure()
+
+    async def depart(self, *, undo: bool = False) -> None:
+        """Take nothing more for others, and move everything away, also after a restart; or do so no longer."""
+        if undo or self.departure is None:
+            await self._workers.run(Lane.DISK, self._storage.state.set_value, _LEAVING, b"" if undo else b"yes")
+        # Others may have lost copies since all was looked at last.
+        left_behind = self.departure.left_behind if self.departure else set[BlockId]()
+        self.departure = None if undo else Departure(left_behind=left_behind)
+        self._wake.set()
 
     @property
     def handlers(self) -> Mapping[type[Message], MessageHandler]:
@@ -99,6 +134,8 @@ class Moving:
 
     def check_welcome(self, owner: OwnerId) -> None:
         """Raise `RefusedError` for an owner who was evicted."""
+        if self.departure is not None:
+            raise RefusedError("This node leaves the network, and stores nothing more.", "Other nodes do.")
         if owner in self.evicted:
             raise RefusedError("The operator of this node stores nothing for this owner.", "Other nodes do.")
 
@@ -116,12 +153,82 @@ class Moving:
             self._wake.clear()
             self._refused.clear()
             try:
+                if (departure := self.departure) is not None:
+                    pause = timing.replicate
+                    await self._move_everything(departure)
+                    pause = timing.replicate if departure.stuck else timing.confirm
+                    continue
                 for owner in sorted(self.evicted):
                     await self._move_all(await self._storage.store.parts(owner), surplus=False)
                 if self._is_fuller_than(_CROWDED_PERCENT):
                     await self._move_all(await self._storage.store.parts(), surplus=True)
             except CapsaError as error:
                 _log.warning("moving copies to other nodes postponed: %s", error.message)
+
+    async def _move_everything(self, departure: Departure) -> None:
+        """Move all that is here for others, as far as others take it, and count what only this node would keep."""
+        sizes = dict[bytes, int]()
+        for digest in await self._storage.store.parts():
+            with suppress(IntegrityError, NotFoundError):  # the store repairs it; or all of it was released
+                part = ClaimPart.parse(await self._storage.store.part(digest), self._config.network)
+                is_own = part.owner == self._config.owner
+                if is_own or self._peers.members.roster.is_member(part.owner):  # no node takes a former one's
+                    sizes[digest] = 0 if is_own else await self._shortages.size_here(part)
+        if not departure.looked:
+            departure.moving = sum(sizes.values())
+        stuck = 0
+        for digest, size in sizes.items():
+            if self.departure is not departure:  # it was called off
+                return
+            with suppress(IntegrityError, NotFoundError):
+                part = ClaimPart.parse(await self._storage.store.part(digest), self._config.network)
+                if size:
+                    try:
+                        await self._move(part, surplus=False)
+                    except CapsaError as error:  # its home may not answer; others do
+                        _log.debug("blocks of a claim stay here for now: %s", error.message)
+                stuck += await self._leave_behind(part, departure)
+            departure.moving = max(0, departure.moving - size)
+        departure.moving, departure.stuck, departure.looked = 0, stuck, True
+
+    async def _leave_behind(self, part: ClaimPart, departure: Departure) -> int:
+        """Have others hold what is not deleted here, such as retained blocks; the bytes that too few of them hold."""
+        takers, sent = self._takers_for(part), False
+        while True:
+            before = self.leaving
+            self.leaving = before | {block for block, _, _ in part.blocks}
+            try:
+                found = await self._shortages.find_left_behind(part, takers)
+                if sent or not found.receivers:
+                    needed = {*found.needed, *await self._leave_to_home(part, found, departure)}
+                    # From now on, no node that leaves as well may rely on this one.
+                    departure.left_behind |= _blocks_at(part, [index for index in found.ready if index not in needed])
+                    departure.left_behind -= _blocks_at(part, sorted(needed))
+                    return sum(part.blocks[index][1] for index in needed)
+            finally:
+                self.leaving = before
+            failed = {node for node, some in found.receivers.items() if not await self._send(node, part, some)}
+            takers -= failed
+            sent = not failed
+
+    async def _leave_to_home(self, part: ClaimPart, found: Elsewhere, departure: Departure) -> Sequence[int]:
+        """Tell a home that it has to count without this node; return the blocks for which it does not agree."""
+        new = [index for index in found.ready if part.blocks[index][0] not in departure.left_behind]
+        if new and found.counts_home:
+            try:
+                await self._tell_home(part, new)
+            except CapsaError as error:
+                _log.debug("a home does not do without this node for now: %s", error.message)
+                return new
+        return ()
+
+    def is_leaving(self, block: BlockId) -> bool:
+        """Whether nobody may count on a block here."""
+        return block in self.leaving or (self.departure is not None and block in self.departure.left_behind)
+
+    def _takers_for(self, part: ClaimPart) -> set[NodeId]:
+        takers = self._placement.takers() & self._sending.willing()
+        return {node for node in takers if (node, part.owner) not in self._refused}
 
     def _is_fuller_than(self, percent: int) -> bool:
         return self._storage.store.full or self._storage.guests.used * 100 > self._config.capacity * percent
@@ -139,7 +246,7 @@ class Moving:
                     freed += size
                     await self._storage.guests.measure()  # which tells when there is room again
             except CapsaError as error:  # its home may not answer; others do
-                _log.info("blocks of a claim stay here for now: %s", error.message)
+                _log.debug("blocks of a claim stay here for now: %s", error.message)
         if freed:
             _log.info("%d bytes of others' blocks were deleted here: other nodes hold them", freed)
 
@@ -152,9 +259,7 @@ class Moving:
         if surplus and not self._can_tell(part.home):
             return 0
         blocks = {block: size for block, size, _ in part.blocks}
-        takers = self._placement.takers() & self._sending.willing()
-        takers = {node for node in takers if (node, part.owner) not in self._refused}
-        sent = surplus
+        takers, sent = self._takers_for(part), surplus
         while True:
             before = self.leaving
             self.leaving = before | blocks.keys()
@@ -213,7 +318,7 @@ class Moving:
                 self._refused.add((node, part.owner))
             else:
                 self._sending.notice_failure(node, error)
-            _log.info("node %s did not take copies: %s", node.hex()[:8], error.message)
+            _log.debug("node %s did not take copies: %s", node.hex()[:8], error.message)
             return False
 
 

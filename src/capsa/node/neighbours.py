@@ -12,6 +12,7 @@ from capsa.net.lan import Discovery
 from capsa.net.pool import Pool
 from capsa.node.listening import Listening
 from capsa.node.membership import Members
+from capsa.node.secrets import NetworkSecrets
 from capsa.node.settings import Timing
 
 _FOUND_MAX: Final = 64
@@ -24,9 +25,17 @@ class Neighbours:
     """Dials the addresses found, repeatedly while their nodes are not connected. The handshake identifies the node."""
 
     def __init__(
-        self, discovery: Discovery, *, pool: Pool, members: Members, listening: Listening, timing: Timing
+        self,
+        discovery: Discovery,
+        *,
+        secrets: NetworkSecrets,
+        pool: Pool,
+        members: Members,
+        listening: Listening,
+        timing: Timing,
     ) -> None:
         self._discovery = discovery
+        self._secrets = secrets
         self._pool = pool
         self._members = members
         self._listening = listening
@@ -39,7 +48,7 @@ class Neighbours:
     async def run(self) -> None:
         """Look for members until cancelled."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._discovery.run(self._listening.addresses(), self._found))
+            group.create_task(self._discovery.run(self._listening.addresses(), self._found, lambda: self._secrets.held))
             while True:
                 self._news.clear()
                 for address in list(self._failures):
@@ -53,7 +62,7 @@ class Neighbours:
 
     def _found(self, address: str) -> None:
         if self._failures.pop(address, None) is None:
-            _log.info("found a member in the local network, at %s", address)
+            _log.debug("found a member in the local network, at %s", address)
             if len(self._failures) >= _FOUND_MAX:
                 self._forget(next(iter(self._failures)))
         self._failures[address] = 0
@@ -75,7 +84,7 @@ class Neighbours:
             self._nodes[address] = (await self._pool.dial(address)).peer.node
             self._failures[address] = 0
         except CapsaError as error:
-            _log.info("no member answers at %s: %s", address, error.message)
+            _log.debug("no member answers at %s: %s", address, error.message)
             self._failures[address] = self._failures.get(address, 0) + 1
             if self._failures[address] >= _FAILURES_MAX:
                 self._forget(address)

@@ -19,7 +19,7 @@ from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, Message
 from capsa.core.offloading import Offload, OffloadReply, OffloadStep, freed_blocks, nodes_wanted
 from capsa.core.packing import batched
-from capsa.core.repair import HolderStatus
+from capsa.core.repair import SILENT, HolderStatus
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
@@ -101,7 +101,9 @@ class Offloader:
         for digest in parts:
             if self._replicator.tried_in_vain(digest):
                 lacking = await self._workers.run(Lane.DISK, self._copies.under_replicated_claims, digest)
-                short |= await self._workers.run(Lane.DISK, self._offloaded.of_part, digest) & set(lacking)
+                offloaded = await self._workers.run(Lane.DISK, self._offloaded.of_part, digest)
+                adopted = await self._workers.run(Lane.DISK, self._offloaded.adopted, digest)
+                short |= (offloaded - adopted) & set(lacking)
         for digest in parts if short else ():
             async with self._turn:
                 if claims := short & await self._workers.run(Lane.DISK, self._offloaded.of_part, digest):
@@ -150,7 +152,7 @@ class Offloader:
         places = {claim: place for place, claim in enumerate(message.claims)}
         short = {places[item.claim] for index in found if (item := part.blocks[index][2]).claim in places}
         worst = min(found, key=lambda index: found[index] - part.blocks[index][2].copies, default=None)
-        offline = [node for node, status in self._attendance.holders().items() if status is HolderStatus.OFFLINE]
+        offline = [node for node, status in self._attendance.holders().items() if status in SILENT]
         return OffloadReply(
             next_part,
             size,
@@ -287,7 +289,7 @@ class Offloader:
                 here = set(blocks) - set(await self._store.missing(blocks))
                 proven.update(some[place] for place in await self._prover.held_by(node, blocks, here))
             except CapsaError as error:
-                _log.info("node %s did not prove which blocks it holds: %s", node.hex()[:8], error.message)
+                _log.debug("node %s did not prove which blocks it holds: %s", node.hex()[:8], error.message)
 
         async with asyncio.TaskGroup() as group:
             for node, some in asked.items():

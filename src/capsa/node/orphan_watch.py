@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.repair import HolderStatus
+from capsa.core.repair import GONE, HolderStatus
 from capsa.errors import CapsaError
 from capsa.node.comparing import Comparing
 from capsa.node.orphans import OrphanRepair
@@ -52,7 +52,7 @@ class OrphanWatch:
 
     async def _look(self) -> None:
         statuses = self._attendance.holders()
-        there = {node for node, status in statuses.items() if status is not HolderStatus.LOST}
+        there = {node for node, status in statuses.items() if status not in GONE}
         for owner in sorted(self._members.roster.owners_without({self._config.node, *there})):
             if parts := await self._store.parts(owner):
                 for node in (node for node, status in statuses.items() if status is HolderStatus.PRESENT):
@@ -65,4 +65,4 @@ class OrphanWatch:
         try:
             await self._comparing.compare(node, owner, parts, expected, self._repair.check)
         except CapsaError as error:
-            _log.info("node %s did not say what it holds: %s", node.hex()[:8], error.message)
+            _log.debug("node %s did not say what it holds: %s", node.hex()[:8], error.message)

@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
@@ -20,7 +21,7 @@ from typing import Final
 from capsa.core.claims import ClaimPart
 from capsa.core.features import REPAIR
 from capsa.core.ids import ID_SIZE, BlockId, Buffer, NodeId, OwnerId
-from capsa.core.repair import HolderStatus, bits_of
+from capsa.core.repair import GONE, bits_of
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, ProtocolError, RefusedError
 from capsa.node.answers import Piece
 from capsa.node.peers import Peers
@@ -88,6 +89,8 @@ class OrphanRepair:
         self._unread: CapsaError | None = None
         """Why a block could not be read here last."""
         self.progress = CopyProgress()
+        self.sent_for: Counter[OwnerId] = Counter()
+        """Bytes of copies made since the node started, by owner."""
         self._repairing = asyncio.Lock()
         self._wake = asyncio.Event()
         self._hurried: dict[OwnerId, asyncio.Event] = {}
@@ -128,7 +131,7 @@ class OrphanRepair:
 
     async def _look(self) -> None:
         """Look at all parts when another node is lost, and when what lacked copies may get some; else at a sample."""
-        lost = {node for node, status in self._attendance.holders().items() if status is HolderStatus.LOST}
+        lost = {node for node, status in self._attendance.holders().items() if status in GONE}
         takers, now = self._takers_now(), asyncio.get_running_loop().time()
         is_time = now - self._looked_at >= self._config.timing.confirm
         if lost - self._lost or (self._unfinished and is_time) or (self._waiting and takers - self._takers):
@@ -174,8 +177,6 @@ class OrphanRepair:
                 left -= size
                 self.progress.left = left
         finally:
-            if self.progress.sent:
-                _log.info("%d bytes were copied to other nodes for absent homes", self.progress.sent)
             self.progress.begin(0)
         return whole
 
@@ -209,12 +210,12 @@ class OrphanRepair:
                     self._refused[node, shortage.part.owner] = self._later(_OUTDATED_TIMES)
                 else:
                     self._pass_over(node)
-                _log.info("node %s did not take copies: %s", node.hex()[:8], error.message)
+                _log.debug("node %s did not take copies: %s", node.hex()[:8], error.message)
         return taken
 
     async def _send(self, node: NodeId, part: ClaimPart, indexes: Sequence[int], *, at_once: bool) -> None:
         """Send blocks until the node gives a receipt for them. Unless `at_once`, the line stays free in between."""
-        await self._receipts.give(
+        sent = await self._receipts.give(
             await self._links.session(node),
             part,
             [Piece.of(part, index) for index in indexes],
@@ -222,6 +223,7 @@ class OrphanRepair:
             share=1.0 if at_once else self._config.repair_share,
             progress=self.progress,
         )
+        self.sent_for[part.owner] += sent
 
     async def _read(self, block: BlockId) -> Buffer:
         try:

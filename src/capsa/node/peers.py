@@ -6,13 +6,18 @@ import asyncio
 from collections.abc import Callable, Mapping
 
 from capsa.core.features import ABILITIES, RELAY
+from capsa.core.ids import NodeId
 from capsa.core.messages import PEER_MESSAGES, Hello, Message
+from capsa.core.publications import PUBLICATION_MESSAGES
 from capsa.core.relaying import RELAY_MESSAGES
+from capsa.core.rumours import PROBE_MESSAGES
+from capsa.core.secrets import SECRET_MESSAGES
 from capsa.net.base import Transport
 from capsa.net.lan import Discovery
 from capsa.net.pool import VERSION, Pool, SessionMaker
 from capsa.net.rpc import Answer
 from capsa.net.session import Handler, Session
+from capsa.node.addresses import AddressKeeper
 from capsa.node.admission import Admissions
 from capsa.node.attendance import Attendance
 from capsa.node.clocks import Clocks
@@ -24,12 +29,16 @@ from capsa.node.links import Links
 from capsa.node.listening import Listening
 from capsa.node.membership import Members
 from capsa.node.neighbours import Neighbours
+from capsa.node.publications import PublicationKeeper
 from capsa.node.reachability import Reachability
 from capsa.node.relaying import Relaying
 from capsa.node.roads import Roads
+from capsa.node.rotating import Rotating
+from capsa.node.secrets import NetworkSecrets
 from capsa.node.settings import NodeConfig
 from capsa.node.standings import Standings
 from capsa.node.storage import Storage
+from capsa.node.succession import Witness
 from capsa.runtime import Clock, Entropy, Workers
 
 
@@ -54,7 +63,8 @@ class Peers:
         self._abilities = (*ABILITIES, RELAY) if config.relay else ABILITIES
         self._answer: Handler
         self._on_open: Callable[[Session], None]
-        self.members = members = Members(config, state=storage.state, workers=workers)
+        self.members = members = Members(config, state=storage.state, workers=workers, clock=clock)
+        self.secrets = secrets = NetworkSecrets(config, state=storage.state, members=members, workers=workers)
         self.standings = Standings(config, state=storage.state, workers=workers)
         self.attendance = Attendance(
             config, state=storage.state, members=members, standings=self.standings, workers=workers, clock=clock
@@ -62,17 +72,19 @@ class Peers:
         self.admissions = Admissions(config, members=members, clock=clock)
         self.duplicates = Duplicates(config, boot)
         self.relaying = relaying = Relaying(config.node, limit=config.relay, pool=lambda: self.pool, entropy=entropy)
+        self._addresses = AddressKeeper(state=storage.state, workers=workers, clock=clock, timing=config.timing)
         self.pool = pool = Pool(
             {**transports, relaying.transport.scheme: relaying.transport},
-            Identity(config, members, clock),
+            Identity(config, members, clock, secrets),
             self._handle,
             entropy=entropy,
-            messages=(*PEER_MESSAGES, *RELAY_MESSAGES),
+            messages=(*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES),
             greet=self._greet,
             on_open=self._opened,
             on_close=self._closed,
             on_rival=self.duplicates.suspect,
-            keep=lambda node: not config.dialable,
+            keep=self._keeps,
+            worked=self._addresses.memory,
             make_session=make_session,
         )
         self.links = links = Links(pool, members, config.timing, relaying.addresses)
@@ -88,22 +100,45 @@ class Peers:
             entropy=entropy,
         )
         self.features = NodeFeatures(config, pool=pool, members=members, gossiper=gossiper, clock=clock)
+        self.rotating = Rotating(
+            config,
+            secrets=secrets,
+            pool=pool,
+            members=members,
+            gossiper=gossiper,
+            features=self.features,
+            entropy=entropy,
+        )
+        self.publications = PublicationKeeper(
+            config, pool=pool, members=members, state=storage.state, workers=workers, entropy=entropy
+        )
+        self.witness = Witness(config, members=members, features=self.features, gossiper=gossiper)
         self.reachability = Reachability(config, pool=pool, members=members)
         self.roads = Roads(config, pool=pool, members=members, on_moved=self.reachability.moved)
         self.listening = Listening(
-            config, storage=storage, members=members, pool=pool, gossiper=gossiper, features=self.features
+            config, storage=storage, members=members, pool=pool, gossiper=gossiper, features=self.features, clock=clock
         )
         self._neighbours = (
             None
             if discovery is None
-            else Neighbours(discovery, pool=pool, members=members, listening=self.listening, timing=config.timing)
+            else Neighbours(
+                discovery,
+                secrets=secrets,
+                pool=pool,
+                members=members,
+                listening=self.listening,
+                timing=config.timing,
+            )
         )
 
     async def open(self) -> None:
         """Recall who the members are, and who was away."""
         await self.members.open()
+        await self.secrets.open()
         await self.standings.open()
         await self.attendance.open()
+        await self._addresses.open()
+        await self.publications.open()
 
     async def serve(self, answer: Handler, on_open: Callable[[Session], None]) -> None:
         """Own all sessions until cancelled; `on_open` is called for each, and `answer` for each request."""
@@ -118,8 +153,12 @@ class Peers:
         async with asyncio.TaskGroup() as group:
             group.create_task(self.gossiper.run())
             group.create_task(self.duplicates.run())
+            group.create_task(self.witness.run())
             group.create_task(self.reachability.run())
             group.create_task(self.roads.run())
+            group.create_task(self.rotating.run())
+            group.create_task(self.publications.run())
+            group.create_task(self._addresses.run())
             if self._neighbours is not None:
                 group.create_task(self._neighbours.run())
             await self.admissions.seek(self.pool)
@@ -129,10 +168,19 @@ class Peers:
         return await self._answer(session, message, payload)
 
     def _opened(self, session: Session) -> None:
+        self.members.floods.met(self.members.roster.owner_of(session.peer.node))
+        back = self.gossiper.probing.is_back(session)
+        self.features.met(session)
+        self.admissions.opened(session)
         self.gossiper.opened(session)
         self.clocks.met(session)
+        self.publications.opened(session)
         self.reachability.opened(session)
-        self._on_open(session)
+        if back:
+            self._on_open(session)
+
+    def _keeps(self, node: NodeId) -> bool:
+        return self.gossiper.probing.keeps(node)
 
     def _closed(self, session: Session) -> None:
         self.relaying.closed(session)

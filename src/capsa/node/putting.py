@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from capsa.core import commands as c
 from capsa.core.claims import ClaimPart
+from capsa.core.fingerprints import ForgetFiles, Recall, Recalled, Remember
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import Message
 from capsa.core.packing import unpack
@@ -41,6 +42,7 @@ class Putting:
         self._state = storage.state
         self._claims = storage.state.claims
         self._attendance = peers.attendance
+        self._gossiper = peers.gossiper
         self._arrivals = copying.arrivals
         self._replicator = copying.replicator
         self._releases = copying.releases
@@ -62,9 +64,9 @@ class Putting:
             c.Copies: self._copies,
             c.CopiesWithout: self._copies_without,
             c.EndClaims: self._end_claims,
-            c.Recall: self._recall,
-            c.Remember: self._remember,
-            c.ForgetFiles: self._forget_files,
+            Recall: self._recall,
+            Remember: self._remember,
+            ForgetFiles: self._forget_files,
             c.Retire: self._retire,
             c.Reprieve: self._reprieve,
         }
@@ -102,6 +104,8 @@ class Putting:
             raise ChangedError("Blocks of this claim were deleted while it was signed.", "Put the file again.")
         claims = [item.claim for item in part.items]
         await self._workers.run(Lane.DISK, self._claims.touch, claims, self._clock.now())
+        if message.wait:
+            await self._gossiper.catch_up()  # a node that has just started knows of nobody to give a copy
         replicate = self._replicator.replicate if message.wait else self._replicator.replicate_later
         return c.Committed(tuple(await replicate(part))), ()
 
@@ -155,15 +159,15 @@ class Putting:
         await self._releases.release(note)
         return c.Done(), ()
 
-    async def _recall(self, session: Session, message: c.Recall, payload: memoryview) -> Answer:
+    async def _recall(self, session: Session, message: Recall, payload: memoryview) -> Answer:
         found = await self._workers.run(Lane.DISK, self._state.recall, message.names, message.stamps)
-        return c.Recalled(tuple(found)), ()
+        return Recalled(tuple(found)), ()
 
-    async def _remember(self, session: Session, message: c.Remember, payload: memoryview) -> Answer:
+    async def _remember(self, session: Session, message: Remember, payload: memoryview) -> Answer:
         await self._workers.run(Lane.DISK, self._state.remember, message.names, message.stamps)
         return c.Done(), ()
 
-    async def _forget_files(self, session: Session, message: c.ForgetFiles, payload: memoryview) -> Answer:
+    async def _forget_files(self, session: Session, message: ForgetFiles, payload: memoryview) -> Answer:
         await self._workers.run(Lane.DISK, self._state.forget_files, message.names)
         return c.Done(), ()
 

@@ -18,7 +18,6 @@ from contextlib import AbstractAsyncContextManager, suppress
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
 from capsa.core.messages import GetPart
-from capsa.core.offloading import freed_blocks
 from capsa.errors import (
     CapsaError,
     IntegrityError,
@@ -142,8 +141,12 @@ class Refiller:
         node = self._config.node
         if part.home == node:
             offloaded = await self._workers.run(Lane.DISK, self._state.offloaded.of_part, part.digest)
-            elsewhere = freed_blocks(part, offloaded, self._config.page_size)
-            return [(block, item.claim) for block, _, item in part.blocks if block not in elsewhere]
+            adopted = await self._workers.run(Lane.DISK, self._state.offloaded.adopted, part.digest)
+            return [
+                (block, item.claim)
+                for block, size, item in part.blocks
+                if item.claim not in offloaded or (item.claim not in adopted and size <= self._config.page_size)
+            ]
         return [
             (block, item.claim)
             for block, _, item in part.blocks
@@ -175,7 +178,7 @@ class Refiller:
         pause, left_out = self._config.timing.dial_retry, set[NodeId]()
         self._crowded.clear()
         while not asked or self._there() - asked:
-            connected = self._links.connected()
+            connected = self._links.within_reach()
             for node in sorted({*connected, *self._there()} - asked):
                 tries[node] += 1
                 if node in connected:
@@ -230,10 +233,10 @@ class Refiller:
                     damaged += 1
                     if damaged > _DAMAGED_MAX:
                         raise
-                    _log.info("node %s could not send a claim: %s", node.hex()[:8], error.message)
+                    _log.debug("node %s could not send a claim: %s", node.hex()[:8], error.message)
             return whole
         except CapsaError as error:
-            _log.info("node %s could not be asked for its claims: %s", node.hex()[:8], error.message)
+            _log.debug("node %s could not be asked for its claims: %s", node.hex()[:8], error.message)
             return False
 
     async def _take_part(self, session: Session, digest: bytes, *, lost: bool) -> bool:
@@ -298,7 +301,7 @@ class Refiller:
                         await store.put(claim, [(block, await self._fetcher.fetch_remote(block))])
                         await asyncio.sleep((loop.time() - began) * (1 / share - 1))
                 except NotFoundError:
-                    _log.info("no node has a block that this node should hold")
+                    _log.debug("no node has a block that this node should hold")
                 except UnreachableError:
                     unreachable += 1
                 except CapsaError as error:  # raised here it could, in a group that is cancelled, hide that
@@ -312,7 +315,7 @@ class Refiller:
         if problems:
             raise problems[0]
         if unreachable:
-            _log.info("%d blocks that this node should hold cannot be fetched for now", unreachable)
+            _log.debug("%d blocks that this node should hold cannot be fetched for now", unreachable)
             return False
         await store.claim(part)
         return True

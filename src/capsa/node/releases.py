@@ -93,7 +93,8 @@ class PendingReleases:
 
     async def _spread_head(self) -> int:
         """Spread this home's newest head once more; return how many members have it."""
-        newest = [head for head, _ in self._members.own_newest() if head.device == self._config.node]
+        own = self._members.chain.own.device
+        newest = [head for head, _ in self._members.own_newest() if head.device == own]
         news = Learned(heads=tuple(newest)).news()
         return await self._gossiper.spread(news) if newest and self._links.connected() else 0
 
@@ -101,7 +102,7 @@ class PendingReleases:
         for _, signed in await self._workers.run(Lane.DISK, self._claims.queued_releases, self._config.node):
             await self._release_here(ReleaseNote.parse(signed, self._config.network))
         owed = await self._workers.run(Lane.DISK, self._claims.owed_releases)
-        for node in filter(owed.__contains__, self._links.connected()):
+        for node in filter(owed.__contains__, self._links.within_reach()):
             await self._hand_to(node)
 
     async def _hand_to(self, node: NodeId) -> None:
@@ -110,7 +111,7 @@ class PendingReleases:
                 session = await self._links.session(node)
                 await session.call(Release(signed), timeout=self._config.timing.ask)
             except CapsaError as error:
-                _log.info("node %s did not accept a release: %s", node.hex()[:8], error.message)
+                _log.debug("node %s did not accept a release: %s", node.hex()[:8], error.message)
                 return
             await self._workers.run(Lane.DISK, self._claims.release_sent, digest, node)
 

@@ -13,8 +13,8 @@ from typing import Final
 
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import ClaimId, NodeId
-from capsa.core.repair import CopyStatus, HolderStatus
-from capsa.core.replication import missing_size, plan
+from capsa.core.repair import CopyStatus, HolderStatus, counting_holders
+from capsa.core.replication import holders_first, missing_size, plan
 from capsa.errors import (
     CapsaError,
     IntegrityError,
@@ -24,6 +24,7 @@ from capsa.node.answers import Answers, Piece
 from capsa.node.arrivals import Arrivals
 from capsa.node.fetching import Fetcher
 from capsa.node.fickle import FickleHolders
+from capsa.node.finding import HolderFinder
 from capsa.node.peers import Peers
 from capsa.node.placement import Placement
 from capsa.node.progress import CopyProgress
@@ -70,6 +71,7 @@ class Replicator:
         self._arrivals = arrivals
         self._transfers = transfers
         self._workers = workers
+        self._finder = HolderFinder(config, store=storage.store, peers=peers, placement=placement)
         self._receipts = Receipts(config, sending=sending, entropy=entropy)
         self._wake = asyncio.Event()
         self._replicating: set[bytes] = set()
@@ -121,26 +123,27 @@ class Replicator:
 
     # --- when a part is signed
 
-    async def replicate(self, part: ClaimPart) -> list[int]:
+    async def replicate(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:
         """Bring a part and its blocks to all wanted holders; return the durable copies of each item, the home counted.
 
-        The part is in this store already. `run` makes the copies that are missing then.
+        The part is in this store already. `run` makes the copies that are missing then. The blocks of claims in
+        `elsewhere` need not be here: they are offloaded from the start.
         """
         self._replicating.add(part.digest)
         try:
             await self._arrivals.wait(block for block, _, _ in part.blocks)
-            await self._workers.run(Lane.DISK, self._copies.expect, part, self._attendance.holders())
+            await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._attendance.holders())
             self._asked[part.digest] = set()
-            copies = await self._replicate(part, dict.fromkeys(item.claim for item in part.items), {})
+            copies = await self._replicate(part, dict.fromkeys(item.claim for item in part.items), {}, elsewhere)
             return [min(copies[item.claim].durable, item.copies + 1) for item in part.items]
         finally:
             self._replicating.discard(part.digest)
 
-    async def replicate_later(self, part: ClaimPart) -> list[int]:
+    async def replicate_later(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:
         """Leave a part, which is in this store already, to `run`, also of a later start; return the copies as above."""
-        await self._workers.run(Lane.DISK, self._copies.expect, part, self._attendance.holders())
+        await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._attendance.holders())
         self.wake()
-        return [1] * len(part.items)
+        return [int(item.claim not in elsewhere) for item in part.items]
 
     async def replicate_further(self, part: ClaimPart, claims: Collection[ClaimId]) -> None:
         """Have other nodes hold one copy more of these claims of a part: this home is to do without its own."""
@@ -188,16 +191,23 @@ class Replicator:
         held: Mapping[NodeId, int],
         answers: Answers,
         share: float,
-        offloaded: Container[ClaimId],
+        offloaded: Collection[ClaimId],
     ) -> set[NodeId]:
         """Ask until every block has the receipts it wants, or no node is left to ask.
 
         Returns the nodes that could be asked last, without those that came back later.
         """
+        statuses = self._attendance.holders()
         holders = {
-            index: {node for node, bits in held.items() if bits >> index & 1} for index in range(len(part.blocks))
+            index: counting_holders(
+                [node for node, bits in held.items() if bits >> index & 1],
+                statuses,
+                at_home=item.claim not in offloaded,
+            )
+            for index, (_, _, item) in enumerate(part.blocks)
         }
         gave = self._gave.get(part.digest, set())
+        having = await self._finder.find(part, [claim for claim in offloaded if claim in claims])
         wanted = [item.copies + (item.claim in offloaded) if item.claim in claims else 0 for _, _, item in part.blocks]
         asked = set[NodeId]()
         # Where all have what they want, ask on only if a node came back meanwhile: it may be a better pick.
@@ -207,9 +217,12 @@ class Replicator:
             asked = reachable
             preferring = self._placement.preferring(part.home)
             preferences = [
-                preferring(block, holders[index] | gave) if item.claim in claims else ()
+                preferring(block, holders[index] | gave) if item.claim in claims and item.claim not in offloaded else ()
                 for index, (block, _, item) in enumerate(part.blocks)
             ]
+            for index, having_it in having.items():
+                there = having_it | holders[index]
+                preferences[index] = holders_first(preferring(part.blocks[index][0], there | gave), there)
             pushes = plan(part, preferences=preferences, holders=holders, reachable=reachable, offloaded=offloaded)
             if not pushes:
                 break
@@ -242,7 +255,7 @@ class Replicator:
             answers.failed.add(node)
         except CapsaError as error:
             self._sending.notice_failure(node, error)
-            _log.info("node %s gave no receipt: %s", node.hex()[:8], error.message)
+            _log.debug("node %s gave no receipt: %s", node.hex()[:8], error.message)
             answers.failed.add(node)
 
     # --- afterwards

@@ -11,9 +11,11 @@ from typing import Final
 from capsa.core.ids import NodeId
 from capsa.core.inquiries import ROADS_FOUND_MAX, MemberRoads, Road
 from capsa.errors import CapsaError, LostConnectionError, UnreachableError
-from capsa.net.pool import OwnAddressError, Pool
+from capsa.net.addresses import OwnAddressError
+from capsa.net.pool import Pool
 from capsa.net.transports.table import cost_of
 from capsa.net.transports.tcp import has_host
+from capsa.node.listing import peer_lines
 from capsa.node.membership import Members
 from capsa.node.settings import NodeConfig
 
@@ -81,13 +83,15 @@ class Roads:
     async def _try(self, node: NodeId, cheaper: list[str]) -> None:
         try:
             session = await self._pool.redial(node, cheaper)
-            _log.info("node %s is connected at %s", node.hex()[:8], session.remote)
+            _log.debug("node %s is connected at %s", node.hex()[:8], session.remote)
         except CapsaError as error:
             _log.debug("no cheaper road leads to node %s: %s", node.hex()[:8], error.message)
 
     async def find(self) -> tuple[MemberRoads, ...]:
         """Try all addresses of all other nodes at the same time."""
-        lines = [line for line in self._members.lines() if line.node != self._config.node][:ROADS_FOUND_MAX]
+        lines = [line for line in peer_lines(self._members, self._config.node) if line.node != self._config.node][
+            :ROADS_FOUND_MAX
+        ]
         problems: dict[tuple[bytes, str], str] = {}
         limit = asyncio.Semaphore(_AT_ONCE_MAX)
 

@@ -161,7 +161,7 @@ class Sending:
         except CapsaError as error:
             if isinstance(error, DeadlineError):
                 self._held_up[node] = self._after_silence()
-            _log.info("blocks were not passed on to node %s: %s", node.hex()[:8], error.message)
+            _log.debug("blocks were not passed on to node %s: %s", node.hex()[:8], error.message)
             return []
         finally:
             room.leave(size)
@@ -244,7 +244,7 @@ class Sending:
 
     def _failed(self, node: NodeId, error: CapsaError) -> None:
         self.notice_failure(node, error)
-        _log.info("blocks did not reach node %s: %s", node.hex()[:8], error.message)
+        _log.debug("blocks did not reach node %s: %s", node.hex()[:8], error.message)
 
     def _passing_seconds(self, route: Sequence[NodeId]) -> float:
         """What it may take until all of these nodes have what is passed on."""

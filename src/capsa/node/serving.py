@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 
 from capsa.core.claims import ClaimPart, ReleaseNote, make_receipt
+from capsa.core.floods import Work
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId, OwnerId
 from capsa.core.messages import (
     LIST_MAX,
@@ -50,7 +51,10 @@ from capsa.core.messages import (
 )
 from capsa.core.packing import pack, unpack
 from capsa.core.proofs import SAMPLE_SIZE, proof, sample_offset
+from capsa.core.publications import ComparePublications, TradePublications
 from capsa.core.relaying import RELAY_MESSAGES
+from capsa.core.rumours import ProbeFor, ProbePing
+from capsa.core.secrets import GetSecrets, TakeSecret
 from capsa.errors import (
     IntegrityError,
     NotFoundError,
@@ -87,6 +91,7 @@ class Serving:
         self._offloader = copying.offloader
         self._moving = copying.moving
         self._limits = copying.limits
+        self._former_members = copying.former_members
         self._orphans = copying.orphans
         self._reading_whole = asyncio.Lock()
         self._handlers: dict[type[Message], MessageHandler] = {
@@ -112,7 +117,13 @@ class Serving:
             DialBack: peers.reachability.answer,
             GetSums: copying.summing.tell,
             GetPartSums: copying.summing.tell_parts,
+            GetSecrets: peers.rotating.tell,
+            TakeSecret: peers.rotating.take,
+            ComparePublications: peers.publications.compare,
+            TradePublications: peers.publications.trade,
             **dict.fromkeys(RELAY_MESSAGES, peers.relaying.answer),
+            ProbePing: peers.gossiper.probing.answer,
+            ProbeFor: peers.gossiper.probing.probe_for,
         }
 
     async def handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
@@ -122,6 +133,9 @@ class Serving:
             raise UnknownKindError("This node does not serve that kind of message.")
         if not session.peer.admitted and handler != self._admit:
             raise NotMemberError("This session is for admission only.", "Ask to be admitted first.")
+        if not isinstance(message, Ping | ProbePing):
+            work = Work.RELEASES if isinstance(message, Release) else Work.REQUESTS
+            await self._members.floods.wait(self._members.roster.owner_of(session.peer.node), work)
         if session.peer.admitted and self._members.roster.owner_of(session.peer.node) is None:
             session.retire()  # it may have begun when the node was a member's
             raise NotMemberError("This node belongs to no member of the network.")
@@ -147,6 +161,7 @@ class Serving:
             raise RefusedError("This node stores nothing for others.")
         owner = self._owner_of(session)
         self._moving.check_welcome(owner)
+        await self._former_members.check(ClaimId(message.claim))
         batch = unpack(message.ids, message.sizes, payload)
         async with self._limits.taking(owner, batch):
             await self._guests.put(ClaimId(message.claim), batch)
@@ -197,7 +212,7 @@ class Serving:
         held = set(await self._store.claimed(blocks))
         if others := [block for block in blocks if block not in held]:
             held.update(await self._retained(others))
-        return held - self._moving.leaving
+        return {block for block in held if not self._moving.is_leaving(block)}
 
     async def _prove(self, block: BlockId, nonce: bytes) -> bytes:
         """A proof, or nothing where the bytes turn out to be lost: that says nothing of the blocks asked with it."""

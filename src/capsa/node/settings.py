@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from msgspec import Struct
 
 from capsa.core.bins import BIN_SECONDS
+from capsa.core.former_members import KEPT_SECONDS
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.keys import DeviceKey
 from capsa.core.offloading import PAGE_BLOCK_SIZE_MAX
@@ -52,6 +53,8 @@ class Timing(Struct, frozen=True):
     """Between looks at what nothing keeps any more."""
     bin: float = BIN_SECONDS
     """How long that lies in the bin before it is discarded."""
+    former: float = KEPT_SECONDS
+    """How long the claims of an owner who is no longer a member are kept."""
     scrub: float = PERIOD_SECONDS
     """Within which every block is read again."""
     repair_after: float = REPAIR_AFTER_SECONDS
@@ -80,12 +83,16 @@ class NodeConfig:
     """What to tell others in place of all addresses listened on: a router's port, a public name; empty for none."""
     bootstrap: tuple[str, ...] = ()
     """Addresses of members: those given now, and those that the home was made with."""
+    named: tuple[str, ...] = ()
+    """Those of them that were given now: they are dialled even while others are connected."""
     capacity: int = 0
     owner_limit: int | None = None
     """Most bytes kept for one other owner; None for a fair share (`capsa.core.owner_limit`)."""
     zone: str = ""
     relay: int = 0
     """Most connections between others that this node passes on at once."""
+    version: str = ""
+    """The build of capsa that runs, for its owner."""
     serving: bool = True
     read_only: bool = False
     """Whether commands that would change something are refused: the home's disk cannot be written."""

@@ -17,7 +17,7 @@ from capsa.core.claims import ClaimItem, ClaimPart, ReleaseNote
 from capsa.core.features import GROWTH, REPAIR, RETENTION
 from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
 from capsa.core.messages import RELEASES_MAX, GetReleases, Releases
-from capsa.core.repair import HolderStatus, receivers
+from capsa.core.repair import GONE, HolderStatus, counting_holders, receivers
 from capsa.errors import CapsaError, NoSpaceError, ProtocolError
 from capsa.node.peers import Peers
 from capsa.node.placement import Placement
@@ -77,6 +77,7 @@ class _Nodes(Struct, frozen=True):
     lost: Set[NodeId]
     everyone: Set[NodeId]
     """This node included."""
+    statuses: Mapping[NodeId, HolderStatus]
 
 
 class _Asked(Struct):
@@ -127,7 +128,7 @@ class Shortages:
         if not self._members.roster.is_member(part.owner):
             return None
         here = retained = await self._retained_here(part)
-        home_repairs = nodes.home is not HolderStatus.LOST and not self._features.lacks(part.home, GROWTH)
+        home_repairs = nodes.home not in GONE and not self._features.lacks(part.home, GROWTH)
         if part.home != self._config.node and not home_repairs:
             here = [*await self._blocks_here(part), *retained]
         elif not retained:
@@ -151,7 +152,9 @@ class Shortages:
             for lacking in asked.lacking.values():
                 lacking.difference_update(gone)
         for index in here:
-            asked.holders[index].update(node for node in reach[index][: wanted[index]] if node not in nodes.present)
+            silent = [node for node in reach[index][: wanted[index]] if node not in nodes.present]
+            at_home = nodes.home not in GONE  # this home's own, of which it has a copy that is retained
+            asked.holders[index] = counting_holders([*asked.holders[index], *silent], nodes.statuses, at_home=at_home)
 
         to_send: defaultdict[NodeId, list[int]] = defaultdict(list)
         takers, waiting, least = takers_of(part.owner), False, 256
@@ -184,30 +187,60 @@ class Shortages:
             holders_of = self._placement.preferring(part.home, avoid=nodes.lost)
             right = {index: holders_of(part.blocks[index][0], nodes.everyone)[: wanted[index]] for index in here}
             here = [index for index in here if me not in right[index]]
-        preferring = self._placement.preferring(part.home, avoid={me, *nodes.lost})
-        reach = {index: preferring(part.blocks[index][0], nodes.everyone)[: wanted[index] + SPARE] for index in here}
-        asked = _Asked({index: set() for index in here}, defaultdict(set), set())
+        avoid = {me, *nodes.lost}
+        ready, to_send = await self._compare(part, {index: wanted[index] for index in here}, nodes, avoid, takers)
+        return Elsewhere(ready, sorted({*all_here} - {*ready}), to_send, counts_home)
+
+    async def find_left_behind(self, part: ClaimPart, takers: Container[NodeId]) -> Elsewhere:
+        """Return the same of the blocks that stay on this node until it has left the network.
+
+        They are retained after a release, or other claims keep them, too, or they are of another device of this owner.
+        Those that this home claims are not looked at: it counts their copies.
+        """
+        me, nodes = self._config.node, self._nodes(part.home)
+        retained = await self._retained_here(part)
+        here = sorted({*retained, *(await self._blocks_here(part) if part.home != me else ())})
+        counts_home = nodes.home is HolderStatus.PRESENT
+        more = not counts_home and part.home != me
+        member = self._members.roster.is_member(part.owner)  # else no node takes more copies
+        wanted = {index: max(1, part.blocks[index][2].copies + more if member else 1) for index in here}
+        forgetful = {node for node in nodes.present if retained and self._features.lacks(node, RETENTION)}
+        ready, to_send = await self._compare(part, wanted, nodes, {me, *nodes.lost, *forgetful}, takers)
+        return Elsewhere(ready, sorted({*here} - {*ready}), to_send, counts_home)
+
+    async def _compare(
+        self,
+        part: ClaimPart,
+        wanted: Mapping[int, int],
+        nodes: _Nodes,
+        avoid: Container[NodeId],
+        takers: Container[NodeId],
+    ) -> tuple[list[int], dict[NodeId, list[int]]]:
+        """Return which blocks have as many proven copies elsewhere as `wanted`, and by receiver those that do not."""
+        preferring = self._placement.preferring(part.home, avoid=avoid)
+        reach = {index: preferring(part.blocks[index][0], nodes.everyone)[: wanted[index] + SPARE] for index in wanted}
+        asked = _Asked({index: set() for index in wanted}, defaultdict(set), set())
         await self._ask(part, _among(reach, nodes.present), asked)
         ready: list[int] = []
         to_send: defaultdict[NodeId, list[int]] = defaultdict(list)
-        for index in here:
+        for index, copies in wanted.items():
             holders = asked.holders[index]
-            if len(holders) >= wanted[index]:
+            if len(holders) >= copies:
                 ready.append(index)
                 continue
             preferred = preferring(part.blocks[index][0], holders)
-            for node in receivers(preferred, wanted=wanted[index], holders=holders, takers=takers):
+            for node in receivers(preferred, wanted=copies, holders=holders, takers=takers):
                 to_send[node].append(index)
-        return Elsewhere(ready, sorted({*all_here} - {*ready}), to_send, counts_home)
+        return ready, to_send
 
     async def expected_on(self, node: NodeId, part: ClaimPart) -> list[int] | None:
         """Return which blocks of a part, by index, a node should hold; None unless the part's home is gone."""
         nodes = self._nodes(part.home)
-        if part.home == self._config.node or nodes.home is not HolderStatus.LOST:
+        if part.home == self._config.node or nodes.home not in GONE:
             return None
         preferring, expected = self._placement.preferring(part.home, avoid=nodes.lost), list[int]()
         for index, (block, _, item) in enumerate(part.blocks):
-            if node in preferring(block, nodes.everyone)[: item.copies + 1]:
+            if node in preferring(block, nodes.everyone)[: item.copies + (nodes.home is HolderStatus.LOST)]:
                 expected.append(index)
             if not index % _AT_ONCE:
                 await asyncio.sleep(0)
@@ -254,7 +287,12 @@ class Shortages:
             by_status[HolderStatus.PRESENT],
             by_status[HolderStatus.LOST],
             {self._config.node, *statuses},
+            {**statuses, self._config.node: HolderStatus.PRESENT},
         )
+
+    async def size_here(self, part: ClaimPart) -> int:
+        """Return the bytes of the blocks that are here and that the part still claims."""
+        return sum(part.blocks[index][1] for index in await self._blocks_here(part))
 
     async def _blocks_here(self, part: ClaimPart) -> list[int]:
         """The indexes of the blocks that are here and that the part still claims."""
@@ -302,7 +340,7 @@ class Shortages:
         try:
             proven = set(await self._prover.held_by(node, blocks, set(blocks)))
         except CapsaError as error:
-            _log.info("node %s did not say which blocks it holds: %s", node.hex()[:8], error.message)
+            _log.debug("node %s did not say which blocks it holds: %s", node.hex()[:8], error.message)
             asked.silent.add(node)
             return
         for place, index in enumerate(indexes):
@@ -320,7 +358,7 @@ class Shortages:
                 try:
                     await self._ask_releases(node, part.owner, claims, ended)
                 except CapsaError as error:
-                    _log.info("node %s did not say which claims were released: %s", node.hex()[:8], error.message)
+                    _log.debug("node %s did not say which claims were released: %s", node.hex()[:8], error.message)
         return ended
 
     async def _ask_releases(self, node: NodeId, owner: OwnerId, claims: Set[ClaimId], ended: set[ClaimId]) -> None:
@@ -339,7 +377,7 @@ class Shortages:
                     await self._store.release(note)
                     await self._releases.ended(note)
                 except NoSpaceError:
-                    _log.info("a release was not stored: the disk is full")
+                    _log.debug("a release was not stored: the disk is full")
             if len(reply.body.releases) < RELEASES_MAX:
                 return
 

@@ -16,6 +16,7 @@ import apsw
 from capsa.core.claims import ReleaseNote
 from capsa.core.heads import Chain
 from capsa.core.ids import NodeId, OwnerId
+from capsa.core.packing import batched
 from capsa.errors import DiskError, HomeError, NoSpaceError
 from capsa.node.claims.copies import COPIES, Copies
 from capsa.node.claims.lifecycle import CLAIMS, Claims, PageChange
@@ -27,6 +28,8 @@ from capsa.stores.reserve import Reserve
 
 VERSION = 4
 _OPENING_SPACE = 256 * 1024
+_NAMES_TOGETHER = 256
+"""Names that are looked up with one statement: by itself, each would take three times as long."""
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS meta(key TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS statements(digest BLOB PRIMARY KEY, signed BLOB NOT NULL) WITHOUT ROWID;
@@ -105,6 +108,17 @@ class State:
         """Keep a value in place of an earlier one."""
         self.database.set_value(key, value)
 
+    def values_under(self, prefix: str) -> dict[str, bytes]:
+        """Return the values whose keys begin with `prefix`, by what follows it."""
+        rows = self.database.rows("SELECT key, value FROM meta WHERE substr(key, 1, ?) = ?", len(prefix), prefix)
+        return {str(key)[len(prefix) :]: bytes(value) for key, value in rows if isinstance(value, bytes)}
+
+    @durably
+    def change_values(self, new: Mapping[str, bytes], gone: Collection[str]) -> None:
+        """Keep some values, and let go of others, in one transaction."""
+        self.database.each("INSERT OR REPLACE INTO meta VALUES(?,?)", list(new.items()))
+        self.database.each("DELETE FROM meta WHERE key=?", [(key,) for key in gone])
+
     def next_number(self, key: str, floor: int = 0) -> int:
         """A number above `floor` and above every one handed out before under `key`; durable before it is told."""
         last = int.from_bytes(self.value(key) or b"", "big")
@@ -152,9 +166,9 @@ class State:
 
     @durably
     def forget(self, digests: Collection[bytes]) -> None:
-        """Let go of statements and heads: there is no room for them, or newer ones have come."""
-        for table in ("statements", "heads"):
-            self.database.each(f"DELETE FROM {table} WHERE digest=?", [(digest,) for digest in digests])
+        """Let go of statements and heads, and of nodes' records: there is no room for them, or newer ones have come."""
+        for table, name in (("statements", "digest"), ("heads", "digest"), ("records", "node")):
+            self.database.each(f"DELETE FROM {table} WHERE {name}=?", [(digest,) for digest in digests])
 
     @durably
     def fall_back(self, newest: bytes, used: bytes) -> None:
@@ -200,9 +214,13 @@ class State:
 
     def recall(self, names: Sequence[bytes], fingerprints: Sequence[bytes]) -> list[int]:
         """Return the indexes of those names under which this very fingerprint is remembered."""
-        known = "SELECT 1 FROM stamps WHERE name=? AND stamp=?"
+        known: dict[object, object] = {}
+        for some in batched(names, _NAMES_TOGETHER):
+            marks = ",".join("?" * len(some))
+            rows = self.database.rows(f"SELECT name, stamp FROM stamps WHERE name IN ({marks})", *some)
+            known.update((row[0], row[1]) for row in rows)
         lines = enumerate(zip(names, fingerprints, strict=True))
-        return [index for index, line in lines if self.database.rows(known, *line)]
+        return [index for index, (name, fingerprint) in lines if known.get(name) == fingerprint]
 
     @durably
     def remember(self, names: Sequence[bytes], fingerprints: Sequence[bytes]) -> None:

@@ -15,7 +15,7 @@ from capsa.core.features import REPAIR
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.messages import LIST_MAX, Message, RepairCopies
 from capsa.core.packing import batched
-from capsa.core.repair import CopyStatus, HolderStatus, bits_of, worst
+from capsa.core.repair import SILENT, CopyStatus, HolderStatus, bits_of, worst
 from capsa.core.sealing import BLOCK_SIZE_MAX
 from capsa.core.verifying import DEEP_MAX, Finding, Repairs, RepairsReply, Verified, Verify, VerifyBlocks
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError, UnknownKindError
@@ -172,7 +172,7 @@ class Verifier:
             for node, bits in held[block.part].items():
                 if bits >> block.index & 1 and statuses.get(node) is HolderStatus.PRESENT:
                     asks[node].append(block)
-                elif bits >> block.index & 1 and statuses.get(node) is HolderStatus.OFFLINE:
+                elif bits >> block.index & 1 and statuses.get(node) in SILENT:
                     block.offline.add(node)
         return asks
 
@@ -212,7 +212,7 @@ class Verifier:
         blocks = [_Block(BlockId(block), 0, message.copies + 1) for block in dict.fromkeys(message.ids)]
         present = [node for node, status in statuses.items() if status is HolderStatus.PRESENT]
         sampled = await self._ask(blocks, dict.fromkeys(present, blocks), deep=message.deep)
-        offline = {node for node, status in statuses.items() if status is HolderStatus.OFFLINE}
+        offline = {node for node, status in statuses.items() if status in SILENT}
         preferring = self._placement.preferring(device)
         for block in blocks if offline else ():
             block.offline |= offline & {device, *preferring(block.id, block.held | offline)[: message.copies]}

@@ -98,7 +98,7 @@ class Compaction:
             try:
                 return await self._compact(load)
             except NoSpaceError as error:
-                _log.info("segment %d is not compacted: %s", load.number, error)
+                _log.debug("segment %d is not compacted: %s", load.number, error)
             except OSError as error:
                 _log.warning("segment %d cannot be compacted: %s", load.number, error)
                 self._pass_over(load.number)

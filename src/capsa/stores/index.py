@@ -177,6 +177,16 @@ class Index(Queries):
         with self._transaction():
             self._blocks.give_up(array("q", self._writable_ids.find(blocks).values()), owner, claims)
 
+    def end_claims(self, owner: OwnerId, claims: Sequence[ClaimId]) -> None:
+        """Treat claims as released, though no release is here."""
+        with self._transaction():
+            self._claims.end(owner, claims)
+
+    def revive_claims(self, owner: OwnerId, claims: Sequence[ClaimId]) -> None:
+        """Let claims count again that `end_claims` ended; those that were released stay so."""
+        with self._transaction():
+            self._claims.revive(owner, claims)
+
     def miss(self, blocks: Iterable[BlockId]) -> None:
         """Note that blocks may have been here: those that a claim covers, and that are not, should be."""
         if lost := [block for block in blocks if self.place(block) is None]:

@@ -10,6 +10,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Final, ParamSpec, TypeVar
 
 import apsw
@@ -34,33 +35,16 @@ from capsa.stores.reserve import RESERVE_SIZE, Reserve
 from capsa.stores.scrubbing import Scrubbing
 from capsa.stores.tables.schema import ERRORS
 from capsa.stores.tables.sums import PartSum
+from capsa.stores.waiting import Waiting, take_batch
 
 P = ParamSpec("P")
 R = TypeVar("R")
 Asked = TypeVar("Asked", DropBlocks, AbandonBlocks)
 
-_BATCH_SIZE: Final = 32 * 1024 * 1024
 _DROPPED_MAX: Final = 4096
-"""Blocks that are dropped at a time, so that others need not wait for all."""
+"""Blocks that are dropped, or claims that end, at a time, so that others need not wait for all."""
 _FEWER: Final = 4
 """By what they become fewer where there is no room to drop as many."""
-
-
-class _Waiting:
-    """A request and the caller who waits for it."""
-
-    def __init__(self, request: Request, done: asyncio.Future[None]) -> None:
-        self.request = request
-        self.done = done
-
-    def finish(self, outcome: CapsaError | None) -> None:
-        if self.done.done():
-            return
-        if outcome is None:
-            self.done.set_result(None)
-        else:
-            self.done.set_exception(outcome)
-            self.done.exception()  # marks it as retrieved, also if the caller was cancelled
 
 
 class SegmentStore:
@@ -88,7 +72,7 @@ class SegmentStore:
         self._segment_size = segment_size
         self._log = SegmentLog(disk, self._segments, entropy, segment_size, preallocation)
         self.reserve = Reserve(disk, f"{folder}/reserve", min(RESERVE_SIZE, segment_size))
-        self._queue: deque[_Waiting] = deque()
+        self._queue: deque[Waiting] = deque()
         self._arrived = asyncio.Event()
         self._index: Index | None = None
         self._committer: Committer | None = None
@@ -171,11 +155,7 @@ class SegmentStore:
         """Commit what waits, up to a batch's size. A cancellation waits until the callers can be told."""
         if self._committer is None:
             raise closed()
-        batch = [self._queue.popleft()]
-        size = batch[0].request.size
-        while self._queue and _joins(batch, self._queue[0]) and size + self._queue[0].request.size <= _BATCH_SIZE:
-            batch.append(self._queue.popleft())
-            size += batch[-1].request.size
+        batch = take_batch(self._queue)
         requests = [waiting.request for waiting in batch]
         job = asyncio.ensure_future(self._workers.run(Lane.DISK, self._committer.commit, requests))
         try:
@@ -196,7 +176,7 @@ class SegmentStore:
         """Wait until a request is carried out, once it has begun also if cancelled: its buffers may be reused then."""
         if self._committer is None:
             raise closed()
-        waiting = _Waiting(request, asyncio.get_running_loop().create_future())
+        waiting = Waiting(request, asyncio.get_running_loop().create_future())
         self._queue.append(waiting)
         self._arrived.set()
         try:
@@ -291,6 +271,32 @@ class SegmentStore:
     async def give_up(self, blocks: Sequence[BlockId], owner: OwnerId, claims: Sequence[ClaimId]) -> None:
         """Free the space of blocks that other nodes hold, if nothing keeps them here but these claims of an owner."""
         await self._workers.run(Lane.DISK, self._take_out, lambda: self._writing_index.give_up(blocks, owner, claims))
+
+    async def end_claims(self, owner: OwnerId) -> None:
+        """Treat all claims of an owner as released, though no release is here, until `revive_claims`.
+
+        Only the index knows: call it again after that was made anew from the segments. A repeat costs next to nothing.
+        """
+        last = b""
+        while claims := await self.open_claims(owner, last, _DROPPED_MAX):
+            last = claims[-1]
+            await self._workers.run(Lane.DISK, self._take_out, partial(self._writing_index.end_claims, owner, claims))
+
+    async def revive_claims(self, owner: OwnerId) -> None:
+        """Undo `end_claims`, and take out of the bin what these claims keep."""
+        last = b""
+        while claims := await self._read(self._reading.index.keeping.ended_claims, owner, last, _DROPPED_MAX):
+            last = claims[-1]
+            revive = partial(self._writing_index.revive_claims, owner, claims)
+            await self._workers.run(Lane.DISK, self._take_out, revive)
+
+    async def open_claims(self, owner: OwnerId, after: bytes, limit: int) -> list[ClaimId]:
+        """The next claims of an owner behind one that are not released, in order."""
+        return await self._read(self._reading.index.keeping.open_claims, owner, after, limit)
+
+    async def claimants(self, claim: ClaimId | None = None) -> list[OwnerId]:
+        """The owners who have claims here, released or not; with `claim`, those who have this one."""
+        return await self._read(self._reading.index.keeping.claimants, claim)
 
     def _take_out(self, take_out: Callable[[], None]) -> None:
         def attempt() -> None:
@@ -392,9 +398,3 @@ class SegmentStore:
         if self._index is None:
             raise closed()
         return self._index
-
-
-def _joins(batch: Sequence[_Waiting], candidate: _Waiting) -> bool:
-    """What is dropped is judged by what is committed, so it never shares a batch."""
-    alone = (DropBlocks, AbandonBlocks)
-    return not isinstance(batch[0].request, alone) and not isinstance(candidate.request, alone)

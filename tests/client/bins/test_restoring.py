@@ -60,8 +60,8 @@ class Bench:
         now = self.now() + later
 
         async def work(desk: Desk) -> list[TrashedVersion]:
-            snapshot = await desk.files.catalog.snapshot()
-            return [one async for one in list_trashed(desk.link, snapshot, prefix, now=now, shape=SHAPE)]
+            contents = await desk.files.catalog.contents()
+            return [one async for one in list_trashed(desk.link, contents, prefix, now=now, shape=SHAPE)]
 
         return await self.circle.run("ann", work)
 
@@ -69,8 +69,8 @@ class Bench:
         """Bring the newest removed versions back; what became of the last."""
 
         async def work(desk: Desk) -> Stored:
-            snapshot = await desk.files.catalog.snapshot()
-            versions = [pick_removed(await snapshot.look_up(key), None) for key in keys]
+            contents = await desk.files.catalog.contents()
+            versions = [pick_removed(await contents.look_up(key), None) for key in keys]
             self.outcomes = await desk.files.restorer.restore([RestoreRequest(one, to or one.key) for one in versions])
             return self.outcomes[-1]
 
@@ -107,7 +107,7 @@ class Bench:
 
     async def view(self, key: str) -> KeyView:
         async def work(desk: Desk) -> KeyView:
-            return await (await desk.files.catalog.snapshot()).look_up(key)
+            return await (await desk.files.catalog.contents()).look_up(key)
 
         return await self.circle.run("ann", work)
 

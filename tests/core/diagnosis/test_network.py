@@ -12,8 +12,11 @@ from capsa.core.diagnosis.network import (
     Peer,
     check_answers,
     check_copies,
+    check_copies_of_home,
     check_damage,
     check_failure,
+    check_flooding,
+    check_follower,
     check_holders,
     check_keys_elsewhere,
     check_membership,
@@ -50,6 +53,7 @@ def peers(*states: str, heard: bool = True) -> list[Peer]:
         (own("silent", "silent"), WARNING, "tcp://a0:1, tcp://a1:1"),
         (own("expected", "other", reachable="yes"), ERROR, "tcp://a1:1, but another program answers"),
         (check_membership(admitted=True, refusal="x"), OK, "member"),
+        (check_membership(admitted=True, refusal="", left=True), WARNING, "has left the network."),
         (check_membership(admitted=False, refusal=""), WARNING, "accepted this home yet."),
         (check_membership(admitted=False, refusal="Used up."), WARNING, "(Used up)."),
         (check_copies(0), OK, "their copies"),
@@ -60,6 +64,12 @@ def peers(*states: str, heard: bool = True) -> list[Peer]:
             "lacks copies; other copies are on nodes that cannot be reached: Ben.",
         ),
         (*check_vanished(6, 8), NOTE, "6 of 8 other nodes went off at once, or this computer is cut off."),
+        (*check_flooding(["Ben"]), WARNING, "statements come from Ben: nobody"),
+        (
+            *check_follower(leads=True, members=3, follower=False),
+            NOTE,
+            "nobody may take over when you are gone: name a member",
+        ),
         (check_copies(2, refusing=["Ben"]), WARNING, "no more space for it on: Ben."),
         (check_copies(0, refusing=["Ben"]), OK, "their copies"),
         (check_failure(""), OK, "can be stored"),
@@ -122,3 +132,20 @@ def test_keys_that_are_elsewhere(duplicate: bool, forks: int, alarms: int, found
     findings = check_keys_elsewhere(duplicate=duplicate, forks=forks, alarms=alarms)
     assert [(finding.name, finding.level) for finding in findings] == found
     assert all(finding.remedy for finding in findings)
+
+
+@pytest.mark.parametrize(
+    ("joining", "joined", "says"),
+    [(False, 0, []), (True, 0, ["next 'capsa put'"]), (False, 10**9, ["have been joined"]), (False, 10**9 - 10**7, [])],
+)
+def test_another_copy_of_this_home_is_told_of_for_a_month(joining: bool, joined: int, says: list[str]) -> None:
+    findings = check_copies_of_home(joining=joining, joined=joined, now=10**9 + 60)
+    assert [finding.level for finding in findings] == [OK] * len(says)
+    assert all(words in finding.message for words, finding in zip(says, findings, strict=True))
+
+
+def test_nobody_is_reminded_to_name_who_follows_without_need() -> None:
+    assert not check_follower(leads=True, members=2, follower=False)  # nobody could confirm it
+    assert not check_follower(leads=True, members=3, follower=True)
+    assert not check_follower(leads=False, members=3, follower=False)
+    assert not check_flooding([])

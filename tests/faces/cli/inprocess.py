@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import io
 import json
 import os
@@ -47,6 +48,7 @@ def run(home: Path, *arguments: str, stdin: bytes = b"", environment: Mapping[st
             mock.patch.multiple(sys, stdin=given, stdout=out, stderr=err),
         ):
             code = main(["--home", str(home), "--json", *arguments])
+    gc.unfreeze()  # a command has the collector leave out what it began with, since its process ends soon
     said, noted = (written.buffer.getvalue().decode() for written in (out, err))
     return Outcome(code, [json.loads(line) for line in said.splitlines()], noted, time.monotonic() - began)
 

@@ -145,7 +145,7 @@ def test_commands_that_need_keys_say_that_they_are_locked(alone: Capsa, words: l
         (["up", "--peer", "some where"], "some where"),
         (["up", "--capacity", "much"], "much"),
         (["up", "--zone", "a\x1b"], "name"),
-        (["up", "--http", "127.0.0.1:8080"], "--http"),
+        (["up", "--http", "0.0.0.0:8080"], "--http"),
         (["invite", "--expires", "soon"], "soon"),
         (["put", "."], "folder"),
         (["put", "-"], "stdin"),

@@ -69,7 +69,10 @@ def walk(tmp_path: Path) -> Walk:
     return Walk(tmp_path)
 
 
-def test_every_command_and_every_option_does_what_it_says(walk: Walk, tmp_path: Path) -> None:
+def test_every_command_and_every_option_does_what_it_says(
+    walk: Walk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("DBUS_SESSION_BUS_ADDRESS", f"unix:path={tmp_path}/none")  # no keychain of whoever runs this
     secret, new = walk.write("secret", "correct horse"), walk.write("new", "battery staple")
     opened = ("--passphrase-file", secret)
     out = tmp_path / "out"
@@ -80,7 +83,8 @@ def test_every_command_and_every_option_does_what_it_says(walk: Walk, tmp_path: 
     walk("ann", "init", "--no-passphrase", code=7)
     with walk.up(
         *("ann", "--listen", "tcp://127.0.0.1:0", "--capacity", "1GB", "--zone", "attic", "--owner-limit", "50%"),
-        *("--limit-upload", "1GB", "--limit-download", "10Gbit", "--lan", "off", "--relay", "4"),
+        *("--limit-upload", "1GB", "--limit-download", "10Gbit", "--lan", "off", "--relay", "4", "--http", "0"),
+        *("--log", "json", "--log-file", str(tmp_path / "ann-log")),
     ) as first:
         invite = walk("ann", "invite", "--expires", "1h", *opened)[0]
         has(invite, "invite expires")
@@ -97,6 +101,8 @@ def test_every_command_and_every_option_does_what_it_says(walk: Walk, tmp_path: 
             walk_the_network(walk)
             walk_the_way_back(walk, opened)
             walk_passphrases(walk, secret, new)
+            has(walk("ben", "leave", "--undo")[0], "left moving stuck alone told")
+            assert walk("ben", "leave", "--now", "--yes")[-1]["left"]
             assert walk("ben", "restart") == [{"restarted": True}]
             assert walk("ben", "stop") == [{"stopped": True}]
     walk_the_manual(walk)
@@ -117,24 +123,37 @@ def walk_the_keys(walk: Walk, opened: tuple[str, ...]) -> None:
         ("put", (small,)),
         ("get", ("small",)),
         ("ls", ()),
+        ("find", ("small",)),
+        ("du", ()),
         ("info", ("small",)),
         ("history", ("small",)),
         ("share", ("small",)),
+        ("publish", ("small",)),
+        ("unpublish", ("small",)),
+        ("snapshot", ()),
+        ("snapshots", ()),
+        ("diff", ("today", "now")),
+        ("forget", ("small",)),
         ("rm", ("small",)),
         ("wait", ("small",)),
         ("verify", ()),
         ("repair", ()),
         ("offload", ("small",)),
         ("what-if", ("Ben",)),
+        ("revoke", ("Ben",)),
+        ("leave", ("--yes",)),
+        ("succession", ("Ben",)),
         ("bin", ("list",)),
         ("bin", ("restore", "small")),
         ("invite", ()),
+        ("rotate", ()),
         ("kit", ()),
         ("unlock", ()),
         ("passphrase", ("--remove",)),
     ):
         walk("ann", command, *words, "--no-passphrase", code=9)
         walk("ann", command, *words, "--passphrase-file", missing, code=3)
+    walk("ann", "unlock", "--keychain", *opened, code=7)
     [told] = walk("ann", "unlock", "--for", "1h", *opened)
     has(told, "unlocked until")
 
@@ -153,8 +172,13 @@ def walk_the_files(walk: Walk, out: Path) -> None:
     ):
         has(line, "key cap size blocks new_bytes unchanged copies seconds")
         assert line["copies"] == {"durable": 2, "wanted": 2, "offline": 0}
+    follow = ("--exclude", "*.tmp", "--mirror", "--mirror-max", "50%", "--snapshot")
+    made = walk("ann", "put", "-r", album, "--as", "photos", *follow)[-1]["snapshot"]
+    has(made, "name time prefix files bytes device complete")
+    assert [line["forgotten"] for line in walk("ann", "forget", made["time"])] == [True]
     walk("ann", "put", song, "--copies", "1", "--private", "--no-wait", code=4)
     assert walk("ann", "wait", "song", "--timeout", "5m")[-1] == {"short": 0}
+    walk("ann", "put", "--watch", song, code=2)  # a file; `test_keeping` watches folders
     walk("ann", "put", "--as", "dump", "--stdin-from", "false", code=1)
     walk("ann", "put", "--as", "dump", "--stdin-from", "printf", "a dump")
     walk("ann", "rm", "dump")
@@ -165,6 +189,7 @@ def walk_the_files(walk: Walk, out: Path) -> None:
     for line in lines:
         has(line, "key kind size media_type mtime cap")
     assert [line["key"] for line in lines if line["kind"] == "file"] == ["photos/sea.txt", "song"]
+    walk_the_search(walk)
     has(walk("ann", "info", "song")[0], "key size media_type mtime cap blocks copies holders")
     [shared] = walk("ann", "share", "song")
     cap = walk.write("cap", shared["cap"])
@@ -180,7 +205,58 @@ def walk_the_files(walk: Walk, out: Path) -> None:
     assert (out / "photos" / "sea.txt").read_text() == "the sea"
     walk("ann", "get", "nothing", code=3)
     walk("ann", "wait")
+    walk_the_publications(walk)
+    walk_the_snapshots(walk, out)
     walk_the_removals(walk, sea)
+
+
+def walk_the_publications(walk: Walk) -> None:
+    """Ben reads what Ann publishes."""
+    [folder] = walk("ann", "publish", "photos", "--name", "pictures", "--yes")
+    has(folder, "path member owner name key published")
+    assert walk("ann", "publish") == walk("ben", "ls", "@") == [folder]
+    assert [line["key"] for line in walk("ben", "ls", "@Ann/pictures/")] == ["@Ann/pictures/sea.txt"]
+    assert walk("ann", "unpublish", "pictures") == [{"name": "pictures"}]
+    cap = walk.write("folder-cap", walk("ann", "share", "photos")[0]["cap"])
+    assert [line["key"] for line in walk("ben", "ls", "--cap-file", cap)] == ["photos/sea.txt"]
+    walk("ann", "forget", "shared")
+
+
+def walk_the_search(walk: Walk) -> None:
+    [found] = walk("ann", "find", "*.txt", "--type", "text", "--prefix", "photos", "--newer", "1d", "--smaller", "1kB")
+    has(found, "key kind size media_type mtime cap copies version state until")
+    assert (found["key"], found["state"]) == ("photos/sea.txt", "current")
+    assert [line["state"] for line in walk("ann", "find", "song", "--all")] == ["current", "older"]
+    assert [line["key"] for line in walk("ann", "find", "--deleted", "--older", "2100-01-01")] == ["dump"]
+    assert walk("ann", "find", "--larger", "1TB") == []
+    walk("ann", "find", "sea", "--at", "Christmas", code=3)
+    has(
+        walk("ann", "du", "--depth", "2")[0],
+        "key files versions size older snapshots here elsewhere missing binned folders",
+    )
+
+
+def walk_the_snapshots(walk: Walk, out: Path) -> None:
+    """The song as it was, after another one took its place."""
+    [made] = walk("ann", "snapshot", "--name", "first")
+    has(made, "name time prefix files bytes device complete")
+    assert walk("ann", "snapshots")[-1] == made
+    walk("ann", "put", walk.write("song2", "another song"), "--as", "song", "--new-version")
+    [changed] = walk("ann", "diff", "first", "now", "song")
+    has(changed, "key what before after")
+    assert [line["size"] for line in walk("ann", "ls", "song", "--at", "first")] == [changed["before"]["size"]]
+    has(walk("ann", "info", "song", "--at", "today")[0], "key size copies holders")
+    has(walk("ann", "share", "song", "--at", "today")[0], "key cap")
+    walk("ann", "get", "song", "--at", "latest", "-o", str(out / "then"))
+    assert (out / "then").read_text() == "the sea"
+    walk("ann", "get", "song", "--at", "1999-12-31", code=3)
+    walk("ann", "rm", "song", "--version", "3")
+    periods = [f"--keep-{period}=1" for period in ("last", "hourly", "daily", "weekly", "monthly", "yearly")]
+    *lines, sum_ = walk("ann", "forget", *periods, "--keep-within", "30d", "--prefix", ".", "--dry-run")
+    has(lines[0], "name time forgotten kept_by")
+    assert sum_ == {"would_forget": 0, "would_free": 0}
+    walk("ann", "forget", code=2)
+    assert [line["forgotten"] for line in walk("ann", "forget", "first")] == [True]
 
 
 def walk_the_bin(walk: Walk, out: Path) -> None:
@@ -206,6 +282,7 @@ def walk_the_bin(walk: Walk, out: Path) -> None:
 def walk_the_removals(walk: Walk, sea: str) -> None:
     walk("ann", "put", sea, "--as", "kept", "--retain", "10y")
     walk("ann", "rm", "kept", code=7)
+    walk("ann", "rm", "--from-snapshots", "nothing", code=3)
     walk("ann", "rm", "nothing", code=3)
     [gone] = walk("ann", "rm", "song", "--version", "1")
     has(gone, "key released")
@@ -217,8 +294,15 @@ def walk_the_removals(walk: Walk, sea: str) -> None:
 
 def walk_the_network(walk: Walk) -> None:
     has(walk("ann", "peers")[0], "nodes as_of")
+    has(walk("ann", "members", "--all")[0], "members as_of")
+    has(walk("ann", "succession")[0], "leader follower witnesses needed pending waits_for")
+    walk("ann", "succession", "Ben", code=7)  # nobody could confirm it
+    walk("ann", "succession", "--withdraw")
+    walk("ben", "succession", "--take-over", "--yes", code=7)
     has(walk("ann", "status")[0], "node owner network blocks bytes peers underreplicated reachable health as_of")
     has(walk("ann", "balance")[0], "kept_for kept_by owners")
+    assert walk("ben", "away", "--until", "3w")[0]["until"]
+    assert walk("ben", "away", "--back")[0]["until"] is None
     has(walk("ben", "evict", "Ann")[0], "owners")
     assert walk("ben", "evict", "--undo", "Ann") == [{"owners": []}]
     has(walk("ann", "verify", "--deep")[0], "files blocks missing corrupt repaired")
@@ -226,10 +310,18 @@ def walk_the_network(walk: Walk) -> None:
         has(walk("ann", "offload", "-r", ".", *words)[0], "key size offloaded stays")
     has(walk("ann", "repair")[0], "files blocks missing corrupt repaired")
     has(walk("ann", "what-if", "Ben")[0], "nodes files lost one_copy fewer unknown safe")
+    has(walk("ann", "web", "--no-open")[0], "url")
+    has(walk("ann", "web", "--token")[0], "token")
+    phones = ("--lan", "--for", "1s")
+    assert run(walk.folder / "ann", "web", *phones).code in (0, 7)  # refused where there is no network
+    walk.note("web", phones)
+    has(walk("ann", "rotate")[0], "number taken outdated finished")
+    assert walk("ben", "rotate", "--finish", "--yes") == [{"number": 1, "taken": 0, "outdated": [], "finished": True}]
     walk("ann", "top", "--count", "1", "--interval", "1s")
     assert run(walk.folder / "ann", "doctor").code in (0, 1)
     walk.note("doctor", ())
     walk("ann", "doctor", "--rebuild", code=10)
+    has(walk("ann", "support-bundle", "--output", str(walk.folder / "bundle.zip"))[0], "path files left_out")
 
 
 def walk_the_way_back(walk: Walk, opened: tuple[str, ...]) -> None:
@@ -239,12 +331,20 @@ def walk_the_way_back(walk: Walk, opened: tuple[str, ...]) -> None:
     [made] = walk("ann", "kit", *opened)
     phrase, card = walk.write("phrase", made["phrase"]), walk("ann", "card")[0]["card"]
     has(walk("again", "recover", "--kit", kit, "--no-passphrase")[0], "owner node network files answered warnings")
-    has(walk("third", "recover", card, "--phrase-file", phrase, *opened)[0], "owner node files answered")
+    [third] = walk("third", "recover", card, "--phrase-file", phrase, "--name", "spare", *opened)
+    has(third, "owner node files answered")
+    [revoked] = walk("ann", "revoke", "spare", "--stolen", "--yes", *opened)
+    has(revoked, "revoked name owner changed members devices told secret")
+    assert (revoked["revoked"], revoked["name"]) == (third["node"], "spare")
+    [again] = walk("ann", "revoke", third["node"], "--stolen", "--yes", *opened)
+    assert revoked["secret"] and (again["changed"], again["secret"]) == (False, None)
+    walk("ben", "revoke", "Ann", "--with-invitees", "--yes", code=7)
     assert len(walk("again", "ls")) == len(walk("ann", "ls"))
     has(walk("again", "doctor", "--rebuild")[0], "segments blocks claims damaged seconds")
 
 
 def walk_passphrases(walk: Walk, secret: str, new: str) -> None:
+    walk("ann", "lock", "--keychain", code=7)
     assert walk("ann", "lock") == [{"unlocked": False}]
     walk("ann", "ls", "--no-passphrase", code=9)
     walk("ann", "passphrase", "--passphrase-file", secret, "--new-passphrase-file", new)
@@ -263,7 +363,7 @@ def walk_the_manual(walk: Walk) -> None:
     has(walk("ann", "service", "status")[0], "installed running since file")
     for words in (["ls", "--quiet"], ["--quiet", "ls"]):
         assert run(walk.folder / "ann", *words).stderr == ""
-    assert {*run(walk.folder / "none", "--version").last} == {"version"}
+    assert {*run(walk.folder / "none", "--version").last} == {"version", "commit", "changed", "source"}
     walk("none", "ls", code=10)
 
 

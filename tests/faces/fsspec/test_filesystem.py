@@ -209,3 +209,25 @@ def test_a_locked_home_is_no_empty_one(tmp_path: Path, monkeypatch: pytest.Monke
     opened = fsspec.filesystem("capsa", home=tmp_path / "home", passphrase="correct horse")
     assert opened.find("") == []
     opened.close()
+
+
+def test_files_are_read_as_they_were_and_cannot_be_changed_then(fs: Any, root: Path, tmp_path: Path) -> None:
+    fs.pipe({"days/a": b"then", "days/b": b"gone"})
+    with capsa.Client(root) as home:
+        made = home.snapshot("days")
+    fs.pipe_file("days/a", b"later")
+    fs.rm("days/b")
+    then = fsspec.filesystem("capsa", home=str(root), at=made.id)
+    try:
+        assert then.cat(then.find("days")) == {"days/a": b"then", "days/b": b"gone"}
+        then.get("days/b", str(tmp_path / "b"))
+        assert (tmp_path / "b").read_bytes() == b"gone"
+        with pytest.raises(PermissionError, match="as it was"):
+            then.pipe_file("days/c", b"x")
+        with pytest.raises(PermissionError, match="as it was"):
+            then.put_file(str(tmp_path / "b"), "days/c")
+        with pytest.raises(PermissionError, match="as it was"):
+            then.rm("days/a")
+    finally:
+        then.close()
+    assert fs.cat_file("days/a") == b"later"

@@ -11,6 +11,8 @@ import msgspec
 
 from capsa.core.catalog import pages as catalog
 from capsa.core.catalog.entries import NewerEntry, RemovalEntry, order_of
+from capsa.core.finding.lines import ROW_SIZE, Part
+from capsa.core.finding.sealed import PartRef, Table, open_part, open_table, seal_part, seal_table
 from capsa.core.keys import Label
 from capsa.core.names import is_sound
 from capsa.core.pages import BlockRef, Root, Shape, encode_page, parse_page, parse_root
@@ -29,13 +31,15 @@ from capsa.core.tree import (
 from capsa.errors import CapsaError
 from tests.core.cast import seed
 from tests.core.catalog.samples import SECRET, later, longer, removal, version
-from tests.core.genuine import CLAIMS, IDS
+from tests.core.genuine import CLAIMS, IDS, KEYS
 from tests.fuzz.mutations import odd_fields
 from tests.fuzz.target import Target
 
 _SHAPE: Final = Shape(chunk_size=1024, fanout=4, inline_max=64)
 _METADATA: Final = Metadata("sea.jpg", "image/jpeg", 1_700_000_000_000_000_000, 0o640)
 _PREFIX_SIZE: Final = 4
+_INDEX_PART: Final = Part("beach/sea.jpg", "", bytes(ROW_SIZE))
+_INDEX_TABLE: Final = Table(types=("image/jpeg",), leaves=frozenset(IDS[:2]))
 
 
 @cache
@@ -114,6 +118,19 @@ def _catalog_pages() -> list[bytes]:
     return _forms([unseal(child.page.key, Label.SEAL_CATALOG_PAGE, page.block) for child, page in sealed])
 
 
+def _index_table(data: bytes) -> None:
+    assert open_table(KEYS, data) == _INDEX_TABLE
+
+
+def _index_part(data: bytes) -> None:
+    assert open_part(_index_parts()[0], data) == _INDEX_PART
+
+
+@cache
+def _index_parts() -> tuple[PartRef, bytes]:
+    return seal_part(KEYS, _INDEX_PART)
+
+
 def _forms(pages: list[bytes]) -> list[bytes]:
     """Pages as they are sealed, and what is framed in them, with odd fields, too."""
     framed = [page[_PREFIX_SIZE:][: int.from_bytes(page[:_PREFIX_SIZE], "big")] for page in pages]
@@ -124,4 +141,6 @@ TARGETS: Final = [
     Target("root of a file", _both_ways(_file_root), _file_roots, 2_000),
     Target("page of a file", _both_ways(_file_page), _file_pages, 2_000),
     Target("page of a catalog", _both_ways(_catalog_page), _catalog_pages, 2_000),
+    Target("table of the index of names", _index_table, lambda: [seal_table(KEYS, _INDEX_TABLE)], 500),
+    Target("part of the index of names", _index_part, lambda: [_index_parts()[1]], 500),
 ]

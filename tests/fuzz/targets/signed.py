@@ -27,7 +27,10 @@ GENUINE: Final = [
     encode_signed(RECORD),
     *(PART.signed, RELEASE.signed, RECEIPT, HEAD.signed),
 ]
-_KINDS: Final = ("grant", "admission", "revocation", "certificate", "features", "oath")
+_KINDS: Final = (
+    *("grant", "admission", "revocation", "certificate", "features"),
+    *("naming", "takeover", "confirmation", "oath"),
+)
 _SIGNERS: Final[list[SigningKey]] = [
     CAST.key("olga"),
     CAST.key("anna"),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import unicodedata
 from collections.abc import Callable
 from contextlib import suppress
+from datetime import UTC
 from typing import Final
 
 from msgspec.structs import replace
@@ -19,10 +20,11 @@ from capsa.core.keystore import Hardness, OpenKeystore, SealedKeystore, parse_ke
 from capsa.core.kit import Kit, format_kit
 from capsa.core.names import KEY_SIZE_MAX, check_key, check_new_key, check_prefix, folders_of, last_part, spellings
 from capsa.core.passphrases import check_new_passphrase, passphrases_in
+from capsa.core.snapshots.moments import parse_moment, show_moment
 from capsa.core.text import CHECKSUM_SIZE, SCHEME_CAP, SCHEME_CARD, SCHEME_INVITE, armour
 from capsa.errors import CapsaError
-from capsa.faces.cli.commands.kit_page import kit_page
 from capsa.faces.cli.output import safe_line
+from capsa.faces.kit_page import kit_page
 from capsa.net.transports.tcp import parse_address
 from tests.core.cast import seed
 from tests.core.genuine import CARD, IDS, INVITE, KEYS
@@ -139,6 +141,12 @@ def _kits() -> list[bytes]:
     ]
 
 
+def _moment(data: bytes) -> None:
+    with suppress(CapsaError):
+        end = parse_moment(typed(data), 1_800_000_000, UTC)
+        assert end is None or end == parse_moment(show_moment(end - 1, UTC) + f":{int(end - 1) % 60:02}", 0, UTC)
+
+
 TARGETS: Final = [
     Target(
         "cap",
@@ -171,6 +179,7 @@ TARGETS: Final = [
         4_000,
     ),
     Target("address", _address, lambda: [b"tcp://[2001:db8::1]:4747", b"tcp://example.org:4747"], 4_000),
+    Target("moment", _moment, lambda: [b"Tue, 15 Dec 2026 03:00:12 +0100", b"3 days ago 11:59 pm"], 2_000),
     Target("keystore", _keystore, _keystores, 2_000),
     Target(
         "passphrase in a file", _passphrase, lambda: [b"\xef\xbb\xbfopen sesame\r\n\n", "ö\n".encode("utf-16")], 2_000

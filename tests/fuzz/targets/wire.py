@@ -15,8 +15,11 @@ from capsa.core.envelope import Codec, Type, parse_envelope
 from capsa.core.frames import FrameReader, FrameWriter, Outgoing
 from capsa.core.gossip import Gossip
 from capsa.core.messages import PEER_MESSAGES, Message, Sync
+from capsa.core.publications import PUBLICATION_MESSAGES
 from capsa.core.records import PLAINTEXT_SIZE_MAX
 from capsa.core.relaying import RELAY_MESSAGES
+from capsa.core.rumours import PROBE_MESSAGES
+from capsa.core.secrets import SECRET_MESSAGES
 from capsa.core.signing import encode_signed
 from capsa.core.trust import Roster
 from capsa.errors import ProtocolError
@@ -35,7 +38,7 @@ _KEY_SIZE: Final = 32
 _PAYLOAD: Final = b"payload"
 _BULK_MAX: Final = 64 * 1024
 _PORTION: Final = 7
-_BETWEEN_NODES: Final = (*PEER_MESSAGES, *RELAY_MESSAGES)
+_BETWEEN_NODES: Final = (*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES)
 _ANNOUNCER: Final = Announcer(seed("network"))
 _SYNCS: Final = Codec((Sync,))
 

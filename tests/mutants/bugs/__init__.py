@@ -6,8 +6,10 @@ from typing import Final
 
 from tests.mutants.bugs.client import CLIENT
 from tests.mutants.bugs.disk import DISK
+from tests.mutants.bugs.members import MEMBERS
 from tests.mutants.bugs.node import NODE
 from tests.mutants.bugs.secrets import SECRETS
+from tests.mutants.bugs.snapshots import SNAPSHOTS
 from tests.mutants.mutant import Mutant
 
-BUGS: Final[tuple[Mutant, ...]] = (*DISK, *SECRETS, *NODE, *CLIENT)
+BUGS: Final[tuple[Mutant, ...]] = (*DISK, *SECRETS, *NODE, *CLIENT, *MEMBERS, *SNAPSHOTS)

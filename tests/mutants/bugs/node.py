@@ -85,7 +85,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/replication.py",
             """
-        await self._workers.run(Lane.DISK, self._copies.expect, part, self._attendance.holders())
+        await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._attendance.holders())
         self.wake()
 """,
             """
@@ -238,15 +238,15 @@ NODE: Final[tuple[Mutant, ...]] = (
         "each ping leaves a task behind",
         {Invariant.BOUNDED},
         Edit(
-            "node/gossip.py",
+            "node/probing.py",
             """
-            await session.call(Ping(), timeout=self._config.timing.ask)
-            self.heard(session)
+        reply = await session.call(ProbePing(self._members.table.rumours(node), nonce), timeout=timeout)
+        self.heard(session)
 """,
             """
-            await session.call(Ping(), timeout=self._config.timing.ask)
-            self.heard(session)
-            await session.wait_closed()
+        reply = await session.call(ProbePing(self._members.table.rumours(node), nonce), timeout=timeout)
+        self.heard(session)
+        await session.wait_closed()
 """,
         ),
     ),

@@ -15,7 +15,7 @@ from typing import Final
 
 import apsw
 
-from capsa import __version__
+from capsa.api.builds import this_build
 from capsa.api.settings import HomeSettings, read_settings
 from capsa.core.diagnosis import home as judge
 from capsa.core.diagnosis import machine, network
@@ -210,7 +210,9 @@ def check_limits() -> Finding:
 
 def check_versions() -> Finding:
     """Report what runs here."""
-    return machine.check_versions(capsa=__version__, python=platform.python_version(), sqlite=apsw.sqlite_lib_version())
+    return machine.check_versions(
+        capsa=str(this_build()), python=platform.python_version(), sqlite=apsw.sqlite_lib_version()
+    )
 
 
 async def check_port(address: str, tls: TlsFiles) -> Finding:

@@ -11,10 +11,13 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
+from capsa.api.builds import this_build
 from capsa.api.connection import HomeConnection, connect_home
 from capsa.api.doctor.home_checks import newest_file
+from capsa.api.node_status import ask_peers
 from capsa.api.running_node import link_to_node
 from capsa.client.link import HomeLink
+from capsa.client.statements import read_roster
 from capsa.core import commands as c
 from capsa.core import inquiries as q
 from capsa.core.diagnosis import machine
@@ -23,6 +26,8 @@ from capsa.core.diagnosis.findings import Finding
 from capsa.core.diagnosis.home import Process
 from capsa.core.diagnosis.roads import check_roads
 from capsa.core.ids import format_id
+from capsa.core.secrets import ChangeSecret, SecretChanged
+from capsa.core.times import rfc3339
 from capsa.errors import CapsaError, HomeError, HomeInUseError, UnknownKindError
 from capsa.node.home import Home
 
@@ -63,11 +68,11 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> list[Finding]:
     async with asyncio.timeout(NETWORK_SECONDS), connect_home(root, settle=SETTLE_SECONDS) as context:
         link = context.link
         status = await link.ask(q.Status(), q.StatusReply)
-        lines = (await link.ask(q.Peers(), q.PeersReply)).nodes
+        lines = await ask_peers(link)
         facts = await link.ask(q.Examine(), q.Examined)
         others = [line for line in lines if line.node != context.home.node]
         findings = [
-            judge.check_membership(admitted=status.admitted, refusal=context.facts.refusal),
+            judge.check_membership(admitted=status.admitted, refusal=context.facts.refusal, left=status.left),
             machine.check_clock(time.time(), newest_file=newest_file(root), ahead=facts.clocks_ahead),
         ]
         async with asyncio.TaskGroup() as group:  # each of them may wait for silent addresses
@@ -75,6 +80,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> list[Finding]:
             answers = group.create_task(_answers(link, others))
             own = group.create_task(_own_addresses(context, facts, status.reachable))
         if context.facts.serving:
+            findings.append(machine.check_node_version(node=context.facts.version, command=str(this_build())))
             findings.append(machine.check_capacity(capacity=facts.capacity, used=facts.used, disk=disk))
             if status.admitted:  # else it does not even let itself in
                 findings.append(own.result())
@@ -91,9 +97,36 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> list[Finding]:
             judge.check_damage(status.damaged),
             *judge.check_holders([_called(node) for node in status.distrusted], missed=status.missed),
         ]
+        findings += judge.check_floods([one.name or format_id(one.owner)[:12] for one in status.slowed])
+        findings += judge.check_secret([_called(node) for node in await _without_secret(link)])
         findings.append(judge.check_failure(status.failure))
-        findings += judge.check_keys_elsewhere(duplicate=facts.duplicate, forks=status.forks, alarms=status.alarms)
+        forks = max(0, status.forks - status.joining)
+        findings += judge.check_keys_elsewhere(duplicate=facts.duplicate, forks=forks, alarms=status.alarms)
+        findings += judge.check_flooding(status.flooding)
+        findings += await _follower(context)
+        findings += judge.check_copies_of_home(joining=status.joining, joined=status.joined, now=time.time())
         return findings
+
+
+async def _without_secret(link: HomeLink) -> Sequence[q.NamedNode]:
+    """Return the nodes that cannot take the network's new secret, if there is one and they may still use the old."""
+    try:
+        told = await link.ask(ChangeSecret(), SecretChanged)
+    except UnknownKindError:
+        return ()
+    return told.outdated if told.number and not told.final else ()
+
+
+async def _follower(context: HomeConnection) -> list[Finding]:
+    """Check that somebody may take over, if this home's owner leads the network."""
+    try:
+        roster = await read_roster(context.link, context.home.network)
+    except UnknownKindError:  # the running node is too old to tell
+        return []
+    follower = roster.succession.follower is not None
+    return judge.check_follower(
+        leads=roster.leader == context.home.owner, members=len(roster.members), follower=follower
+    )
 
 
 async def _own_addresses(context: HomeConnection, facts: q.Examined, reachable: str) -> Finding:
@@ -127,7 +160,8 @@ async def _probe(link: HomeLink, probes: Sequence[tuple[str, str, bytes]]) -> li
 
 
 def _peer(line: q.PeerLine) -> judge.Peer:
-    return judge.Peer(_called(line), line.state, heard=line.seen_seconds_ago >= 0)
+    away = rfc3339(line.away_until)[:10] if line.away_until else ""
+    return judge.Peer(_called(line), line.state, heard=line.seen_seconds_ago >= 0, away=away)
 
 
 def _called(line: q.PeerLine | q.AwayLine | q.NamedNode) -> str:

@@ -9,9 +9,9 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.client.current import CurrentContents
 from capsa.client.link import HomeLink
 from capsa.client.proving import block_ids
-from capsa.client.snapshot import Snapshot
 from capsa.client.versions import Numbered, number_removed
 from capsa.core.bins import BIN_SECONDS, Whereabouts, WhereaboutsReply
 from capsa.core.catalog.entries import VersionEntry
@@ -89,36 +89,42 @@ class TrashedVersion(Struct, frozen=True):
         return State.WHOLE if self.blocks.walked and had == self.blocks.asked else State.PARTLY
 
 
-def removed_of(view: KeyView, snapshot: Snapshot) -> list[RemovedVersion]:
+def removed_of(view: KeyView, contents: CurrentContents) -> list[RemovedVersion]:
     """Return a key's removed versions, newest first, without repeats and without those whose bytes it has again."""
     present = {(version.kind, version.size, version.digest) for version in view.versions}
     found: dict[bytes, Numbered] = {}
     for one in number_removed(view):
         if (one.version.kind, one.version.size, one.version.digest) not in present:
             found.setdefault(one.version.root, one)
-    return [RemovedVersion(one.version, one.number, _recorded(one.version, view, snapshot)) for one in found.values()]
+    return [RemovedVersion(one.version, one.number, _recorded(one.version, view, contents)) for one in found.values()]
 
 
-def _recorded(version: VersionEntry, view: KeyView, snapshot: Snapshot) -> int | None:
+def _recorded(version: VersionEntry, view: KeyView, contents: CurrentContents) -> int | None:
     """Return when a removal was recorded: the head that did so has the number of the removal's dot."""
     times = []
     for removal in view.removals:
-        head = snapshot.newest.get(removal.dot.device)
+        head = contents.newest.get(removal.dot.device)
         if version.dot in removal.removes and head is not None and head.sequence == removal.dot.sequence:
             times.append(head.created)
     return min(times, default=None)
 
 
 async def list_trashed(
-    link: HomeLink, snapshot: Snapshot, prefix: str = "", *, now: float, shape: Shape = DEFAULT_SHAPE
+    link: HomeLink,
+    contents: CurrentContents,
+    prefix: str = "",
+    *,
+    now: float,
+    after: str = "",
+    shape: Shape = DEFAULT_SHAPE,
 ) -> AsyncIterator[TrashedVersion]:
-    """Yield the removed versions of the keys that begin with `prefix`, in order.
+    """Yield the removed versions of the keys that begin with `prefix`, in order; of those behind `after` if given.
 
     Versions that can no longer be restored are left out, unless they were removed within the last seven days.
     """
     batch: list[RemovedVersion] = []
-    async for view in snapshot.scan_removed(prefix):
-        batch += removed_of(view, snapshot)
+    async for view in contents.scan_removed(prefix, after):
+        batch += removed_of(view, contents)
         while len(batch) >= LIST_MAX:
             for trashed in await examine(link, batch[:LIST_MAX], now=now, shape=shape):
                 if _is_worth_listing(trashed, now):
@@ -143,7 +149,7 @@ async def examine(
     """
     if not removed:
         return []
-    roots = await _ask_each(link, [BlockId(one.version.root) for one in removed])
+    roots = await ask_blocks(link, [BlockId(one.version.root) for one in removed])
     slots = asyncio.Semaphore(_WALKED_AT_ONCE)
 
     async def look(one: RemovedVersion, root: Blocks) -> Blocks:
@@ -186,12 +192,13 @@ async def _walk(link: HomeLink, version: VersionEntry, shape: Shape) -> Blocks:
 
 async def _ask(link: HomeLink, blocks: Sequence[BlockId]) -> Blocks:
     together = Blocks()
-    for one in await _ask_each(link, blocks):
+    for one in await ask_blocks(link, blocks):
         together = together.plus(one)
     return together
 
 
-async def _ask_each(link: HomeLink, blocks: Sequence[BlockId]) -> list[Blocks]:
+async def ask_blocks(link: HomeLink, blocks: Sequence[BlockId]) -> list[Blocks]:
+    """Return where each of up to `LIST_MAX` blocks is."""
     reply = await link.ask(Whereabouts(tuple(blocks)), WhereaboutsReply)
     here, elsewhere = set(reply.here), set(reply.elsewhere)
     since = dict(zip(reply.binned, reply.since, strict=False))

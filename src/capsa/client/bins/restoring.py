@@ -7,29 +7,28 @@ only when all its blocks are at home.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from contextlib import aclosing, suppress
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.client.blocks import BlockInfo, blocks_of
 from capsa.client.catalog import Catalog, NewVersion
 from capsa.client.copies import ask_copies
 from capsa.client.folders import folders_around
 from capsa.client.puts.jobs import Progress, Stored, uncounted
 from capsa.client.puts.journal import Journal
 from capsa.client.recording import Recorder
+from capsa.client.versions import version_id
 from capsa.core.bins import TAKEN_BACK_MAX, TakeBack, TakenBack
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.survey import KeyStatus
 from capsa.core.claims import COPIES_MAX, PART_BLOCKS_MAX, ClaimItem
 from capsa.core.ids import BlockId, ClaimId, format_block_id
-from capsa.core.keys import Label
 from capsa.core.packing import batched
-from capsa.core.pages import DEFAULT_SHAPE, Shape, parse_root
-from capsa.core.sealing import sealed_size, unseal
-from capsa.core.tree import TreeWalk, WantedPage
+from capsa.core.pages import DEFAULT_SHAPE, Shape
 from capsa.errors import (
     CapsaError,
     ChangedError,
@@ -47,8 +46,6 @@ _AT_ONCE: Final = 2
 """Requests under way at once: the node has their blocks in memory."""
 _AS: Final = "Restore it under another key with --as."
 
-_Fetch: TypeAlias = Callable[[BlockId], Awaitable[memoryview]]
-
 
 class RestoreRequest(Struct, frozen=True):
     """A removed version, and the key to restore it under."""
@@ -61,8 +58,8 @@ class Restoring(Struct):
     """A version that is being restored.
 
     `item` has the blocks that no part claims yet; `parts` and `durable` count the parts that were signed and their
-    copies. `fetched` counts the bytes of blocks that came from other nodes. With `new_metadata` it is added beside a
-    version with the same bytes.
+    copies. `fetched` counts the bytes of blocks that came from other nodes. With `further` it is added beside other
+    versions of its key, with `new_metadata` even beside one with the same bytes.
     """
 
     version: VersionEntry
@@ -74,13 +71,14 @@ class Restoring(Struct):
     parts: int = 0
     durable: int = COPIES_MAX + 1
     error: CapsaError | None = None
+    further: bool = False
     new_metadata: bool = False
 
     @property
     def root(self) -> BlockId:
         return BlockId(self.version.root)
 
-    def lacks(self, info: _BlockInfo, *, lost: bool) -> None:
+    def lacks(self, info: BlockInfo, *, lost: bool) -> None:
         """Set the error for a missing block: no node has it if it is `lost`, else no node that answers."""
         if self.error is not None:
             return
@@ -97,15 +95,6 @@ class Restoring(Struct):
             where = f" (bytes {info.start:,} to {info.stop - 1:,})" if info.stop else ""
             what += f": block {format_block_id(info.block)}{where} is lost: no node has it."
             self.error = IntegrityError(what, "'capsa bin list' shows its other versions.")
-
-
-class _BlockInfo(Struct, frozen=True):
-    """A block of a version: its size and, if it is a chunk, which plaintext bytes it holds."""
-
-    block: BlockId
-    size: int
-    start: int = 0
-    stop: int = 0
 
 
 class _IncompleteError(CapsaError):
@@ -138,6 +127,17 @@ class TrashRestorer:
             await self._restore_folders(back)
         return stored
 
+    async def bring_back(self, wanted: Sequence[RestoreRequest], progress: Progress = uncounted) -> list[Stored]:
+        """Store versions that are kept, as a snapshot's are, as the newest of their keys; otherwise as `restore`."""
+        claims = await self._journal.open_again([(one.key, one.version.claim) for one in wanted])
+        restoring = [self._restoring(one, claim) for one, claim in zip(wanted, claims, strict=True)]
+        for one in restoring:
+            one.further = True
+        stored = await self.finish(restoring, progress)
+        with suppress(ChangedError, NotFoundError):
+            await self._restore_folders([one.key for one in stored if one.error is None])
+        return stored
+
     async def _try_to_restore(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
         for _ in range(_TRIES - 1):
             try:
@@ -149,13 +149,13 @@ class TrashRestorer:
 
     async def _restore_folders(self, keys: Sequence[str]) -> None:
         """Restore the times and permissions of folders that were removed with their last files."""
-        views = await (await self._catalog.snapshot()).look_up_all(folders_around(keys))
+        views = await (await self._catalog.contents()).look_up_all(folders_around(keys))
         gone = [view.removed_metadata[0] for view in views.values() if view.removed_metadata and not view.metadata]
         for batch in batched(gone, RESTORED_MAX):
             await self._bring_back([RestoreRequest(version, version.key) for version in batch], uncounted)
 
     async def _restore(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
-        key_statuses = await (await self._catalog.snapshot()).survey(one.key for one in wanted)
+        key_statuses = await (await self._catalog.contents()).survey(one.key for one in wanted)
         outcomes: dict[str, Stored] = {}
         returning: list[RestoreRequest] = []
         for one in wanted:
@@ -205,6 +205,7 @@ class TrashRestorer:
             wanted=now.wanted,
             offline=now.offline,
             away=now.away,
+            version=version_id(version),
         )
 
     # --- all blocks to the home
@@ -212,7 +213,7 @@ class TrashRestorer:
     async def _gather_small(self, small: Sequence[Restoring], progress: Progress) -> None:
         """Bring home versions of one block, many at a time, pending under one claim until they are claimed."""
         for some in batched(small, TAKEN_BACK_MAX):
-            reply = await self._take_back(some[0].claim, [_BlockInfo(one.root, 0) for one in some], some)
+            reply = await self._take_back(some[0].claim, [BlockInfo(one.root, 0) for one in some], some)
             for one, size in zip(some, reply.sizes, strict=True):
                 if one.error is None:
                     one.item = ClaimItem(one.claim, one.version.copies, one.retain_until, (one.root,), (size,))
@@ -222,7 +223,7 @@ class TrashRestorer:
         """Bring home all blocks of a version, a few messages at a time, until one is missing."""
         slots = asyncio.Semaphore(_AT_ONCE)
 
-        async def take(infos: Sequence[_BlockInfo]) -> None:
+        async def take(infos: Sequence[BlockInfo]) -> None:
             try:
                 await self._take_back(one.claim, infos, [one] * len(infos))
             finally:
@@ -230,14 +231,14 @@ class TrashRestorer:
             progress(sum(info.stop - info.start for info in infos))
 
         async def fetch(block: BlockId) -> memoryview:
-            await self._take_back(one.claim, [_BlockInfo(block, 0)], [one])
+            await self._take_back(one.claim, [BlockInfo(block, 0)], [one])
             if one.error is not None:
                 raise _IncompleteError("")
             return await self._link.fetch(block)
 
-        batch: list[_BlockInfo] = []
+        batch: list[BlockInfo] = []
         try:
-            async with asyncio.TaskGroup() as group, aclosing(self._blocks_of(one.version, fetch)) as infos:
+            async with asyncio.TaskGroup() as group, aclosing(blocks_of(one.version, fetch, self._shape)) as infos:
                 async for info in infos:
                     if info.stop:
                         batch.append(info)
@@ -257,9 +258,7 @@ class TrashRestorer:
             elif not isinstance(error, _IncompleteError):
                 raise error from None
 
-    async def _take_back(
-        self, claim: ClaimId, infos: Sequence[_BlockInfo], restoring: Sequence[Restoring]
-    ) -> TakenBack:
+    async def _take_back(self, claim: ClaimId, infos: Sequence[BlockInfo], restoring: Sequence[Restoring]) -> TakenBack:
         """Have the home's node keep blocks; `restoring` has the version of each."""
         reply = await self._link.ask(TakeBack(claim, tuple(info.block for info in infos)), TakenBack)
         lost, fetched = set(reply.lost), set(reply.fetched)
@@ -269,22 +268,6 @@ class TrashRestorer:
             elif index in fetched:
                 one.fetched += size
         return reply
-
-    async def _blocks_of(self, version: VersionEntry, fetch: _Fetch) -> AsyncGenerator[_BlockInfo, None]:
-        """Yield the blocks of a version: its root, then pages and chunks in order. `fetch` gets the pages."""
-        block = await fetch(BlockId(version.root))
-        root = parse_root(unseal(version.root_key, Label.SEAL_PAGE, block), self._shape)
-        yield _BlockInfo(BlockId(version.root), len(block))
-        walk = TreeWalk(root, shape=self._shape)
-        while (wanted := walk.next()) is not None:
-            entry = wanted.entry
-            if isinstance(wanted, WantedPage):
-                block = await fetch(entry.id)
-                walk.feed(unseal(entry.key, Label.SEAL_PAGE, block))
-                yield _BlockInfo(entry.id, len(block))
-            else:
-                size = sealed_size(entry.length)
-                yield _BlockInfo(entry.id, size, wanted.offset, wanted.offset + entry.length)
 
     # --- a claim and an entry
 
@@ -296,7 +279,7 @@ class TrashRestorer:
         def item() -> ClaimItem:
             return ClaimItem(one.claim, one.version.copies, one.retain_until, tuple(ids), tuple(sizes))
 
-        async with aclosing(self._blocks_of(one.version, self._link.fetch)) as infos:
+        async with aclosing(blocks_of(one.version, self._link.fetch, self._shape)) as infos:
             async for info in infos:
                 if len(ids) == PART_BLOCKS_MAX:
                     one.durable = min(one.durable, *(await self._signer.commit(one.parts, [item()])))
@@ -325,7 +308,8 @@ class TrashRestorer:
                 wanted = version.copies + 1
                 durable = min(one.durable, wanted if added.known_by is None else added.known_by)
                 sizes = (version.size, version.blocks, one.fetched)
-                stored.append(Stored(one.key, entered.cap, *sizes, durable=durable, wanted=wanted))
+                told = Stored(one.key, entered.cap, *sizes, durable=durable, wanted=wanted)
+                stored.append(replace(told, version=version_id(entered)))
         return stored
 
 
@@ -342,4 +326,4 @@ def _refusal(one: RestoreRequest, key_status: KeyStatus) -> RefusedError | None:
 
 def _as_new(one: Restoring) -> NewVersion:
     entry = replace(one.version, key=one.key, claim=one.claim, retain_until=one.retain_until)
-    return NewVersion(entry, one.durable, further=one.new_metadata, new_metadata=one.new_metadata)
+    return NewVersion(entry, one.durable, further=one.further or one.new_metadata, new_metadata=one.new_metadata)

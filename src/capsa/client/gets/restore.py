@@ -16,6 +16,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.client.contents import Contents
 from capsa.client.gets.blocks import PATIENCE_SECONDS, LastingBlocks, ManyBlocks, NothingComesError, PatientBlocks
 from capsa.client.gets.committing import FileCommitter, Kept, Leaf, SmallFile, WholePart
 from capsa.client.gets.existing import ExistingFile, Look, Presence, look
@@ -23,8 +24,8 @@ from capsa.client.gets.part_file import PartFile
 from capsa.client.gets.reading import Reader, open_part
 from capsa.client.gets.target_tree import TargetTree, on_disk
 from capsa.client.puts.jobs import Progress
-from capsa.client.snapshot import Snapshot
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.view import KeyView
 from capsa.core.names import SEPARATOR
 from capsa.core.pages import DEFAULT_SHAPE, Kind, Root, Shape
 from capsa.core.restore import Place, Selection, check_link
@@ -70,23 +71,40 @@ class Order:
     """Whether links are made whatever their targets are."""
 
 
-async def selected(snapshot: Snapshot, selection: Selection) -> AsyncIterator[VersionEntry]:
-    """Yield the current versions of a selection, by key, the metadata of a folder before its files."""
+async def selected(contents: Contents, selection: Selection) -> AsyncIterator[VersionEntry]:
+    """Yield the current versions of a selection, by key, the metadata of a folder before its files.
+
+    A folder that was stored empty and has something in it now has metadata in its place.
+    """
     folders: list[VersionEntry] = []
+    empty: dict[str, VersionEntry] = {}
     if selection.key:
-        alone = await snapshot.look_up(selection.key)
+        alone = await contents.look_up(selection.key)
         folders += alone.metadata[:1]
-        if alone.current is not None:
+        if alone.current is not None and _may_be_filled(alone):
+            empty[alone.key] = alone.current
+        elif alone.current is not None:
             yield alone.current
-    async for view in snapshot.scan_all(selection.prefix):
+    async for view in contents.scan_all(selection.prefix):
         if view.current is not None:
             for folder in folders:
                 if view.key.startswith(folder.key + SEPARATOR):
+                    empty.pop(folder.key, None)
                     yield folder
             # Other keys lie between a folder's own and those in it: `a-b` between `a` and `a/b`.
             folders = [folder for folder in folders if view.key < folder.key + SEPARATOR]
-            yield view.current
+            if _may_be_filled(view):
+                empty[view.key] = view.current
+            else:
+                yield view.current
         folders += view.metadata[:1]
+    for version in empty.values():
+        yield version
+
+
+def _may_be_filled(view: KeyView) -> bool:
+    """Whether a folder was stored empty, and had something in it at some time."""
+    return bool(view.metadata) and view.current is not None and view.current.kind is Kind.FOLDER
 
 
 class Restorer:

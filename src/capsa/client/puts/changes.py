@@ -84,7 +84,7 @@ class ChangeDetector:
                 statuses[job.key] = FileStatus(job, error=error)
             else:
                 good.append(job)
-        key_statuses = await (await self._catalog.snapshot()).survey(job.key for job in good)
+        key_statuses = await (await self._catalog.contents()).survey(job.key for job in good)
         held: list[_Pair] = []
         unread: list[VersionEntry] = []
         for job in good:

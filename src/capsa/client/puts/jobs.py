@@ -38,7 +38,8 @@ class Job(Struct, frozen=True):
 
     `repeatable`: opened again, it gives the same bytes, so that an interrupted put can continue. `fingerprint` is the
     file's when it was listed: if it is remembered for the version under the key, the file is not opened.
-    `folder_metadata`: it is a folder that has files, and only its time and permissions are stored.
+    `folder_metadata`: it is a folder that has files, and only its time and permissions are stored. `place` is where it
+    was found in a folder that is put (`Place.text_of`).
     """
 
     key: str
@@ -47,6 +48,7 @@ class Job(Struct, frozen=True):
     repeatable: bool = True
     fingerprint: Fingerprint | None = None
     folder_metadata: bool = False
+    place: str = ""
 
 
 class PutOptions(Struct, frozen=True):
@@ -83,7 +85,7 @@ class Stored(Struct, frozen=True):
     `retain_until` (Unix seconds) it cannot be removed. `redated`: its time was out of range, and the nearest one is
     stored. `growing`: it is stored up to the size that it had when it was opened. `metadata_changed`: its time or
     permission bits differ from those stored before with the same bytes; if it is `unchanged`, the old ones are still
-    stored.
+    stored. `version` is the permanent id of the version.
     """
 
     key: str
@@ -101,6 +103,7 @@ class Stored(Struct, frozen=True):
     redated: bool = False
     growing: bool = False
     metadata_changed: bool = False
+    version: str = ""
 
 
 class Preview(Struct, frozen=True):

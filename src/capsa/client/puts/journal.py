@@ -15,15 +15,20 @@ from msgspec import Struct
 from capsa.client.link import HomeLink
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job
-from capsa.core.commands import Done, ForgetFiles, ForgetPuts, OpenPuts, PutsOpened, Recall, Recalled, Remember
+from capsa.core.commands import Done, ForgetPuts, OpenPuts, PutsOpened
+from capsa.core.fingerprints import ForgetFiles, Recall, Recalled, Remember
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 from capsa.core.keys import Label, OwnerKeys, derive, length_prefixed
+from capsa.core.messages import LIST_MAX
+from capsa.core.packing import batched
 from capsa.core.private import SECRET_SIZE, open_secret, seal_secret
 from capsa.errors import ProtocolError
 from capsa.runtime import Entropy
 
 _PRIVATE: Final = b"private"
 _RETURNING: Final = b"returning"
+_ORIGIN_MARK: Final = length_prefixed(b"", b"origin")
+"""Follows a key, which has no zero byte, in the name of the line that says where its file was found."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +50,14 @@ class SeenFile(Struct, frozen=True):
     fingerprint: Fingerprint
     claim: ClaimId
     other_mode: bool = False
+
+
+class Origin(Struct, frozen=True, gc=False):
+    """Where the file of a key was found when it was put: `place` as in `Job`, `version` the id of the stored one."""
+
+    key: str
+    version: str
+    place: str
 
 
 class Journal:
@@ -118,11 +131,39 @@ class Journal:
             await self._link.ask(Remember(*self._lines(files)), Done)
 
     async def forget(self, keys: Sequence[str]) -> None:
-        """Forget the fingerprints of these keys, at most 1,024."""
-        await self._link.ask(ForgetFiles(tuple(self._file_name(key) for key in keys)), Done)
+        """Forget the fingerprints and the origins of these keys."""
+        names = [name for key in keys for name in (self._file_name(key), self._origin_name(key))]
+        for some in batched(names, LIST_MAX):
+            await self._link.ask(ForgetFiles(tuple(some)), Done)
 
     def _file_name(self, key: str) -> bytes:
         return blake3(key.encode(), key=self._fingerprint_key).digest()
+
+    # --- where files came from
+
+    async def came_from(self, origins: Sequence[Origin]) -> set[str]:
+        """Return the keys of those whose versions this home last found at these very places."""
+        if not origins:
+            return set()
+        recalled = await self._link.ask(Recall(*self._origin_lines(origins)), Recalled)
+        return {origins[index].key for index in recalled.indexes if index < len(origins)}
+
+    async def note_origins(self, origins: Sequence[Origin]) -> None:
+        """Remember where files were found, in place of what was known of these keys."""
+        if origins:
+            await self._link.ask(Remember(*self._origin_lines(origins)), Done)
+
+    def _origin_name(self, key: str) -> bytes:
+        return blake3(key.encode() + _ORIGIN_MARK, key=self._fingerprint_key).digest()
+
+    def _origin_lines(self, origins: Iterable[Origin]) -> tuple[tuple[bytes, ...], tuple[bytes, ...]]:
+        names, lines = [], []
+        for origin in origins:
+            name = self._origin_name(origin.key)
+            found = f"{origin.version}\0{origin.place}".encode("utf-8", "surrogateescape")
+            names.append(name)
+            lines.append(blake3(name + found, key=self._fingerprint_key).digest())
+        return tuple(names), tuple(lines)
 
     def _lines(self, files: Iterable[SeenFile]) -> tuple[tuple[bytes, ...], tuple[bytes, ...]]:
         names, fingerprints = [], []

@@ -196,6 +196,8 @@ class Sender:
         try:
             return await self._stream_once(task, opened, options, progress)
         except _FileFailedError as failed:
+            if not task.opening.job.repeatable:  # no later put continues it
+                await self._signer.give_up([task.opening.claim])
             return Stored(task.opening.job.key, error=failed.reason)
 
     async def _stream_once(self, task: _Task, opened: _Opened, options: PutOptions, progress: Progress) -> Draft:

@@ -253,16 +253,17 @@ class FolderSource(_Bare):
 
 
 class StreamSource:
-    """Any binary stream, such as standard input. The caller closes it."""
+    """Any binary stream, such as standard input. The caller closes it. `mtime_ns` is when it was modified, if known."""
 
     kind = Kind.FILE
     link_target = ""
     fingerprint = None
     growing = False
 
-    def __init__(self, stream: Readable, name: str = "") -> None:
+    def __init__(self, stream: Readable, name: str = "", mtime_ns: int | None = None) -> None:
         self._stream = stream
         self._name = name
+        self._mtime_ns = None if mtime_ns is None else nearest_mtime(mtime_ns)
 
     @property
     def name(self) -> str:
@@ -273,8 +274,8 @@ class StreamSource:
         return None
 
     @property
-    def mtime_ns(self) -> None:
-        return None
+    def mtime_ns(self) -> int | None:
+        return self._mtime_ns
 
     @property
     def mode(self) -> int:

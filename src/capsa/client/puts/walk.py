@@ -19,6 +19,7 @@ from capsa.client.puts.borders import Borders, FolderId
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.ignore import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.puts.jobs import Job, Stored, check_put_key
+from capsa.client.puts.mounts import Mounts, Place
 from capsa.client.puts.sources import FileSource, FolderSource, LinkSource
 from capsa.core.filenames import plain, spell_exactly
 from capsa.core.names import KEY_SIZE_MAX, SEPARATOR
@@ -72,6 +73,7 @@ class _Folder(Struct):
     path: str
     key: str
     rules: Rules
+    place: Place
     rest: Iterator[_DirEntry]
     fingerprint: Fingerprint | None = None
 
@@ -100,38 +102,42 @@ def walk(folder: str, prefix: str, rules: Rules = NO_RULES, *, borders: Borders 
     folder is stored, since that may include what should be excluded. Folders outside the `borders` are skipped. Holds
     one listing for each level of the tree.
     """
-    return _Walk(borders, len(prefix) + 1 if prefix else 0).run(folder, prefix, rules)
+    return _Walk(borders, Mounts(folder), len(prefix) + 1 if prefix else 0).run(folder, prefix, rules)
 
 
 class _Walk:
-    def __init__(self, borders: Borders, start: int) -> None:
+    def __init__(self, borders: Borders, mounts: Mounts, start: int) -> None:
         """Begin a walk; `start` is where in a key the path within the tree begins."""
         self._borders = borders
+        self._mounts = mounts
         self._start = start
         self._open: list[_Folder] = []  # not recursion: trees may be deeper than Python's stack
 
     def run(self, path: str, key: str, rules: Rules) -> Iterator[Found]:
-        yield from self._enter(path, key, rules, follow=True)
+        yield from self._enter(path, key, rules, None)
         while self._open:
             here = self._open[-1]
             entry = next(here.rest, None)
             if entry is None:
                 self._open.pop()
                 continue
-            key = here.key_of(entry.order.removesuffix(SEPARATOR))
+            part = entry.order.removesuffix(SEPARATOR)
+            key = here.key_of(part)
             if (error := _fault(key, entry.name)) is not None:
                 yield Stored(key, error=error)
             elif stat.S_ISDIR(entry.mode):
-                yield from self._enter(here.path_of(entry.name), key, here.rules)
+                path = here.path_of(entry.name)
+                place = self._mounts.place(here.place, part, path, entry.fingerprint.device)
+                yield from self._enter(path, key, here.rules, place, here.place.text_of(part))
             else:
-                yield _job(here.path_of(entry.name), key, entry)
+                yield _job(here.path_of(entry.name), key, entry, here.place.text_of(part))
 
-    def _enter(self, path: str, key: str, rules: Rules, *, follow: bool = False) -> Iterator[Found]:
-        """Go into a folder; yield what to report of it before its files."""
-        here = _Folder(path, key, rules, iter(()))
+    def _enter(self, path: str, key: str, rules: Rules, place: Place | None, found_at: str = "") -> Iterator[Found]:
+        """Go into a folder; yield what to report of it before its files. Without a `place`, it is the top."""
+        here = _Folder(path, key, rules, place or self._mounts.top, iter(()))
         told: list[Skipped | Stored] = []
         try:
-            entries = self._listed(here, told, follow)
+            entries = self._listed(here, told, follow=place is None)
         except CapsaError as error:
             yield Stored(key or shown(path), error=error)
             return
@@ -141,10 +147,14 @@ class _Walk:
             self._open.append(here)
         if key and (entries or not any(isinstance(line, Stored) for line in told)):
             yield Job(
-                key, partial(_open_folder, path), size=0, fingerprint=here.fingerprint, folder_metadata=bool(entries)
+                *(key, partial(_open_folder, path)),
+                size=0,
+                fingerprint=here.fingerprint,
+                folder_metadata=bool(entries),
+                place=found_at,
             )
 
-    def _listed(self, here: _Folder, told: list[Skipped | Stored], follow: bool) -> list[_DirEntry]:
+    def _listed(self, here: _Folder, told: list[Skipped | Stored], *, follow: bool) -> list[_DirEntry]:
         """Return the entries to store of a folder, in order; raise `CapsaError` if it cannot be listed."""
         try:
             descriptor = os.open(here.path, _LISTING if follow else _LISTING | os.O_NOFOLLOW)
@@ -155,7 +165,7 @@ class _Walk:
             with os.scandir(descriptor) as listing:
                 names = {entry.name: entry for entry in listing}
             if (ignore := names.get(IGNORE_FILE)) is not None and not ignore.is_dir(follow_symlinks=False):
-                here.rules = _with_file(here, descriptor, self._start)
+                here.rules = rules_within(here.rules, descriptor, here.path, plain(here.key[self._start :]))
             return sorted(_distinct(self._chosen(here, names.values(), told)))
         except OSError as error:
             raise from_os_error(error, f"{shown(here.path)} cannot be listed") from error
@@ -219,10 +229,11 @@ def _distinct(entries: Iterable[_DirEntry]) -> list[_DirEntry]:
     ]
 
 
-def _job(path: str, key: str, entry: _DirEntry) -> Job:
+def _job(path: str, key: str, entry: _DirEntry, place: str) -> Job:
     if stat.S_ISLNK(entry.mode):
-        return Job(key, partial(_open_link, path), size=0)
-    return Job(key, partial(_open_file, path), size=entry.fingerprint.size, fingerprint=entry.fingerprint)
+        return Job(key, partial(_open_link, path), size=0, place=place)
+    size = entry.fingerprint.size
+    return Job(key, partial(_open_file, path), size=size, fingerprint=entry.fingerprint, place=place)
 
 
 def _fault(key: str, name: str) -> UsageError | None:
@@ -236,9 +247,12 @@ def _fault(key: str, name: str) -> UsageError | None:
     return None
 
 
-def _with_file(here: _Folder, descriptor: int, start: int) -> Rules:
-    """Return the rules within a folder that has a `.capsaignore`; `UsageError` if it is invalid."""
-    where = shown(here.path_of(IGNORE_FILE))
+def rules_within(rules: Rules, descriptor: int, path: str, within: str) -> Rules:
+    """Return the rules within an open folder that has a `.capsaignore`; `UsageError` if it is invalid.
+
+    `within` is where the folder lies in the tree.
+    """
+    where = shown(f"{path.rstrip(os.sep)}{os.sep}{IGNORE_FILE}")
     try:
         with os.fdopen(os.open(IGNORE_FILE, _READING, dir_fd=descriptor), "rb") as file:
             if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
@@ -246,7 +260,7 @@ def _with_file(here: _Folder, descriptor: int, start: int) -> Rules:
             content = file.read(IGNORE_SIZE_MAX + 1)
     except OSError as error:
         raise from_os_error(error, f"{where} cannot be read") from error
-    return here.rules.within(plain(here.key[start:]), content, where)
+    return rules.within(within, content, where)
 
 
 def _open_file(path: str) -> FileSource:

@@ -15,7 +15,7 @@ from capsa.core.caps import Cap
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import CLAIM_ID_SIZE, ID_SIZE, ClaimId, NodeId
 from capsa.core.names import KEY_SIZE_MAX, is_sound
-from capsa.core.pages import MEDIA_TYPE_FOLDER_METADATA, Id, Key, Kind, Size, check_media_type
+from capsa.core.pages import MEDIA_TYPE_FOLDER_METADATA, MEDIA_TYPE_SNAPSHOT, Id, Key, Kind, Size, check_media_type
 from capsa.errors import FormatError
 
 REMOVES_MAX: Final = 256
@@ -68,6 +68,11 @@ class VersionEntry(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False
     def is_folder_metadata(self) -> bool:
         """Whether it stands for the time and the permissions of a folder that has files, and for no file."""
         return self.kind is Kind.FOLDER and self.media_type == MEDIA_TYPE_FOLDER_METADATA
+
+    @property
+    def is_snapshot(self) -> bool:
+        """Whether it stands for a snapshot, which is not listed among the files."""
+        return self.media_type == MEDIA_TYPE_SNAPSHOT and self.kind is Kind.FILE
 
     def __repr__(self) -> str:
         return f"VersionEntry(key={self.key!r}, dot={self.dot!r}, lamport={self.lamport})"

@@ -31,6 +31,12 @@ class KeyRange(Struct, frozen=True):
         """Return the part of this range behind `key`, to continue an earlier reading."""
         return KeyRange(max(self.low, key + "\0"), self.high)
 
+    def common(self, other: KeyRange) -> KeyRange | None:
+        """Return the keys that are in both ranges; None if there can be none."""
+        highs = [high for high in (self.high, other.high) if high is not None]
+        low, high = max(self.low, other.low), min(highs, default=None)
+        return None if high is not None and low >= high else KeyRange(low, high)
+
     def __contains__(self, key: str) -> bool:
         return self.low <= key and (self.high is None or key < self.high)
 

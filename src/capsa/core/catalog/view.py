@@ -21,7 +21,7 @@ class KeyView(Struct, frozen=True):
     """One key's history. All lists begin with the newest; `lamport` is the highest that any entry has.
 
     Entries of a later capsa count as far as this one understands them. `metadata` and `removed_metadata` are those of
-    the folder of this name, which are no versions of the key.
+    the folder of this name, which are no versions of the key; nor are `snapshots`.
     """
 
     key: str
@@ -31,6 +31,7 @@ class KeyView(Struct, frozen=True):
     removals: tuple[RemovalEntry, ...] = ()
     metadata: tuple[VersionEntry, ...] = ()
     removed_metadata: tuple[VersionEntry, ...] = ()
+    snapshots: tuple[VersionEntry, ...] = ()
 
     @classmethod
     def of(cls, key: str, entries: Iterable[StoredEntry]) -> KeyView:
@@ -39,6 +40,8 @@ class KeyView(Struct, frozen=True):
         if len(entries) == 1 and isinstance(entries[0], VersionEntry):  # as nearly all keys have it
             if entries[0].is_folder_metadata:
                 return cls(key, (), (), entries[0].lamport, metadata=(entries[0],))
+            if entries[0].is_snapshot:
+                return cls(key, (), (), entries[0].lamport, snapshots=(entries[0],))
             return cls(key, (entries[0],), (), entries[0].lamport)
         removals: set[RemovalEntry] = set()
         versions: set[VersionEntry] = set()
@@ -56,7 +59,7 @@ class KeyView(Struct, frozen=True):
         ended = {dot for removal in removals for dot in removal.removes}
         # Only a fork gives one dot to two versions; their bytes then keep the order the same everywhere.
         newest_first = sorted(versions, key=_age, reverse=True)
-        files = [entry for entry in newest_first if not entry.is_folder_metadata]
+        files = [entry for entry in newest_first if not (entry.is_folder_metadata or entry.is_snapshot)]
         folders = [entry for entry in newest_first if entry.is_folder_metadata]
         return cls(
             key,
@@ -66,6 +69,7 @@ class KeyView(Struct, frozen=True):
             removals=tuple(sorted(removals, key=_age, reverse=True)),
             metadata=tuple(entry for entry in folders if entry.dot not in ended),
             removed_metadata=tuple(entry for entry in folders if entry.dot in ended),
+            snapshots=tuple(entry for entry in newest_first if entry.is_snapshot and entry.dot not in ended),
         )
 
     @property
@@ -105,6 +109,13 @@ class UnionCursor:
                 if not source.ahead:  # the rest of this key may be in the next leaf
                     yield from source.fill()
         return KeyView.of(key, entries)
+
+    def next_keys(self, count: int) -> Steps[list[KeyView]]:
+        """Return the views of so many of the next keys, fewer at the end. Raises as `Cursor.next_leaf`."""
+        views: list[KeyView] = []
+        while len(views) < count and (view := (yield from self.next_key())) is not None:
+            views.append(view)
+        return views
 
 
 class _Source:

@@ -22,6 +22,7 @@ EARLIEST_UNIX_SECONDS: Final = 1_767_225_600.0
 LATEST_UNIX_SECONDS: Final = 4_102_444_800.0
 """2100-01-01."""
 OPEN_FILES_MIN: Final = 1024
+_RESTART: Final = "Run 'capsa restart'."
 _BACK_SECONDS: Final = 300.0
 _NETWORK_FILE_SYSTEMS: Final = frozenset(
     ("nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "afs", "ceph", "glusterfs", "fuse.sshfs", "fuse.rclone", "davfs")
@@ -151,6 +152,14 @@ def check_limits(open_files: int | None) -> Finding:
 def check_versions(*, capsa: str, python: str, sqlite: str) -> Finding:
     """Report what runs here, for those who are asked for help."""
     return Finding("versions", Level.OK, f"capsa {capsa}, Python {python}, SQLite {sqlite}.")
+
+
+def check_node_version(*, node: str, command: str) -> Finding:
+    """Check that a node was restarted after an upgrade. One that does not tell its version is older."""
+    if node == command:
+        return Finding("node version", Level.OK, "The node runs this version.")
+    runs = f"capsa {node}" if node else "an older version of capsa"
+    return Finding("node version", Level.NOTE, f"The node runs {runs}, and this command is {command}.", _RESTART)
 
 
 def _percent(part: int, whole: int) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from msgspec import Struct
 
@@ -12,14 +13,17 @@ from capsa.core.quantities import count_of
 
 _ADDRESSES = "addresses"
 _PEERS = "peers"
+_MEMBERS_TO_FOLLOW: Final = 3
+_TOLD_SECONDS: Final = 30 * 86400
 
 
 class Peer(Struct, frozen=True):
-    """Another node: its name, whether it answers, and whether it ever did."""
+    """Another node: its name, whether it answers, whether it ever did, and until which day it announced to be away."""
 
     name: str
     state: str
     heard: bool
+    away: str = ""
 
 
 class Answer(Struct, frozen=True):
@@ -125,6 +129,10 @@ def _check_silence(peers: Sequence[Peer]) -> Finding:
             f"No other node answers; {len(peers)} {'is' if len(peers) == 1 else 'are'} known.",
             "Check the network connection of this computer, or give a member's address with 'capsa up --peer URL'.",
         )
+    announced = [f"{peer.name} until {peer.away}" for peer in peers if peer.state != "alive" and peer.away]
+    if announced and len(alive) + len(announced) == len(peers):
+        answer = "answers" if len(alive) == 1 else "answer"
+        return Finding(_PEERS, Level.OK, f"{count_of(len(alive), 'other node')} {answer}; away: {listed(announced)}.")
     if len(alive) < len(peers):
         silent = [peer.name for peer in peers if peer.state != "alive"]
         more = f"; never seen: {listed(never)}" if never else ""
@@ -166,8 +174,15 @@ def check_answers(answers: Sequence[Answer]) -> list[Finding]:
     ]
 
 
-def check_membership(*, admitted: bool, refusal: str) -> Finding:
+def check_membership(*, admitted: bool, refusal: str, left: bool = False) -> Finding:
     """Check that this home is a member of its network."""
+    if left:
+        return Finding(
+            "membership",
+            Level.WARNING,
+            "This computer has left the network.",
+            "Its home folder can be deleted. To come back, run 'capsa recover' in a new one.",
+        )
     if admitted:
         return Finding("membership", Level.OK, "This home is a member of its network.")
     because = f" ({refusal.rstrip('.')})" if refusal else ""
@@ -244,6 +259,36 @@ def check_holders(distrusted: Sequence[str], *, missed: int) -> list[Finding]:
     return findings
 
 
+def check_floods(slowed: Sequence[str]) -> list[Finding]:
+    """Report members (by name) who ask too much of this node."""
+    if not slowed:
+        return []
+    return [
+        Finding(
+            "floods",
+            Level.WARNING,
+            f"This computer slows down members who ask too much of it: {listed(slowed)}.",
+            "Ask them what their computers do. If it is no mistake, 'capsa revoke NAME' ends their membership, and "
+            "'capsa evict NAME' stores nothing more for them here.",
+        )
+    ]
+
+
+def check_secret(outdated: Sequence[str]) -> list[Finding]:
+    """Report nodes (by name) that cannot take the network's new secret."""
+    if not outdated:
+        return []
+    return [
+        Finding(
+            "secret",
+            Level.WARNING,
+            f"The old secret of the network is still in use, since capsa is too old for a new one on: "
+            f"{listed(outdated)}.",
+            "Update capsa there and start its node. Then run 'capsa rotate --finish'.",
+        )
+    ]
+
+
 def check_failure(failure: str) -> Finding:
     """Check that the disk did not fail under the running node, which then stops writing."""
     if failure:
@@ -251,6 +296,27 @@ def check_failure(failure: str) -> Finding:
             "store", Level.ERROR, failure, "Check the disk, then restart the node. Stored files can still be read."
         )
     return Finding("store", Level.OK, "New files can be stored.")
+
+
+def describe_copies(*, joining: bool, joined: int, now: float) -> str:
+    """Say what became of another copy of this home, if one was in use within the last month; else return nothing."""
+    if joining:
+        return (
+            "Another copy of this home was in use, or an old one was put back. The next 'capsa put' joins what both "
+            "stored. Nothing is lost."
+        )
+    if joined and now - joined < _TOLD_SECONDS:
+        return (
+            "Two copies of this home were in use. Both continued the list of files; they have been joined, and nothing "
+            "is lost."
+        )
+    return ""
+
+
+def check_copies_of_home(*, joining: bool, joined: int, now: float) -> list[Finding]:
+    """Report that this home was in use in two places, for a month after that."""
+    told = describe_copies(joining=joining, joined=joined, now=now)
+    return [Finding("copied", Level.OK, told)] if told else []
 
 
 def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Finding]:
@@ -271,8 +337,8 @@ def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Fi
             Finding(
                 "catalogs",
                 Level.WARNING,
-                f"{count_of(forks, 'device')} signed two different lists of files (catalogs) with the same number.",
-                "A home was copied or restored from an old backup: its owner must make a new one with 'capsa recover'.",
+                f"Two copies of a home were in use, and both added to its list of files ({count_of(forks, 'device')}).",
+                "Its next 'capsa put' joins the lists, so that nothing is lost. Use only one copy from now on.",
             )
         )
     if alarms:
@@ -285,3 +351,30 @@ def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Fi
             )
         )
     return findings
+
+
+def check_flooding(names: Sequence[str]) -> list[Finding]:
+    """Report members who use up the room that all share for saying who is a member."""
+    if not names:
+        return []
+    return [
+        Finding(
+            "flooding",
+            Level.WARNING,
+            f"Very many invites or other statements come from {listed(names)}: nobody else may be able to join soon.",
+            "Look at 'capsa members'. Who leads the network can end this: 'capsa revoke NAME --with-invitees'.",
+        )
+    ]
+
+
+def check_follower(*, leads: bool, members: int, follower: bool) -> list[Finding]:
+    """Remind who leads the network to name somebody who may take over; that needs a third member."""
+    if not leads or follower or members < _MEMBERS_TO_FOLLOW:
+        return []
+    return [
+        Finding(
+            "succession",
+            Level.NOTE,
+            "You lead this network, and nobody may take over when you are gone: name a member with 'capsa succession'.",
+        )
+    ]

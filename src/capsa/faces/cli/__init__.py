@@ -9,7 +9,6 @@ import os
 import sys
 from collections.abc import Coroutine, Sequence
 
-from capsa import __version__
 from capsa.faces.cli.concealing import conceal
 from capsa.faces.cli.exits import Exit, as_capsa_error, exit_of
 from capsa.faces.cli.given import check_stdin, read_keys_as_utf8
@@ -41,8 +40,7 @@ def _run(words: Sequence[str], screen: Screen) -> int:
     try:
         options = parse(words)
     except VersionAsked:
-        screen.result(f"capsa {__version__}")
-        screen.document({"version": __version__})
+        _show_version(screen)
         return Exit.DONE
     except SystemExit as ended:  # after --help
         return Exit.DONE if ended.code in (0, None) else Exit.USAGE
@@ -55,6 +53,23 @@ def _run(words: Sequence[str], screen: Screen) -> int:
 
         code = run(code)
     return code or Exit.DONE
+
+
+def _show_version(screen: Screen) -> None:
+    from capsa.api.builds import this_build  # here, since it is seldom asked for
+
+    build = this_build()
+    screen.result(f"capsa {build.version}")
+    if not screen.json:  # scripts compare the line on stdout as a whole
+        screen.note(build.origin)
+    screen.document(
+        {
+            "version": build.version,
+            "commit": build.commit or None,
+            "changed": build.changed if build.commit else None,
+            "source": build.source or None,
+        }
+    )
 
 
 def _failed(error: BaseException, screen: Screen) -> int:

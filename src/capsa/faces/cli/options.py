@@ -62,11 +62,6 @@ def expanded(text: str) -> str:
     return os.path.expanduser(with_tilde(text))  # noqa: PTH111 - a Path would lose './' and a slash at the end
 
 
-def not_available(what: str) -> UsageError:
-    """Return the error for what this version knows of, and cannot do."""
-    return UsageError(f"{what} is not available in this version.", "'capsa --help' lists the available commands.")
-
-
 def add_common(parser: argparse.ArgumentParser, *, home: object, json: object, quiet: object) -> None:
     """Add what every command has; the values are the defaults."""
     versioned = parser.prog in _VERSIONED

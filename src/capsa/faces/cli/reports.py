@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING, Final
 from capsa.core.caps import format_cap
 from capsa.core.quantities import count_of, show_size
 from capsa.core.times import rfc3339
-from capsa.errors import CapsaError
+from capsa.errors import CapsaError, RefusedError
 from capsa.faces.cli.exits import Exit, exit_of
 from capsa.faces.cli.output import Json, Screen, about, describe, is_terminal, one_line
 from capsa.faces.cli.showing import copies_as_json, show_copies
 
 if TYPE_CHECKING:
     from capsa.api.node_status import AwayLine
+    from capsa.api.snapshots import Snapshot
     from capsa.client.puts.jobs import Preview, Stored
     from capsa.client.puts.walk import Skipped
     from capsa.client.removal import Removed
@@ -105,6 +106,11 @@ class PutReport(Report):
         """Return the exit code: a failure beats missing copies."""
         return super().exit or (Exit.FEWER_COPIES if self._short else Exit.DONE)
 
+    @property
+    def has_news(self) -> bool:
+        """Whether something was stored, or failed."""
+        return self.count > self._files["unchanged"]
+
     def tell(self, stored: Stored, seconds: float) -> None:
         """Tell what became of a file, `seconds` after it was begun."""
         if stored.error is not None:
@@ -174,6 +180,27 @@ class PutReport(Report):
             f"{one_line(removed.key)}: moved to the bin, because a file became a folder or a folder became a file"
         )
         self._binned += 1
+
+    def drop(self, removed: Removed, *, dry_run: bool = False) -> None:
+        """Tell of a file that is no longer at home, and was, or would be, taken out of the view."""
+        if isinstance(removed.error, RefusedError):
+            self._document({"key": removed.key, "retained": True, "gone": True})
+            self._note(removed.error.message)
+        elif removed.error is not None:
+            self.fail(removed.key, removed.error)
+        else:
+            self._document({"key": removed.key, "binned": removed.versions, "gone": True})
+            self._say(f"{one_line(removed.key)}: {'would be ' if dry_run else ''}moved to the bin, no longer at home")
+            self._binned += 1
+
+    def show(self, snapshot: Snapshot) -> None:
+        """Tell of a snapshot that was made."""
+        from capsa.faces.cli.commands.snapshots import snapshot_as_json  # here, since few puts make one
+
+        self._document({"snapshot": snapshot_as_json(snapshot)})
+        lacking = ", incomplete until all copies are made" if snapshot.lacking else ""
+        where = f" of {one_line(snapshot.prefix)}" if snapshot.prefix else ""
+        self._say(f"snapshot{where}: {count_of(snapshot.files, 'file')}, {show_size(snapshot.size)}{lacking}")
 
     def sum_up(self) -> None:
         """Tell of many files in one line, and of what was asked for in vain."""

@@ -116,8 +116,11 @@ def away_as_json(line: AwayLine, now: float) -> Json:
         "name": line.name,
         "seen": rfc3339(now - line.seconds) if line.seconds >= 0 else None,
         "blocks": line.blocks,
+        "away_until": rfc3339(line.until) if line.until else None,
     }
 
 
 def _age(line: AwayLine) -> str:
+    if line.until:
+        return f" until {rfc3339(line.until)[:10]}"
     return f" for {show_age(max(line.seconds, 1.0))}" if line.seconds >= 0 else " since before this node started"

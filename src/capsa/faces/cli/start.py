@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import signal
 import sys
 from argparse import Namespace
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -13,12 +14,13 @@ from typing import TYPE_CHECKING
 from capsa.api.connection import SETTLE_SECONDS, HomeConnection, connect_home, watch_node
 from capsa.errors import HomeInUseError
 from capsa.faces.cli.complaints import Complaints
+from capsa.faces.cli.deadline import EndDeadline
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.keys.passphrases import unlock_of
 from capsa.faces.cli.running import signals_of_end
 
 if TYPE_CHECKING:
-    from capsa.api.nodes import Ready
+    from capsa.api.nodes import Beside, Ready
     from capsa.api.settings import HomeSettings
 
 
@@ -71,18 +73,32 @@ async def run_node(
     ready: Callable[[Ready], None],
     waiting: Callable[[HomeInUseError], None] = lambda _: None,
     *,
+    deadline: EndDeadline | None = None,
+    beside: Sequence[Beside] = (),
     until_exit: bool = False,
 ) -> bool:
     """Run the home's node until SIGTERM, SIGINT, SIGHUP of a terminal that is closed, or the owner's request.
 
-    Return whether it is to start again. With `until_exit`, the home stays locked until the process ends.
+    Return whether it is to start again. The `deadline` begins when it is asked to end. With `until_exit`, the home
+    stays locked until the process ends.
     """
     from capsa.api.nodes import run_home  # here, since a command that finds a node running needs none of it
 
+    def asked(again: bool) -> None:
+        if deadline is not None:
+            deadline.begin(again=again)
+
     Complaints().heed()
-    running = asyncio.ensure_future(run_home(root, settings, ready, waiting, until_exit=until_exit))
+    running = asyncio.ensure_future(
+        run_home(root, settings, ready, waiting, beside=beside, asked=asked, until_exit=until_exit)
+    )
+
+    def end(number: signal.Signals) -> None:
+        asked(again=False)
+        running.cancel(f"{number.name} was received")
+
     for number in signals_of_end():
-        asyncio.get_running_loop().add_signal_handler(number, running.cancel)
+        asyncio.get_running_loop().add_signal_handler(number, end, number)
     with suppress(asyncio.CancelledError):
         return await running
     return False

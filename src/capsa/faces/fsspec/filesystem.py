@@ -17,6 +17,7 @@ from fsspec.spec import AbstractFileSystem
 from fsspec.utils import isfilelike
 
 from capsa.api import Client, File
+from capsa.api.looking_back import When
 from capsa.core.caps import looks_like_cap
 from capsa.core.names import SEPARATOR, spellings
 from capsa.errors import NotFoundError, RefusedError, UsageError
@@ -35,9 +36,15 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
 
     protocol = "capsa"
 
-    def __init__(self, home: str | os.PathLike[str] | None = None, passphrase: Any = None, **options: Any) -> None:
-        """Use a home, as `Client` does; it opens when it is first needed. `options` are those of all file systems."""
+    def __init__(
+        self, home: str | os.PathLike[str] | None = None, passphrase: Any = None, at: When | None = None, **options: Any
+    ) -> None:
+        """Use a home, as `Client` does; it opens when it is first needed. `options` are those of all file systems.
+
+        With `at`, files are as they were at that time, by a snapshot, and cannot be changed.
+        """
         super().__init__(**options)
+        self._at = at
         self._make = partial(Client, home, passphrase=passphrase)
         self._home = self._make()
 
@@ -86,7 +93,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         if (file := self._file(path)) is not None:
             return _info(file)
         with _errors_of_python():
-            if next(self._home.ls(path + SEPARATOR), None) is None:
+            if next(self._home.ls(path + SEPARATOR, at=self._at), None) is None:
                 raise FileNotFoundError(f"Nothing is stored under {path}.")
         return _folder(path)
 
@@ -113,14 +120,14 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     def _file(self, path: str) -> File | None:
         """Return the file of a key without asking other nodes, as `Client.info` does."""
         forms = spellings(path)
-        first = next(self._home.ls(path), None)  # a key comes before all longer ones that begin with it
+        first = next(self._home.ls(path, at=self._at), None)  # a key comes before all longer ones that begin with it
         return first if first is not None and first.key in forms else None
 
     def _below(self, path: str, maxdepth: int | None) -> dict[str, Info]:
         """Return the files and folders in a folder, so many levels deep."""
         found: dict[str, Info] = {}
         above = path.count(SEPARATOR) + 1 if path else 0
-        for file in self._home.ls(path + SEPARATOR if path else ""):
+        for file in self._home.ls(path + SEPARATOR if path else "", at=self._at):
             parts = file.key.split(SEPARATOR)
             deepest = len(parts) if maxdepth is None else above + maxdepth
             for depth in range(above + 1, min(len(parts) - 1, deepest) + 1):
@@ -165,6 +172,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             return self._open_stored(path, options.get("version"))
         if mode not in {"wb", "xb"}:
             raise ValueError(f"Files are opened to read, write or create them, not with mode {mode!r}.")
+        self._check_now(path)
         exclusive = mode == "xb"
         if exclusive:
             self._check_absent(path)
@@ -177,10 +185,14 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
 
     def _open_stored(self, path: str, version: str | int | None) -> io.BufferedReader:
         with _errors_of_python():
-            file = self._home.open(path, version=version)
+            file = self._home.open(path, version=version, at=self._at)
         vars(file)["size"] = file.seek(0, io.SEEK_END)  # fsspec, and programs that use it, look there
         file.seek(0)
         return file
+
+    def _check_now(self, path: str) -> None:
+        if self._at is not None:
+            raise PermissionError(f"{path} is as it was, and cannot be changed. Leave out 'at'.")
 
     def _check_absent(self, path: str) -> None:
         if self.exists(path):
@@ -197,6 +209,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         if os.path.isdir(lpath):  # noqa: PTH112 - fsspec gives a text, or what is like a path
             return
         path = self._strip_protocol(rpath)
+        self._check_now(path)
         exclusive = mode == "create"
         if exclusive:
             self._check_absent(path)
@@ -216,7 +229,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         target = Path(lpath)
         target.parent.mkdir(parents=True, exist_ok=True)
         with _errors_of_python():
-            self._home.get(info["name"], target, overwrite=True, progress=callback.relative_update)
+            self._home.get(info["name"], target, at=self._at, overwrite=True, progress=callback.relative_update)
 
     def cp_file(self, path1: str, path2: str, **options: Any) -> None:
         """Copy a file; its content is not stored twice."""
@@ -242,6 +255,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
                 removed.append(each)
 
     def _rm(self, path: str, *, recursive: bool = False) -> None:
+        self._check_now(path)
         with _errors_of_python():
             self._home.remove(self._strip_protocol(path), recursive=recursive)
 

@@ -11,7 +11,8 @@ from typing import Final, NamedTuple
 
 from capsa.core.relaying import is_relayed
 from capsa.errors import UsageError
-from capsa.net.base import Connection, Transport
+from capsa.net.base import Transport
+from capsa.net.refusing import Refuser
 from capsa.net.tls import TlsFiles
 from capsa.net.transports import grpc, http, iroh, tcp, ws
 from capsa.net.transports.urls import Url, parse_web_address
@@ -81,20 +82,4 @@ def make_transports(tls: TlsFiles, secret: bytes = b"") -> dict[str, Transport]:
 async def try_listening(url: str, tls: TlsFiles) -> None:
     """Listen on a URL for a moment; raises as `Transport.listen`."""
     transport = make_transports(tls)[parse_url(url).scheme]
-    await (await transport.listen(url, _Refuser)).close()
-
-
-class _Refuser:
-    """A receiver that ends its connection."""
-
-    def connected(self, connection: Connection) -> None:
-        connection.abort()
-
-    def get_buffer(self) -> memoryview:
-        return memoryview(bytearray(1))
-
-    def buffer_updated(self, size: int) -> None: ...
-
-    def writable(self) -> None: ...
-
-    def disconnected(self, error: Exception | None) -> None: ...
+    await (await transport.listen(url, Refuser)).close()

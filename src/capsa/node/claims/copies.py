@@ -8,7 +8,7 @@ counted are listed besides (`short`): the node's work, and what `status` counts.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Final
 
@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import ClaimId, NodeId
-from capsa.core.repair import ClaimRange, CopyStatus, HolderStatus, count_copies, worst
+from capsa.core.repair import SILENT, ClaimRange, CopyStatus, HolderStatus, count_copies, worst
 from capsa.node.database import Database, durably
 
 COPIES: Final = """
@@ -258,7 +258,7 @@ class Copies:
             for claim, status in count_copies(asked, there, statuses).items():
                 found[claim] = worst((status, found.get(claim, status)))
             reach = sum(((1 << one.blocks) - 1) << one.first for one in asked)
-            away = (node for node in there if statuses.get(node) is HolderStatus.OFFLINE)
+            away = (node for node in there if statuses.get(node) in SILENT)
             offline.update(node for node in away if there[node] & reach)
         return [found.get(ClaimId(claim)) for claim in claims], offline
 
@@ -293,6 +293,21 @@ class Copies:
     def under_replicated_count(self) -> int:
         """Return how many claims are under-replicated."""
         return int(str(self.database.rows("SELECT count(DISTINCT claim) FROM short")[0][0]))
+
+    def alone_count(self, present: Container[NodeId]) -> int:
+        """Return how many claims have blocks that none of the nodes that are `present` has, as far as is known."""
+        alone = "SELECT claim FROM short WHERE durable<=1 UNION SELECT claim FROM claims WHERE copies=0"
+        found = set(self.database.blobs(alone))
+        absent = [node for node in self.holders() if node not in present]
+        for digest in {part.digest for node in absent for part in self.parts_of(node)}:
+            number, there = self._number(digest), 0
+            for node, bits in self._held(number).items():
+                there |= bits if node in present else 0
+            for one in map(_range, self.database.rows(_CLAIMS_OF, number)):
+                every = ((1 << one.blocks) - 1) << one.first
+                if there & every != every:
+                    found.add(one.claim)
+        return len(found)
 
     def under_replicated_summary(self) -> list[tuple[int, int, int]]:
         """Return (durable, wanted, claims) of at most 64 kinds of under-replicated claims, the worst first."""

@@ -10,12 +10,13 @@ blocks, since their owner wants them; a lost release still ends its claims, sinc
 from __future__ import annotations
 
 from array import array
+from collections.abc import Sequence
 from typing import Final
 
 import apsw
 
 from capsa.core.claims import ClaimPart, ReleaseNote
-from capsa.core.ids import OwnerId
+from capsa.core.ids import ClaimId, OwnerId
 from capsa.core.segments import RecordKind
 from capsa.stores.queries import Place
 from capsa.stores.tables.blocks import Blocks
@@ -36,6 +37,12 @@ _RELEASE: Final = """
 UPDATE items SET released = 1 WHERE owner = ?2 AND released = 0 AND claim IN (SELECT value FROM carray(?1))
     RETURNING item, claim
 """
+_REVIVE: Final = """
+UPDATE items SET released = 0 WHERE owner = ?2 AND released = 1 AND claim IN (SELECT value FROM carray(?1))
+    AND NOT EXISTS (SELECT 1 FROM releases WHERE releases.owner = ?2 AND releases.claim = items.claim)
+    RETURNING item, claim
+"""
+_COVERED: Final = "SELECT DISTINCT number FROM carray(?) AS asked CROSS JOIN cover ON cover.item = asked.value"
 _LOST_AND_SPENT: Final = """
     segment = 0 AND NOT EXISTS (
         SELECT 1 FROM items WHERE items.item >= parts.item AND items.item < parts.item + parts.items
@@ -130,10 +137,28 @@ class Claims:
         self._db.executemany(
             "INSERT OR IGNORE INTO releases VALUES (?, ?, ?)", [(owner, claim, number) for claim in note.claims]
         )
-        released = list(self._db.execute(_RELEASE, (apsw.carray(tuple(note.claims)), owner)))
+        self._end(owner, note.claims)
+        self._tallies.landed(place)
+
+    def end(self, owner: OwnerId, claims: Sequence[ClaimId]) -> None:
+        """Claims of an owner count as released, though no release is here."""
+        self._end(self._owner(owner), claims)
+
+    def _end(self, owner: int, claims: Sequence[ClaimId]) -> None:
+        released = list(self._db.execute(_RELEASE, (apsw.carray(tuple(claims)), owner)))
         self._candidates.add(item for item, _ in released)
         self._tallies.owner(owner).claims -= len({claim for _, claim in released})
-        self._tallies.landed(place)
+
+    def revive(self, owner: OwnerId, claims: Sequence[ClaimId]) -> None:
+        """Those of these claims that no release ends count again, and what they keep leaves the bin."""
+        number = self._owner(owner)
+        revived = list(self._db.execute(_REVIVE, (apsw.carray(tuple(claims)), number)))
+        self._candidates.remove(item for item, _ in revived)
+        self._tallies.owner(number).claims += len({claim for _, claim in revived})
+        covered = (
+            self._db.execute(_COVERED, (apsw.carray(array("q", [item for item, _ in revived])),)) if revived else ()
+        )
+        self._candidates.add_covering(self._blocks.keep(array("q", [row[0] for row in covered])))
 
     def move(self, kind: RecordKind, digest: bytes, old: Place, new: Place) -> None:
         """Point to a new place a part or a release that is still at the old one."""

@@ -24,6 +24,20 @@ SELECT blocks.id FROM carray(?) AS asked CROSS JOIN blocks ON blocks.number = as
     AND EXISTS (SELECT 1 FROM cover CROSS JOIN items USING (item)
                 WHERE cover.number = blocks.number AND retain_until > ?)
 """
+_CLAIMANTS: Final = """
+SELECT id FROM owners WHERE EXISTS (
+    SELECT 1 FROM items WHERE items.owner = owners.owner AND (?1 IS NULL OR items.claim = ?1)) ORDER BY id
+"""
+_OPEN: Final = """
+SELECT DISTINCT claim FROM items WHERE owner = (SELECT owner FROM owners WHERE id = ?1 AND claims > 0)
+    AND claim > ?2 AND released = 0 ORDER BY claim LIMIT ?3
+"""
+_ENDED: Final = """
+SELECT DISTINCT claim FROM items WHERE owner = (SELECT owner FROM owners WHERE id = ?1)
+    AND claim > ?2 AND released = 1 AND NOT EXISTS (
+        SELECT 1 FROM releases WHERE releases.owner = items.owner AND releases.claim = items.claim)
+    ORDER BY claim LIMIT ?3
+"""
 
 
 class Keeping:
@@ -49,3 +63,15 @@ class Keeping:
         rows = self._db.execute(_RETAINED, (apsw.carray(numbers), now)) if numbers else ()
         retained = {row[0] for row in rows}
         return [block for block in blocks if block in retained]
+
+    def claimants(self, claim: ClaimId | None) -> list[OwnerId]:
+        """Return the owners who have claims here, released or not, or who have this one."""
+        return [OwnerId(row[0]) for row in self._db.execute(_CLAIMANTS, (claim,))]
+
+    def open_claims(self, owner: OwnerId, after: bytes, limit: int) -> list[ClaimId]:
+        """Return the next claims of an owner that are not released, in order."""
+        return [ClaimId(row[0]) for row in self._db.execute(_OPEN, (owner, after, limit))]
+
+    def ended_claims(self, owner: OwnerId, after: bytes, limit: int) -> list[ClaimId]:
+        """Return the next claims of an owner that ended, though no release is here, in order."""
+        return [ClaimId(row[0]) for row in self._db.execute(_ENDED, (owner, after, limit))]

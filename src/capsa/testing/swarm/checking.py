@@ -8,8 +8,8 @@ from collections.abc import Collection, Mapping
 from functools import partial
 from typing import Final
 
+from capsa.client.current import Owner
 from capsa.client.recovery import recover
-from capsa.client.snapshot import Owner
 from capsa.core.commands import Copies, CopiesReply
 from capsa.core.ids import BlockId
 from capsa.core.inquiries import Care, CareReply, Holders, HoldersReply, Status, StatusReply
@@ -31,6 +31,7 @@ KNOWING_SECONDS: Final = 120.0
 TASKS_MAX: Final = 60
 """Tasks of an idle node with sessions to eight others."""
 _POLL_SECONDS: Final = 5.0
+_IDLE_LOOKS: Final = 12
 _NEWCOMER: Final = "anew"
 _ASKED_MAX: Final = 1024
 _ASKING_SECONDS: Final = 5.0
@@ -149,11 +150,18 @@ class InvariantChecker:
             await cluster.circle.run(name, partial(self._reads, name))
         if cluster.plan.recovers:
             await self._comes_back()
-        tasks = len(asyncio.all_tasks())
-        if tasks > TASKS_MAX * len(cluster.homes):
-            violated(Invariant.BOUNDED, f"{tasks} tasks for {len(cluster.homes)} idle nodes")
+        await self._idle()
         since_release = asyncio.get_running_loop().time() - cluster.promises.ended_at
         await asyncio.sleep(max(0.0, 3 * HEALED.replicate - since_release))  # nodes are told of releases meanwhile
+
+    async def _idle(self) -> None:
+        """Check that nodes do not accumulate tasks. A liar that floods another node makes many for a moment."""
+        looks, allowed = _IDLE_LOOKS, TASKS_MAX * len(self._cluster.homes)
+        while (tasks := len(asyncio.all_tasks())) > allowed:
+            looks -= 1
+            if not looks:
+                violated(Invariant.BOUNDED, f"{tasks} tasks for {len(self._cluster.homes)} idle nodes")
+            await asyncio.sleep(_POLL_SECONDS)
 
     async def _settle(self) -> None:
         """Wait until every claim has all its copies, and no node has anything left to do."""
@@ -203,7 +211,7 @@ class InvariantChecker:
         """Check that every version of every owner is there and reads back."""
         ledger = self._owners.ledgers[self._cluster.owner_of(name)]
         try:
-            views = await (await desk.files.catalog.snapshot()).look_up_all(ledger.keys)
+            views = await (await desk.files.catalog.contents()).look_up_all(ledger.keys)
             for key, view in views.items():
                 ledger.check(key, [await desk.get(version.cap) for version in view.versions], name)
         except CapsaError as error:
@@ -220,7 +228,7 @@ class InvariantChecker:
             member = circle.members[_NEWCOMER]
             await recover(desk.link, Owner(member.keys, circle.network, member.device.node, self._cluster.plan.copies))
             ledger = self._owners.ledgers[first]
-            views = await (await desk.files.catalog.snapshot()).look_up_all(ledger.keys)
+            views = await (await desk.files.catalog.contents()).look_up_all(ledger.keys)
             for key, view in views.items():
                 ledger.check(key, [await desk.get(version.cap) for version in view.versions], "a new device")
 

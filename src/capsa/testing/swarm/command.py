@@ -7,20 +7,19 @@ import os
 import sys
 from collections.abc import Sequence
 
-from capsa.testing.swarm.campaign import Summary, run_seeds
-from capsa.testing.swarm.life import live
-from capsa.testing.swarm.plans import draw
-from capsa.testing.swarm.reports import format_account, format_plan, format_summary
-from capsa.testing.swarm.shrinking import shrink
+from capsa.testing.swarm.campaign import run_seeds
+from capsa.testing.swarm.reports import format_account, format_summary
+from capsa.testing.swarm.summary import Summary
+from capsa.testing.swarm.workloads import FILES, WORKLOADS
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Return the exit code: 0 if all invariants held."""
     options = _parser().parse_args(arguments)
     if options.replay is not None:
-        return _replay(options.replay, small=options.shrink)
-    summary = Summary()
-    for account in run_seeds(options.seeds, options.jobs):
+        return _replay(options.replay, options.workload, small=options.shrink)
+    summary = Summary(WORKLOADS[options.workload].must_happen)
+    for account in run_seeds(options.seeds, options.jobs, options.workload):
         summary.add(account)
         if account.invariant:
             _say(format_account(account))
@@ -31,13 +30,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return 0 if summary.passed else 1
 
 
-def _replay(seed: int, *, small: bool) -> int:
-    plan = draw(seed)
-    account = live(plan)
+def _replay(seed: int, name: str, *, small: bool) -> int:
+    workload = WORKLOADS[name]
+    plan = workload.draw(seed)
+    account = workload.live(plan)
     if small and account.invariant:
-        plan = shrink(plan, lambda other: live(other).invariant == account.invariant)
-        account = live(plan)
-    for line in format_plan(plan):
+        plan = workload.shrink(plan, lambda other: workload.live(other).invariant == account.invariant)
+        account = workload.live(plan)
+    for line in workload.describe(plan):
         _say(line)
     _say(format_account(account))
     return 1 if account.invariant else 0
@@ -48,6 +48,7 @@ def _parser() -> argparse.ArgumentParser:
     what = parser.add_mutually_exclusive_group(required=True)
     what.add_argument("--seeds", type=_range, metavar="A-B", help="run all of these")
     what.add_argument("--replay", type=int, metavar="N", help="run this one, and tell what happens in it")
+    parser.add_argument("--workload", choices=tuple(WORKLOADS), default=FILES, help="what happens there")
     parser.add_argument("--shrink", action="store_true", help="with --replay: leave out what it fails without")
     parser.add_argument("--first", action="store_true", help="end at the first violation")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes at once")

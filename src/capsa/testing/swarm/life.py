@@ -3,40 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import Counter
 
-from msgspec import Struct
-
+from capsa.testing.swarm.accounts import Account, account_for
 from capsa.testing.swarm.checking import InvariantChecker
-from capsa.testing.swarm.ciphers import watched_ciphers
 from capsa.testing.swarm.cluster import Cluster, Road
 from capsa.testing.swarm.contents import CANARY
 from capsa.testing.swarm.leaving import check_repair
 from capsa.testing.swarm.owners import Owners
 from capsa.testing.swarm.plans import SECONDS, Deed, Plan, Trouble
-from capsa.testing.swarm.sometimes import Reached, listening
+from capsa.testing.swarm.sometimes import Reached
 from capsa.testing.swarm.troubles import befall
-from capsa.testing.swarm.violations import Invariant, ViolationError, violated
-from capsa.testing.world.loop import WorldError
-from capsa.testing.world.world import World, simulate
-
-
-class Account(Struct, frozen=True):
-    """The result of a seed. `invariant` and `found` describe a violation; they are empty if there was none.
-
-    `schedule` is the hash of all events, `cpu_seconds` the time that it took.
-    """
-
-    seed: int
-    schedule: str
-    cpu_seconds: float
-    homes: int
-    deeds: dict[str, int]
-    troubles: dict[str, int]
-    sometimes: dict[str, int]
-    invariant: str = ""
-    found: str = ""
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.world.world import World
 
 
 class Life:
@@ -96,33 +75,8 @@ def _look_for_plaintext(source: str, target: str, data: bytes) -> None:
 
 def live(plan: Plan, road: Road | None = None) -> Account:
     """Live a plan from its beginning to its end. Nodes talk to each other over `road`, if one is given."""
-    reached, troubles, begun = Reached(), Counter[str](), time.process_time()
-    invariant = found = schedule = ""
-    world: World | None = None
 
-    async def main(made: World) -> None:
-        nonlocal world
-        world = made
-        await Life(made, plan, reached, troubles, road).live()
+    async def main(world: World, reached: Reached, troubles: Counter[str]) -> None:
+        await Life(world, plan, reached, troubles, road).live()
 
-    with watched_ciphers(), listening(reached):
-        try:
-            simulate(main, plan.seed)
-        except Exception as error:  # noqa: BLE001 (whatever ends a world is told)
-            cause = _leading(error)
-            invariant = cause.invariant if isinstance(cause, ViolationError) else Invariant.ALIVE
-            told = str(cause) if isinstance(cause, ViolationError | WorldError) else repr(cause)
-            found = "\n".join([told, *getattr(error, "__notes__", ())])
-    if world is not None:
-        schedule = world.trace.digest
-    deeds = Counter(str(deed.does) for deed in plan.deeds)
-    spent = time.process_time() - begun
-    return Account(plan.seed, schedule, spent, len(plan.homes), deeds, troubles, reached.counts, str(invariant), found)
-
-
-def _leading(error: BaseException) -> BaseException:
-    """Return the violation among the errors, else the first error."""
-    if not isinstance(error, BaseExceptionGroup):
-        return error.__cause__ if isinstance(error.__cause__, ViolationError) else error  # met in a callback
-    causes = [_leading(one) for one in error.exceptions]
-    return next((cause for cause in causes if isinstance(cause, ViolationError)), causes[0])
+    return account_for(plan.seed, len(plan.homes), (str(deed.does) for deed in plan.deeds), main)

@@ -106,7 +106,7 @@ class Owners:
 
     async def _get(self, desk: Desk, home: str, key: str) -> None:
         begun = asyncio.get_running_loop().time()
-        view = await (await desk.files.catalog.snapshot()).look_up(key)
+        view = await (await desk.files.catalog.contents()).look_up(key)
         found = None if view.current is None else await desk.get(view.current.cap)
         self._ledger(home).check_read(key, found, begun, home)
         if view.current is not None and self._cluster.is_rare(view.current.cap.root):
@@ -114,7 +114,7 @@ class Owners:
 
     async def _get_range(self, desk: Desk, deed: Deed) -> None:
         """Fetch some bytes from the middle of a stored file."""
-        view = await (await desk.files.catalog.snapshot()).look_up(deed.key)
+        view = await (await desk.files.catalog.contents()).look_up(deed.key)
         if view.current is None:
             return
         root = await desk.reader.open(view.current.cap)

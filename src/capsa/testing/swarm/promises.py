@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from capsa.core.claiming import BATCH_SIZE, Adopt
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.commands import (
     Commit,
@@ -49,18 +50,30 @@ class Promise:
 
 
 class Promises:
-    """Observes all commands of a network. `excused` are hosts whose copies may be missing."""
+    """Observes all commands of a network. `excused` are hosts whose copies may be missing.
+
+    Homes in `restored` were taken back to an earlier state: their heads may go back, and fork.
+    """
 
     def __init__(
-        self, network: NetworkId, hosts: Callable[[], Collection[Host]], excused: Collection[str], platters: Platters
+        self,
+        network: NetworkId,
+        hosts: Callable[[], Collection[Host]],
+        excused: Collection[str],
+        platters: Platters,
+        *,
+        restored: Collection[str] = (),
     ) -> None:
         self._network = network
         self._hosts = hosts
         self._excused = excused
         self._platters = platters
+        self._restored = restored
         self._promises: dict[tuple[ClaimId, bytes], Promise] = {}
         self._released: dict[ClaimId, float] = {}
         self._ended: set[ClaimId] = set()
+        self.batches = set[bytes]()
+        """What the claims of snapshots begin with."""
         self.ended_at = 0.0
         """When a home last received a release, in the loop's time."""
         self._sequences: dict[str, int] = {}
@@ -91,6 +104,10 @@ class Promises:
         """Whether a home has taken a release of it."""
         return claim in self._ended
 
+    def newest_of(self, device: NodeId) -> int:
+        """Return the highest number of a device's heads that its owner ever signed; 0 if there is none."""
+        return max((sequence for signer, sequence in self._heads if signer == device), default=0)
+
     @property
     def blocks(self) -> set[bytes]:
         """Return all blocks that were ever promised."""
@@ -108,20 +125,25 @@ class Promises:
             for release in message.releases:
                 self._release(release)
             head = Head.parse(message.head, self._network)
-            if self._heads.setdefault((head.device, head.sequence), head.digest) != head.digest:
+            known = self._heads.setdefault((head.device, head.sequence), head.digest)
+            if known != head.digest and home not in self._restored:
                 violated(Invariant.HEADS_GROW, f"{home} signed two heads with the number {head.sequence}")
 
     def answered(self, home: str, message: Message, answer: Message) -> None:
         """Take the answer of the home's node."""
         match message, answer:
-            case Commit(), Committed():
+            case Commit() | Adopt(), Committed():
+                if isinstance(message, Adopt):
+                    self.batches |= {
+                        item.claim[:BATCH_SIZE] for item in ClaimPart.parse(message.part, self._network).items
+                    }
                 self._acknowledged(ClaimPart.parse(message.part, self._network), answer.durable)
             case EndClaims(), Done():
                 self._end([message.release])
             case PublishHead(), HeadPublished():
                 self._end(message.releases)
             case _, HeadLockTaken():
-                if answer.sequence <= self._sequences.get(home, 0):
+                if answer.sequence <= self._sequences.get(home, 0) and home not in self._restored:
                     violated(Invariant.HEADS_GROW, f"{home} was given the number {answer.sequence} a second time")
                 self._sequences[home] = answer.sequence
                 self._see(home, answer.heads)
@@ -150,7 +172,7 @@ class Promises:
     def _see(self, home: str, heads: Collection[bytes]) -> None:
         for signed in heads:
             head = Head.parse(signed, self._network)
-            if head.sequence < self._newest.get((home, head.device), 0):
+            if head.sequence < self._newest.get((home, head.device), 0) and home not in self._restored:
                 violated(Invariant.HEADS_GROW, f"{home} went back to head {head.sequence} of {head.device.hex()[:8]}")
             self._newest[home, head.device] = head.sequence
 

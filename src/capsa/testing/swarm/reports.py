@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from capsa.testing.swarm.campaign import Summary
-from capsa.testing.swarm.life import Account
+from capsa.testing.swarm.accounts import Account
 from capsa.testing.swarm.plans import Deed, Plan, Trouble
+from capsa.testing.swarm.summary import Summary
 
 
 def format_plan(plan: Plan) -> Iterator[str]:

@@ -27,13 +27,13 @@ def _once(plan: Plan, fails: Callable[[Plan], bool]) -> Plan:
     quiet = replace(plan, recovers=False, leaves="")
     if plan != quiet and fails(quiet):
         plan = quiet
-    troubles = tuple(_fewest(plan.troubles, lambda some: fails(replace(plan, troubles=tuple(some)))))
-    deeds = tuple(_fewest(plan.deeds, lambda some: fails(replace(plan, troubles=troubles, deeds=tuple(some)))))
+    troubles = tuple(fewest(plan.troubles, lambda some: fails(replace(plan, troubles=tuple(some)))))
+    deeds = tuple(fewest(plan.deeds, lambda some: fails(replace(plan, troubles=troubles, deeds=tuple(some)))))
     return replace(plan, troubles=troubles, deeds=deeds)
 
 
-def _fewest(all_of: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence[T]:
-    """Leave out ever smaller pieces, as long as what is left fails."""
+def fewest(all_of: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence[T]:
+    """Return a part that fails still: ever smaller pieces are left out."""
     size = len(all_of)
     while size:
         start = 0

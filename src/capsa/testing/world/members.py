@@ -13,12 +13,12 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final, Protocol, TypeVar
 
+from capsa.client.current import Owner
 from capsa.client.files import Files
 from capsa.client.gets.reading import Reader
 from capsa.client.link import HomeLink
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job, PutOptions, Stored
-from capsa.client.snapshot import Owner
 from capsa.core.caps import Cap
 from capsa.core.commands import COMMAND_MESSAGES, Greet, Greeted
 from capsa.core.ids import Buffer, NetworkId
@@ -131,7 +131,7 @@ class Desk:
 
     async def get_key(self, key: str) -> bytes | None:
         """Return the content of a key's current version; None if it has none."""
-        view = await (await self.files.catalog.snapshot()).look_up(key)
+        view = await (await self.files.catalog.contents()).look_up(key)
         return None if view.current is None else await self.get(view.current.cap)
 
 
@@ -194,17 +194,21 @@ class Circle:
 
     # --- who is in it
 
-    def invite(self, expires: int = 0) -> tuple[bytes, Ed25519Key]:
-        """Return an invite by the founder, and its one-time key."""
+    def invite(self, expires: int = 0, *, by: str = "") -> tuple[bytes, Ed25519Key]:
+        """Return an invite by the owner of a home, or by the founder, and its one-time key."""
         one_time = Ed25519Key(self._entropy.take(32))
-        founder = self.members[self._founder].keys.signing
-        grant = invite(founder, self._network, one_time=one_time.public, created=int(START), expires=expires)
+        inviter = self.members[by or self._founder].keys.signing
+        grant = invite(inviter, self._network, one_time=one_time.public, created=int(START), expires=expires)
         return encode_signed(grant), one_time
 
-    def newcomer(self, name: str, invitation: tuple[bytes, Ed25519Key], *, via: str) -> Member:
-        """Return a new owner with an invite, who knows one member's address and is not in the circle's list yet."""
+    def newcomer(self, name: str, invitation: tuple[bytes, Ed25519Key], *, via: str, again: str = "") -> Member:
+        """Return a new owner with an invite, who knows one member's address and is not in the circle's list yet.
+
+        Or the owner of the home `again`, who was invited once more.
+        """
         grant, one_time = invitation
         owner, device = self._new_keys()
+        owner = self.members[again].keys if again else owner
         joining = join(one_time, owner.signing, self._network, created=int(START), name=name)
         certificate = certify(owner.signing, device, self._network, created=int(START))
         credentials = (grant, encode_signed(joining), encode_signed(certificate))

@@ -167,7 +167,7 @@ def test_another_file_in_place_is_refused_and_the_rest_comes(network: Network, t
         ("-r", "tree", "--range", "0-1"),
         ("-r", "tree", "--version", "1"),
         ("-r", "tree", "-o", "-"),
-        ("-r", "--cap-file", "x"),
+        ("-r", "tree", "--cap-file", "x"),
         ("file", "--range", "2-1", "-o", "x"),
         ("file", "-o", ""),
         ("-r", "tree", "-o", ""),

@@ -6,14 +6,15 @@ import os
 import platform
 import plistlib
 import shlex
+import zipfile
 from pathlib import Path
 
 import pytest
 
 from capsa.errors import UsageError
 from capsa.faces.cli.demo.processes import NodeProcess
-from capsa.faces.cli.service.homes import service_of
-from capsa.faces.cli.service.unit_files import Service, launchd_plist, systemd_unit
+from capsa.faces.service.homes import service_of
+from capsa.faces.service.unit_files import Service, launchd_plist, systemd_unit
 from tests.faces.cli.inprocess import Capsa
 
 ODD = '/mnt/my "disk" 100%/$HOME ${A}/a\\b'
@@ -40,6 +41,9 @@ bootstrap) echo "state = running" > "$FAKE/state" ;;
 bootout) rm "$FAKE/state" ;;
 esac
 """
+JOURNALCTL = """
+echo "Dec 20 18:00:00 zoes-box python[7]: capsa: The disk is full."
+"""
 
 
 class Managers:
@@ -48,7 +52,8 @@ class Managers:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         (folder / "on-start").touch()
-        for name, does in (("systemctl", SYSTEMCTL), ("loginctl", LOGINCTL), ("launchctl", LAUNCHCTL)):
+        scripts = {"systemctl": SYSTEMCTL, "loginctl": LOGINCTL, "launchctl": LAUNCHCTL, "journalctl": JOURNALCTL}
+        for name, does in scripts.items():
             script = folder / name
             script.write_text(f'#!/bin/sh\necho "{name} $*" >> "$FAKE/calls"\n{does}')
             script.chmod(0o755)
@@ -161,6 +166,12 @@ def test_without_a_service_manager_nothing_is_changed(alone: Capsa, managers: Ma
     assert "ExecStart=" in alone("service", "install", "--print")[1][0]["text"]
 
 
+def test_a_node_that_does_not_start_is_told_with_its_log(alone: Capsa, managers: Managers) -> None:
+    (managers.folder / "on-start").write_text("exit 1")
+    assert alone("service", "install")[0] == 1
+    assert "does not start. See journalctl --user" in alone.stderr
+
+
 def test_a_unit_that_somebody_else_wrote_is_left_alone(alone: Capsa, managers: Managers) -> None:
     file = Path(alone("service", "install", "--print")[1][0]["file"])
     file.parent.mkdir(parents=True)
@@ -209,3 +220,11 @@ def test_the_service_takes_over_from_a_node_in_a_terminal(alone: Capsa, managers
         assert [call.split()[2] for call in managers.calls()] == ["restart"]
     finally:
         assert alone("stop") == (0, [{"stopped": True}])
+
+
+def test_a_bundle_for_who_helps_has_the_log_of_the_service(alone: Capsa, managers: Managers, tmp_path: Path) -> None:
+    assert alone("service", "install")[0] == 0
+    assert alone("support-bundle", "-o", str(tmp_path / "bundle.zip"))[0] == 0
+    with zipfile.ZipFile(tmp_path / "bundle.zip") as bundle:
+        assert bundle.read("log.txt").decode().endswith(" capsa: The disk is full.")
+    assert f"journalctl -n 5000 --user -u {service_of(alone.home).name}" in managers.calls()

@@ -43,11 +43,27 @@ def test_quiet_shares_the_cap_and_says_nothing(network: Network, key: str) -> No
     assert done.stderr == b""
 
 
-def test_only_single_files_are_shared(network: Network, key: str) -> None:
-    folder = key.partition("/")[0]
-    outcome = run(network.ann, "share", folder)
-    assert (outcome.code, outcome.last["error"]["kind"]) == (7, "refused")
-    assert folder in outcome.last["error"]["message"]
+def test_a_folder_is_shared_as_it_is_then(network: Network, tmp_path: Path) -> None:
+    """Its cap shows this folder alone, also after the files were removed or changed."""
+    ann, eve, folder = network.ann, network.home("eve"), f"{tmp_path.name}/photos"
+    for key, content in (("sea", b"the sea"), ("old/land", b"land")):
+        run_well(ann, "put", "-", "--as", f"{folder}/{key}", stdin=content)
+    run_well(ann, "snapshot", tmp_path.name, "--name", tmp_path.name)
+    cap = tmp_path / "cap"
+    cap.write_text(run_well(ann, "share", folder).last["cap"])
+    run_well(ann, "rm", f"{folder}/sea")
+
+    listed = run_well(eve, "ls", "--cap-file", str(cap)).documents
+    assert [line["key"] for line in listed] == ["photos/old/land", "photos/sea"]
+    run_well(eve, "get", "-r", "--cap-file", str(cap), "-o", str(tmp_path / "back"))
+    assert (tmp_path / "back" / "photos" / "sea").read_bytes() == b"the sea"
+    assert run(eve, "get", "--cap-file", str(cap)).code == 2
+
+    # A larger snapshot shows more: of what it had here, one is made that does not.
+    [then] = run_well(ann, "share", f"{folder}/", "--at", tmp_path.name).documents
+    assert [line["key"] for line in run_well(eve, "ls", then["cap"]).documents] == ["photos/old/land", "photos/sea"]
+    [file] = run_well(ann, "share", f"{folder}/old/land").documents
+    assert run(eve, "ls", file["cap"]).code == 7
 
 
 @pytest.mark.parametrize("name", ["share", "history"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from pathlib import Path
 from typing import cast
 
 import pytest
@@ -10,10 +11,11 @@ from msgspec.structs import replace
 
 from capsa.api.node_status import ask_peers, judge_health
 from capsa.client.link import HomeLink
-from capsa.core.inquiries import AwayLine, CareReply, NamedNode, PeerLine, Peers, PeersReply, StatusReply
+from capsa.core.inquiries import AwayLine, CareReply, NamedNode, PeerLine, Peers, PeersReply, SlowedOwner, StatusReply
 from capsa.faces.cli.commands.peers import peer_lines
 from capsa.faces.cli.commands.status import status_lines
 from capsa.faces.cli.drawing.cells import cells
+from tests.faces.cli.inprocess import Capsa
 
 NODE = bytes(range(32))
 ANN = PeerLine(NODE, NODE, "Ann", "", "alive", (), 0, 0, 0.0)
@@ -107,6 +109,13 @@ def test_a_status_tells_of_missing_copies_that_are_made() -> None:
     assert "  distrusts  Ben (aaaqeayeauda)" in lines
 
 
+def test_a_status_names_who_floods_this_node_and_what_to_do() -> None:
+    told = replace(FINE, slowed=(SlowedOwner(NODE, "Ben\n", ("requests",)), SlowedOwner(NODE, "", ("heads",))))
+    [line] = [line for line in status_lines(told, CARED, NODE, "locked", 200) if "slowed" in line]
+    names = "Ben\\x0a, aaaqeayeauda"
+    assert line == f"  slowed     {names}: asks too much of this computer; 'capsa revoke NAME' ends a membership"
+
+
 @dataclass(frozen=True)
 class Amiss:
     changes: dict[str, object]
@@ -128,6 +137,11 @@ class Amiss:
             {"distrusted": (NamedNode(NODE, NODE, "Ben"),)},
             "degraded",
             "copies on 1 node do not count, because blocks keep getting lost there",
+        ),
+        Amiss(
+            {"slowed": (SlowedOwner(NODE, "Ben", ("requests",)),)},
+            "degraded",
+            "1 member asks too much of this computer (see 'capsa doctor')",
         ),
         Amiss({"missed": 2}, "degraded", "another node misses 2 blocks that were stored here: check the disk"),
         Amiss({"damaged": 1}, "degraded", "data on this disk is damaged (1 block)"),
@@ -164,3 +178,10 @@ def test_what_is_amiss_is_told_in_words(amiss: Amiss) -> None:
 )
 def test_how_the_store_is_cared_for(changes: dict[str, object], line: str) -> None:
     assert line in status_lines(FINE, replace(CARED, **changes), NODE, "open", 80)
+
+
+def test_a_home_whose_node_does_not_run_keeps_no_folders(alone: Capsa, tmp_path: Path) -> None:
+    reason = "no node runs, so 1 folder is not kept"
+    assert reason not in alone("status")[1][-1]["reasons"]
+    (alone.home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{tmp_path}"\n')
+    assert reason in alone("status")[1][-1]["reasons"]

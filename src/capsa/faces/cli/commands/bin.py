@@ -91,9 +91,9 @@ async def _list(options: Namespace, screen: Screen) -> None:
     asked = prefix_spellings(options.prefix)
     silent, found = 0, False
     async with at_home(options, keys=True, members=True) as context, gathering(screen):
-        snapshot, now = await context.snapshot(), context.clock.now()
-        prefix = await snapshot.spelling(asked, prefix=True)
-        async for trashed in list_trashed(context.link, snapshot, prefix, now=now):
+        contents, now = await context.contents(), context.clock.now()
+        prefix = await contents.spelling(asked, prefix=True)
+        async for trashed in list_trashed(context.link, contents, prefix, now=now):
             screen.document(_as_json(trashed))
             screen.result(_as_text(trashed, now))
             silent, found = max(silent, trashed.blocks.silent), True

@@ -13,8 +13,8 @@ from capsa.api.connection import HomeConnection
 from capsa.api.finding import find_keys
 from capsa.client.bins.listing import RemovedVersion, State, examine, removed_of
 from capsa.client.bins.restoring import RESTORED_MAX, RestoreRequest
+from capsa.client.current import CurrentContents
 from capsa.client.puts.jobs import Stored
-from capsa.client.snapshot import Snapshot
 from capsa.client.versions import pick_removed
 from capsa.core.caps import looks_like_cap
 from capsa.core.names import Spellings, check_key, spellings, typed_new_key
@@ -103,10 +103,10 @@ class _Found(Struct):
 async def _bring_back(context: HomeConnection, asked: _Asked, report: PutReport, progress: Progress) -> int:
     """Tell of each file what became of it; how many were passed over."""
     asked = await asked.spelt(context)
-    snapshot, restorer = await context.snapshot(), context.files().restorer
+    contents, restorer = await context.contents(), context.files().restorer
     told = passed_over = 0
     await context.files().catalog.release_stale()
-    async for found in _find(context, asked, snapshot):
+    async for found in _find(context, asked, contents):
         passed_over += found.passed_over
         began = time.monotonic()
         if found.returns:
@@ -124,17 +124,17 @@ async def _bring_back(context: HomeConnection, asked: _Asked, report: PutReport,
     return passed_over
 
 
-async def _find(context: HomeConnection, asked: _Asked, snapshot: Snapshot) -> AsyncIterator[_Found]:
+async def _find(context: HomeConnection, asked: _Asked, contents: CurrentContents) -> AsyncIterator[_Found]:
     """Yield what is to be restored, in batches that are recorded together."""
     if asked.selection is None:
         for start in range(0, len(asked.keys), RESTORED_MAX):
-            yield await _of_keys(asked, snapshot, asked.keys[start : start + RESTORED_MAX])
+            yield await _of_keys(asked, contents, asked.keys[start : start + RESTORED_MAX])
         return
     batch: list[RemovedVersion] = []
-    async for view in snapshot.scan_removed(asked.selection.key):
+    async for view in contents.scan_removed(asked.selection.key):
         if view.versions or not _lies_in(view.key, asked.selection):
             continue
-        batch.append(removed_of(view, snapshot)[0])
+        batch.append(removed_of(view, contents)[0])
         if len(batch) == RESTORED_MAX:
             yield await _in_the_bin(context, asked, batch)
             batch = []
@@ -146,8 +146,8 @@ def _lies_in(key: str, selection: Selection) -> bool:
     return key == selection.key or key.startswith(selection.prefix)
 
 
-async def _of_keys(asked: _Asked, snapshot: Snapshot, keys: Sequence[str]) -> _Found:
-    views, found = await snapshot.look_up_all(keys), _Found()
+async def _of_keys(asked: _Asked, contents: CurrentContents, keys: Sequence[str]) -> _Found:
+    views, found = await contents.look_up_all(keys), _Found()
     for key in keys:
         try:
             found.returns.append(RestoreRequest(pick_removed(views[key], asked.version), asked.renamed(key)))

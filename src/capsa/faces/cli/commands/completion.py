@@ -9,7 +9,7 @@ from typing import Final
 
 from capsa.api.homes import Home
 from capsa.api.running_node import link_to_node
-from capsa.client.snapshot import Owner, Snapshot, ask_heads
+from capsa.client.current import CurrentContents, Owner, ask_heads
 from capsa.core.catalog.siblings import Siblings
 from capsa.core.names import check_prefix
 from capsa.errors import CapsaError
@@ -62,10 +62,10 @@ async def _keys(options: Namespace, screen: Screen) -> None:
             given = Namespace(**{**vars(options), "passphrase_file": None, "no_passphrase": True})
             keys = await unlock_of(given)(home, link)
             heads = await ask_heads(link)
-            snapshot = Snapshot(link, Owner(keys, home.network, home.node, 0), heads, {})
-            names = Siblings(snapshot.roots.values(), prefix)
+            contents = CurrentContents(link, Owner(keys, home.network, home.node, 0), heads, {})
+            names = Siblings(contents.roots.values(), prefix)
             for _ in range(_KEYS_MAX):
-                name = await snapshot.drive(names.next_name())
+                name = await contents.drive(names.next_name())
                 if name is None:
                     break
                 if not name.startswith("-"):  # it would be taken for an option

@@ -14,13 +14,14 @@ from msgspec.structs import replace
 
 from capsa.api.connection import HomeConnection
 from capsa.api.finding import find_keys, find_version
+from capsa.client.contents import Contents
 from capsa.client.diskpaths import text_of
 from capsa.client.gets.reading import Reader
 from capsa.client.media import own_name
 from capsa.client.puts.jobs import Progress as Advance
 from capsa.core.caps import Cap, looks_like_cap, parse_cap
 from capsa.core.names import Spellings, spellings
-from capsa.core.pages import Kind, Root
+from capsa.core.pages import MEDIA_TYPE_SNAPSHOT, Kind, Root
 from capsa.core.quantities import show_size
 from capsa.core.ranges import ByteRange, parse_range
 from capsa.core.restore import Selection
@@ -30,6 +31,7 @@ from capsa.faces.cli.commands.get_folder import get_folder
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.given import STDIN, read_text
 from capsa.faces.cli.keys.pasting import read_or_paste
+from capsa.faces.cli.looking_back import add_at, contents_of
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.outlets import Outlet, is_stdout, open_outlet, open_stdout
 from capsa.faces.cli.output import Screen, one_line
@@ -45,6 +47,7 @@ EXPLANATION: Final = (
 EXAMPLES: Final = (
     ("capsa get sea.jpg", "fetch a file into the current folder, under its own name"),
     ("capsa get -r photos -o restored", "fetch a folder, to restored/photos/…"),
+    ("capsa get -r photos --at 'last tuesday'", "fetch a folder as it was then, by its snapshots"),
     ("capsa get --cap-file cap.txt -o sea.jpg", "fetch a file that was shared with you"),
     ("capsa get film.mkv --range 0-1048575 -o -", "write the first MiB to stdout"),
     ("capsa get report.txt --version 1 -o old.txt", "fetch an earlier version, as numbered by 'capsa history'"),
@@ -62,6 +65,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--recursive", "-r", action="store_true", help="fetch everything under PREFIX into a folder")
     parser.add_argument("--all-links", action="store_true", help="with -r, also links that lead out of the folder")
     parser.add_argument("--range", metavar="A-B", help="only these bytes, both included; or A-, or -N for the last N")
+    add_at(parser)
     parser.add_argument("--force", action="store_true", help="overwrite existing files")
     add_keys(parser)
 
@@ -74,8 +78,10 @@ def main(options: Namespace, screen: Screen) -> Coroutine[None, None, int | None
         raise UsageError(f"--json and -o {options.output} both write to stdout.", "Leave out one of them.")
     if options.all_links and not options.recursive:
         raise UsageError("--all-links is for folders.", "Add -r.")
+    if options.at is not None and options.version is not None:
+        raise UsageError("--at and --version both choose a version.", "Leave out one of them.")
     if options.recursive:
-        return get_folder(options, _selection_of(options), screen)
+        return get_folder(options, _folder_of(options), screen)
     return _get(options, _Wanted.of(options), screen)
 
 
@@ -91,22 +97,27 @@ class _Wanted(Struct, frozen=True):
     def of(cls, options: Namespace) -> _Wanted:
         cap = _cap_of(options)
         bytes_ = None if options.range is None else parse_range(options.range)
+        for name in ("version", "at"):
+            if cap is not None and getattr(options, name) is not None:
+                raise UsageError("A cap already stands for one version.", f"Leave out --{name}.")
         if cap is None:
             return cls(None, spellings(options.what), options.version, bytes_)
-        if options.version is not None:
-            raise UsageError("A cap already stands for one version.", "Leave out --version.")
         return cls(cap, None, None, bytes_)
 
-    async def spelt(self, context: HomeConnection) -> _Wanted:
-        """Return the same, with the key as it is stored."""
-        return self if self.key is None else replace(self, key=tuple(await find_keys(context, [self.key])))
+    async def spelt(self, context: HomeConnection, contents: Contents | None) -> _Wanted:
+        """Return the same, with the key as it is stored; in the catalog as it is if `contents` is None."""
+        if self.key is None:
+            return self
+        if contents is not None:
+            return replace(self, key=(await contents.spelling(self.key),))
+        return replace(self, key=tuple(await find_keys(context, [self.key])))
 
-    async def find(self, context: HomeConnection) -> Cap:
-        """Return the cap; `NotFoundError` if the key is not in the catalog."""
+    async def find(self, context: HomeConnection, contents: Contents | None) -> Cap:
+        """Return the cap; `NotFoundError` if the key is not in the contents."""
         if self.cap is not None:
             return self.cap
         assert self.key is not None
-        return (await find_version(context, self.key, self.version)).cap
+        return (await find_version(context, self.key, self.version, contents)).cap
 
     def within(self, root: Root) -> tuple[int, int]:
         """Return where in the file to start and to stop; `UsageError` if it has none of the range."""
@@ -137,26 +148,31 @@ def _goes_to_stdout(options: Namespace) -> bool:
     return options.output is not None and is_stdout(options.output)
 
 
-def _selection_of(options: Namespace) -> Spellings:
-    for name in ("range", "version", "cap_file"):
+def _folder_of(options: Namespace) -> Spellings | Cap:
+    for name in ("range", "version"):
         if getattr(options, name) is not None:
-            raise UsageError(f"--{name.replace('_', '-')} is for one file, and -r for a folder.", "Leave out one.")
-    if options.what is None:
+            raise UsageError(f"--{name} is for one file, and -r for a folder.", "Leave out one.")
+    if options.what is None and options.cap_file is None:
         raise UsageError("No folder was given.", "Give a folder's key, or . for everything.")
     if _goes_to_stdout(options):
         raise UsageError("A folder cannot be written to stdout.", "Name a folder with -o.")
-    if _cap_of(options) is not None:
-        raise UsageError("A cap stands for one file, and -r for a folder.", "Leave out -r.")
-    return Selection.spellings(options.what)
+    if (cap := _cap_of(options)) is None:
+        return Selection.spellings(options.what)
+    if options.at is not None:
+        raise UsageError("A cap already stands for one moment.", "Leave out --at.")
+    return cap
 
 
 async def _get(options: Namespace, wanted: _Wanted, screen: Screen) -> None:
     began = time.monotonic()
     async with at_home(options, keys=wanted.key is not None, members=True) as context:
         reader = context.reader(listed=wanted.key is not None)
-        wanted = await wanted.spelt(context)
-        cap = await wanted.find(context)
+        then = None if options.at is None else await contents_of(options, context, wanted.key or (), screen)
+        wanted = await wanted.spelt(context, then)
+        cap = await wanted.find(context, then)
         root = await reader.open(cap)
+        if wanted.cap is not None and root.media_type == MEDIA_TYPE_SNAPSHOT:
+            raise UsageError("This is the cap of a folder.", "Add -r.")
         start, stop = wanted.within(root)
         with Progress(screen, "get", stop - start, time.monotonic) as progress:
             progress.begin(wanted.key[0] if wanted.key else root.name)

@@ -6,26 +6,37 @@ import time
 from argparse import Namespace
 from pathlib import Path
 
+from capsa.client.contents import Contents
 from capsa.client.diskpaths import text_of
 from capsa.client.gets.restore import Order, Restored, Restorer, selected
+from capsa.client.published import OthersContents, open_shared
+from capsa.core.caps import Cap
 from capsa.core.names import Spellings
 from capsa.core.quantities import show_size
 from capsa.core.restore import Selection
-from capsa.errors import NotFoundError
+from capsa.errors import NotFoundError, RefusedError
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.looking_back import contents_of
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.reports import Report
 from capsa.faces.cli.showing import show_size_of
 from capsa.faces.cli.start import at_home
 
 
-async def get_folder(options: Namespace, asked: Spellings, screen: Screen) -> Exit:
-    """Fetch what the selection names into the folder of `-o`, or here; the exit code."""
+async def get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen) -> Exit:
+    """Fetch what is asked for, or was shared by a cap, into the folder of `-o`, or here; the exit code."""
     began = time.monotonic()
-    async with at_home(options, keys=True, members=True) as context:
-        snapshot = await context.snapshot()
-        selection = Selection(await snapshot.spelling(asked))
+    async with at_home(options, keys=not isinstance(asked, Cap), members=True) as context:
+        contents: Contents
+        if isinstance(asked, Cap):
+            contents = shared = await open_shared(context.link, context.reader(), asked)
+            selection = Selection(shared.path)
+        else:
+            contents = await contents_of(options, context, asked, screen)
+            selection = Selection(await contents.spelling(asked))
+        if options.all_links and isinstance(contents, OthersContents):
+            raise RefusedError("Links in another member's folder may lead anywhere.", "Leave out --all-links.")
         target = Path(options.output or ".")
         with Progress(screen, "get", None, time.monotonic) as progress:
             report = _FolderReport(screen, progress)
@@ -33,7 +44,7 @@ async def get_folder(options: Namespace, asked: Spellings, screen: Screen) -> Ex
             restorer = Restorer(context.link, workers=context.workers)
             progress.begin(selection.key)
             async with progress.watching(context.link, context.home.node):
-                await restorer.restore(lambda: selected(snapshot, selection), order)
+                await restorer.restore(lambda: selected(contents, selection), order)
     if not report.count:
         what = f"Nothing is stored under {selection.key}." if selection.key else "Nothing is stored."
         raise NotFoundError(what, "'capsa ls' lists all files.")

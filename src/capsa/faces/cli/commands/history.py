@@ -36,7 +36,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     """List the versions of a key, newest first."""
     key = spellings(options.key)
     async with at_home(options, keys=True, members=True) as context:
-        view = await find_view(await context.snapshot(), key)
+        view = await find_view(await context.contents(), key)
         found = await find_copies(context.link, view.versions, home=context.home.node)
     for numbered, copies in zip(number_versions(view), found, strict=True):
         current = numbered.version == view.current

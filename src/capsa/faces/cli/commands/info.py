@@ -13,6 +13,7 @@ from capsa.core.ids import format_id
 from capsa.core.names import spellings
 from capsa.core.pages import Kind
 from capsa.core.quantities import count_of, show_size
+from capsa.faces.cli.looking_back import add_at, contents_of
 from capsa.faces.cli.options import add_key
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.showing import (
@@ -29,19 +30,21 @@ from capsa.faces.cli.start import at_home
 EXPLANATION: Final = "Asks every member for proof now. Members that do not answer are not counted."
 EXAMPLES: Final = (
     ("capsa info photos/2024/sea.jpg", "show its size and time, and how many blocks each node has"),
+    ("capsa info report.txt --at 'last tuesday'", "show the version of that day"),
     ("capsa --json info sea.jpg", "the same for a script"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     add_key(parser)
+    add_at(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Show what a file is, and how many of its blocks each node has."""
     key = spellings(options.key)
     async with at_home(options, keys=True, members=True) as context:
-        version = await find_version(context, key)
+        version = await find_version(context, key, contents=await contents_of(options, context, key, screen))
         holdings = await find_holdings(context.link, version.cap)
         copies = count_holdings(version, holdings, home=context.home.node)
         if version.dot.device == context.home.node:

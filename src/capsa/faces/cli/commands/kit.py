@@ -8,36 +8,27 @@ from __future__ import annotations
 import sys
 from argparse import ArgumentParser, Namespace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from capsa.api.keys.kits import make_kit
 from capsa.api.new_files import check_new, write_new_file
-from capsa.client.phrases import phrase_of
-from capsa.core.cards import ContactCard, format_card
+from capsa.core.cards import format_card
 from capsa.core.ids import format_id
-from capsa.core.kit import Kit, format_kit, shorten_card
-from capsa.core.times import rfc3339
+from capsa.core.kit import Kit, format_kit
 from capsa.faces.cli.commands.card import contact_card
-from capsa.faces.cli.commands.kit_page import kit_page
+from capsa.faces.cli.drawing.codes import code_rows
 from capsa.faces.cli.keys.passphrases import reveal_of
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.outlets import is_stdout
 from capsa.faces.cli.output import Screen, is_terminal
 from capsa.faces.cli.start import at_home
-
-if TYPE_CHECKING:
-    import segno
+from capsa.faces.kit_page import card_code, draw_kit
 
 _TEXT: Final = "text"
 _HTML: Final = "html"
 _PAGES: Final = {".html", ".htm"}
-_ERROR_LEVEL: Final = "l"
-"""A sheet of paper that is kept loses little, and a picture of fewer dots is read more surely."""
 _TEXT_CODE_MAX: Final = 666
 """Characters in a code of version 14, the largest (73 dots and a margin) that 80 columns hold: ISO/IEC 18004."""
-_PAGE_CODE_MAX: Final = 1249
-"""Characters in a code of version 20: dots of 0.65 mm on a printed page."""
-_TEXT_MARGIN: Final = 2
-_HALVES: Final = {(0, 0): " ", (1, 0): "▀", (0, 1): "▄", (1, 1): "█"}
 
 EXPLANATION: Final = (
     "Anyone with the kit can read all your files and act as you. Print it, keep it where you keep your passport, "
@@ -69,14 +60,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     async with at_home(options) as context:
         entropy = await reveal(context.home, context.link)
         card = await contact_card(context, screen)
-        made = Kit(
-            owner=context.home.owner,
-            name=context.home.name,
-            network=card.founding.name,
-            made=rfc3339(context.clock.now()).partition("T")[0],
-            words=tuple(phrase_of(entropy).split()),
-            card=card,
-        )
+        made = await make_kit(context, entropy, card)
     if path is None:
         _show(made, form, screen)
         return
@@ -104,25 +88,5 @@ def _show(made: Kit, form: str, screen: Screen) -> None:
 
 def _rendered(made: Kit, form: str) -> str:
     if form == _HTML:
-        drawing = _code(made.card, _PAGE_CODE_MAX).svg_inline(border=4, omitsize=True, dark="#000", light="#fff")
-        return kit_page(made, drawing)
-    return format_kit(made, _blocks(_code(made.card, _TEXT_CODE_MAX)))
-
-
-def _code(card: ContactCard, length_max: int) -> segno.QRCode:
-    """Return the card as a QR code, in upper case, which needs fewer dots and is accepted as well."""
-    import segno
-
-    text = format_card(shorten_card(card, length_max)).upper()
-    return segno.make_qr(text, error=_ERROR_LEVEL, mode="alphanumeric", boost_error=False)
-
-
-def _blocks(code: segno.QRCode) -> str:
-    """Draw a code in half blocks, to be printed dark on light."""
-    rows = [list(row) for row in code.matrix_iter(border=_TEXT_MARGIN)]
-    rows.append([0] * len(rows[0]))
-    pairs = zip(rows[::2], rows[1::2], strict=False)
-    return "\n".join(
-        "".join(_HALVES[bool(one), bool(other)] for one, other in zip(upper, lower, strict=True)).rstrip()
-        for upper, lower in pairs
-    )
+        return draw_kit(made)
+    return format_kit(made, "\n".join(row.rstrip() for row in code_rows(card_code(made.card, _TEXT_CODE_MAX))))

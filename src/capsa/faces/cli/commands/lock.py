@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from argparse import Namespace
+import asyncio
+from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.unlocking import stop_keeping
+from capsa.api.keys.keychain import forget_keys
+from capsa.api.keys.unlocking import stop_keeping
 from capsa.core.keystore import OpenKeystore
 from capsa.faces.cli.keys.passphrases import NO_PASSPHRASE
 from capsa.faces.cli.output import Screen
@@ -17,10 +19,16 @@ EXAMPLES: Final = (
 )
 
 
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--keychain", action="store_true", help="also remove the keys from this computer's keychain")
+
+
 async def main(options: Namespace, screen: Screen) -> None:
     """Let the running node forget the keys."""
     async with at_home(options) as context:
         await stop_keeping(context.link)
+        if options.keychain:
+            await asyncio.to_thread(forget_keys, context.home)
         still_open = isinstance(context.home.keystore(), OpenKeystore)
     screen.document({"unlocked": still_open})
     screen.say(NO_PASSPHRASE if still_open else "The keys are locked.")

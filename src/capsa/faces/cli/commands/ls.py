@@ -5,13 +5,19 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
+from capsa.api.connection import HomeConnection
 from capsa.api.node_status import AwayLine
+from capsa.client.contents import Contents
 from capsa.client.copies import each_copies
-from capsa.core.names import prefix_spellings
+from capsa.core.caps import looks_like_cap, parse_cap
+from capsa.core.names import Spellings, prefix_spellings
 from capsa.core.pages import Kind
 from capsa.core.quantities import count_of
+from capsa.errors import UsageError
 from capsa.faces.cli.gathering import gathering
-from capsa.faces.cli.options import add_keys
+from capsa.faces.cli.given import read_text
+from capsa.faces.cli.looking_back import add_at, contents_of
+from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.showing import (
     copies_as_json,
@@ -27,24 +33,43 @@ EXPLANATION: Final = "PREFIX is the beginning of the keys: photos also finds pho
 EXAMPLES: Final = (
     ("capsa ls", "list all files"),
     ("capsa ls photos/2024/", "list a folder"),
+    ("capsa ls @Ann/films", "list a folder that another member publishes; 'capsa ls @' lists all of these"),
+    ("capsa ls photos --at yesterday", "list a folder as it was then, by its snapshots"),
     ("capsa --json ls | jq -r .key", "print only the keys, for a script"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="the beginning of the keys")
+    parser.add_argument(
+        "prefix", nargs="?", default="", metavar="PREFIX", help="the beginning of the keys, or a folder's cap"
+    )
+    parser.add_argument("--cap-file", type=expanded, metavar="F", help="a file with the cap of a shared folder")
+    add_at(parser)
     add_keys(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
     """List the keys that begin with a prefix, in order."""
-    asked = prefix_spellings(options.prefix)
+    cap = parse_cap(options.prefix) if looks_like_cap(options.prefix) else None
+    if options.cap_file is not None:
+        cap = parse_cap(read_text(options.cap_file))
+    if cap is not None and (options.at is not None or (options.prefix and options.cap_file is not None)):
+        raise UsageError("A cap already stands for one folder, as it was once.", "Leave out the rest.")
+    asked = ("",) if cap is not None else prefix_spellings(options.prefix)
     lacking, away, found = 0, dict[bytes, AwayLine](), False
     async with at_home(options, keys=True) as context:
-        snapshot = await context.snapshot()
-        prefix = await snapshot.spelling(asked, prefix=True)
+        contents: Contents
+        if cap is not None:
+            from capsa.client.published import open_shared  # here and below, since most look at their own files
+
+            contents, prefix = await open_shared(context.link, context.reader(), cap), ""
+        elif options.prefix.startswith("@") and await _show_folders(context, asked, screen):
+            return
+        else:
+            contents = await contents_of(options, context, asked, screen)
+            prefix = await contents.spelling(asked, prefix=True)
         async with gathering(screen):
-            async for copies in each_copies(context.link, snapshot, prefix, home=context.home.node, prove=False):
+            async for copies in each_copies(context.link, contents, prefix, home=context.home.node, prove=False):
                 version, found = copies.version, True
                 lacking += copies.under_replicated
                 away |= {line.node: line for line in copies.away}
@@ -60,3 +85,9 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.note(f"{count_of(lacking, 'file lacks', 'files lack')} copies: 'capsa wait' waits for them.")
     if away:
         screen.note(show_absent_holders(away.values()))
+
+
+async def _show_folders(context: HomeConnection, asked: Spellings, screen: Screen) -> bool:
+    from capsa.faces.cli.published import show_folders
+
+    return await show_folders(context, asked, screen)

@@ -7,8 +7,8 @@ from contextlib import closing
 from typing import Final
 
 from capsa.api.homes import Home
+from capsa.api.keys.unlocking import change_passphrase
 from capsa.api.runtime import ThreadWorkers
-from capsa.api.unlocking import change_passphrase
 from capsa.errors import UsageError
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.keys.passphrases import NO_PASSPHRASE, ask_new, fit, reveal_of

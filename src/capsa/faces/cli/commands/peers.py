@@ -44,6 +44,7 @@ async def main(options: Namespace, screen: Screen) -> None:
             "free": line.free,
             "capacity": line.capacity,
             "seen": rfc3339(now - line.seen_seconds_ago) if line.seen_seconds_ago >= 0 else None,
+            "away_until": rfc3339(line.away_until) if line.away_until else None,
         }
         for line in lines
     ]
@@ -71,6 +72,8 @@ def peer_lines(peers: Sequence[PeerLine], here: bytes, width: int) -> list[str]:
 
 
 def _seen(line: PeerLine) -> str:
+    if line.away_until:
+        return f"away until {rfc3339(line.away_until)[:10]}"
     age = show_age(line.seen_seconds_ago)
     return f"{age} seen" if age == "never" else f"seen {age}{'' if age == 'now' else ' ago'}"
 

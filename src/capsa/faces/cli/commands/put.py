@@ -2,19 +2,32 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from argparse import REMAINDER, ArgumentParser, Namespace
 from collections.abc import Coroutine, Iterator
+from contextlib import suppress
+from dataclasses import replace as with_keys
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
+from capsa.api.connection import HomeConnection
+from capsa.api.keeping.following import follow
+from capsa.api.keeping.settled import SettledSources, check_folder
+from capsa.api.keys.unlocking import are_lent, ask_how_long, unlock_with
+from capsa.api.mirroring import Mirror
 from capsa.api.put_run import Outcome, PutRun
+from capsa.api.put_snapshots import finish_put
 from capsa.api.runtime import SystemClock
 from capsa.api.sources import PutSources, homes_at, is_folder, key_of
 from capsa.client.puts.borders import Borders, made_up_devices
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import Job, Preview, PutOptions, Stored
 from capsa.client.puts.walk import Skipped
+from capsa.client.removal import Removed
+from capsa.core.mirroring import MirrorLimit, parse_mirror_limit
 from capsa.core.names import typed_new_key
 from capsa.core.quantities import means_minutes, parse_retention
 from capsa.core.statements import COPIES_MAX
@@ -27,7 +40,7 @@ from capsa.faces.cli.gathering import gathering
 from capsa.faces.cli.given import STDIN, whole_number
 from capsa.faces.cli.homes import home_root, usual_home
 from capsa.faces.cli.options import TakesCommand, add_keys
-from capsa.faces.cli.output import Screen
+from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.reports import PutReport
 from capsa.faces.cli.start import at_home
 
@@ -47,6 +60,12 @@ EXPLANATION: Final = (
     "--retain takes a duration (12h, 30d, 10y; a year has 365 days) or a day (2036-01-31). Until then the file "
     "cannot be removed, not even by you. Repeating the command can only extend the time, and changes nothing if it "
     "would extend it by less than a hundredth. An interrupted put can leave blocks that stay until that day.\n\n"
+    "--mirror takes out of the current view, as 'capsa rm' does, what is no longer in the folders: only files that "
+    "this computer stored from the same folder, and nothing that is excluded, skipped, unreadable, or on a disk that "
+    "is not mounted. A snapshot is made first. If more than five files and over a tenth of a folder would go, "
+    "nothing is removed, and the exit code is 7. It implies --new-version.\n\n"
+    "--watch implies -r and --new-version, but removes nothing. A file is stored some seconds after its last change. "
+    "To have the node do this without a terminal, name the folder in capsa.toml.\n\n"
     "Exit code 4 means that the file is stored, but in fewer copies than wanted. The node makes the others; 'capsa "
     "wait' waits for them. With --no-wait the command ends before any copy exists on another node: until then, "
     "losing this computer loses the file."
@@ -61,6 +80,8 @@ EXAMPLES: Final = (
     ("tar -c music | capsa put - --as music.tar", "store stdin under this key"),
     ("capsa put -r --exclude '*.tmp' --dry-run .", "show what would be stored from the current folder"),
     ("capsa put sea.jpg --new-version", "store a changed file, and keep the earlier version"),
+    ("capsa put --watch photos", "store a folder, and what changes in it, until Ctrl-C"),
+    ("capsa put -r --mirror photos", "store a folder, and take out of the current view what was deleted in it"),
     ("capsa put -r --retain 10y ledgers", "store a folder that cannot be removed for ten years"),
 )
 
@@ -84,12 +105,21 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--new-version", action="store_true", help="add a version if the key has other content")
     parser.add_argument("--no-wait", action="store_true", help="end when it is stored here; the node makes the copies")
     parser.add_argument("--reread", action="store_true", help="also read files that seem unchanged")
+    parser.add_argument("--snapshot", action="store_true", help="make a snapshot of the folders when all is stored")
+    parser.add_argument("--mirror", action="store_true", help="take out of the view what is no longer in the folders")
+    parser.add_argument("--mirror-max", metavar="N", help="let --mirror remove so many files of a folder, or 30%%")
+    parser.add_argument("--watch", action="store_true", help="go on storing what changes in folders, until Ctrl-C")
     parser.add_argument("--retain", metavar="TIME", help="it cannot be removed for this long, or until this day")
     add_keys(parser)
 
 
 def main(options: Namespace, screen: Screen) -> Coroutine[None, None, Exit]:
     """Store files and folders; one that fails does not stop the rest."""
+    if options.watch:
+        if options.dry_run or options.stdin_from or not all(map(is_folder, options.paths)):
+            raise UsageError("--watch stores folders.", "Give folders, and neither --dry-run nor --stdin-from.")
+        options.recursive = True
+    follows = _mirror_limit(options)
     copies = None if options.copies is None else whole_number(options.copies, "--copies")
     if copies is not None and copies > COPIES_MAX:
         raise UsageError(f"--copies takes at most {COPIES_MAX}.", "Give a smaller number.")
@@ -99,13 +129,26 @@ def main(options: Namespace, screen: Screen) -> Coroutine[None, None, Exit]:
     wish = PutOptions(
         copies,
         private=options.private,
-        new_version=options.new_version,
+        new_version=options.new_version or options.mirror,
         wait=not options.no_wait,
         reread=options.reread,
         retain_until=until,
         retain_slack=slack,
     )
-    return _put(options, _sources(options), wish, screen)
+    if options.watch:
+        return _watch(options, _sources(options), replace(wish, new_version=True), screen)
+    return _put(options, _sources(options), wish, follows, screen)
+
+
+def _mirror_limit(options: Namespace) -> MirrorLimit | None:
+    """Return how much may go with --mirror; None without it."""
+    if options.watch and (options.mirror or options.snapshot):
+        raise UsageError("--watch only stores.", "Keep the folder with capsa.toml to have snapshots, or mirror = true.")
+    if options.mirror_max is not None and not options.mirror:
+        raise UsageError("--mirror-max is for --mirror.", "Add --mirror.")
+    if not options.mirror:
+        return None
+    return MirrorLimit() if options.mirror_max is None else parse_mirror_limit(options.mirror_max)
 
 
 def _sources(options: Namespace) -> PutSources:
@@ -118,7 +161,7 @@ def _sources(options: Namespace) -> PutSources:
     if key is None and (STDIN in paths or options.stdin_from):
         raise UsageError("Data from stdin or from a command needs a key.", "Give the key with --as.")
     if not options.recursive:
-        for name in ("exclude", "one_file_system"):
+        for name in ("exclude", "one_file_system", "mirror", "snapshot"):
             if getattr(options, name):
                 raise UsageError(f"--{name.replace('_', '-')} is for folders.", "Add -r.")
         for path in paths:
@@ -145,32 +188,73 @@ def _streams(options: Namespace, key: str) -> Iterator[Job]:
         yield Job(key, StdinSource, repeatable=False)
 
 
-async def _put(options: Namespace, sources: PutSources, wish: PutOptions, screen: Screen) -> Exit:
+async def _put(
+    options: Namespace, sources: PutSources, wish: PutOptions, follows: MirrorLimit | None, screen: Screen
+) -> Exit:
     async with at_home(options, keys=True, members=True) as context, gathering(screen):
-        with Progress(screen, "put", sources.size, time.monotonic) as progress:
-            report = PutReport(
-                screen,
-                _later(wish, serving=context.facts.serving),
-                many=options.recursive,
-                make_room=progress.clear,
-                clock=time.monotonic,
-                retain_until=wish.retain_until,
-            )
-            work, files = PutRun(sources, wish, begin=progress.begin), context.files()
-            if options.dry_run:
-                async for outcome in work.preview(files):
-                    _tell(outcome, work, report)
-            else:
-                wanted = (context.facts.copies if wish.copies is None else wish.copies) + 1
-                async with progress.watching(context.link, context.home.node, wanted=wanted):
-                    async for outcome in work.put(files, progress):
-                        if isinstance(outcome, Stored):
-                            progress.end()
-                        _tell(outcome, work, report)
+        report, run = await _put_all(context, options, sources, wish, screen)
+        try:
+            if options.dry_run and follows:
+                async for removed in Mirror(context.files(), sources, follows).preview():
+                    report.drop(removed, dry_run=True)
+            elif not options.dry_run and (options.snapshot or follows):
+                unstored = run.origins.unstored
+                async for one in finish_put(context, sources, unstored, snapshot=options.snapshot, mirror=follows):
+                    report.drop(one) if isinstance(one, Removed) else report.show(one)
+        finally:
             report.sum_up()
-            for pattern in sources.exclusions.idle:
-                screen.note(f"--exclude {pattern!r} matched nothing: check how it is written.")
+        for pattern in sources.exclusions.idle:
+            screen.note(f"--exclude {pattern!r} matched nothing: check how it is written.")
     return report.exit
+
+
+async def _put_all(
+    context: HomeConnection, options: Namespace, sources: PutSources, wish: PutOptions, screen: Screen
+) -> tuple[PutReport, PutRun]:
+    with Progress(screen, "put", sources.size, time.monotonic) as progress:
+        report = PutReport(
+            screen,
+            _later(wish, serving=context.facts.serving),
+            many=options.recursive,
+            make_room=progress.clear,
+            clock=time.monotonic,
+            retain_until=wish.retain_until,
+        )
+        work, files = PutRun(sources, wish, begin=progress.begin), context.files()
+        if options.dry_run:
+            async for outcome in work.preview(files):
+                _tell(outcome, work, report)
+        else:
+            wanted = (context.facts.copies if wish.copies is None else wish.copies) + 1
+            async with progress.watching(context.link, context.home.node, wanted=wanted):
+                async for outcome in work.put(files, progress):
+                    if isinstance(outcome, Stored):
+                        progress.end()
+                    _tell(outcome, work, report)
+    return report, work
+
+
+async def _watch(options: Namespace, sources: PutSources, wish: PutOptions, screen: Screen) -> Exit:
+    """Store the folders again whenever they change, until Ctrl-C."""
+
+    async def put(quiet_s: float) -> bool:
+        for folder in sources.paths:
+            check_folder(folder)
+        settled = SettledSources.of(sources, clock=context.clock, quiet_s=quiet_s)
+        opened = await unlock_with(None)(context.home, context.link) if lent else context.opened
+        report, _ = await _put_all(with_keys(context, opened=opened), options, settled, wish, screen)
+        if report.has_news:
+            report.sum_up()
+            screen.flush()
+        return bool(settled.busy)
+
+    with suppress(asyncio.CancelledError):
+        async with at_home(options, keys=True, members=True) as context:
+            # Keys that the node keeps open are taken from it each time, so that 'capsa lock' holds here, too.
+            lent = are_lent(context.home, options.passphrase_file) and await ask_how_long(context.link) > 0
+            screen.note(f"Storing what changes in {', '.join(map(one_line, sources.paths))}, until Ctrl-C.")
+            await follow(sources.paths, [str(context.home.root)], put, screen.complain)
+    return Exit.DONE
 
 
 def _tell(outcome: Outcome | Preview, work: PutRun, report: PutReport) -> None:

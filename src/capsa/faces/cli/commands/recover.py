@@ -29,11 +29,11 @@ from capsa.faces.cli.running import run
 
 EXPLANATION: Final = (
     "This computer becomes another device of the same owner: it can list and fetch all files, and what you store "
-    "here appears on the other devices. Lost devices stay valid, because revoking them is not available yet. If "
-    "fewer than three members answer, very recent files may be missing: repeat the command when more are online."
+    "here appears on the other devices. 'capsa revoke' shuts out a lost one. If fewer than three members answer, "
+    "very recent files may be missing: repeat the command when more are online."
 )
 EXAMPLES: Final = (
-    ("capsa recover --kit kit.txt", "with a recovery kit, which has the words and a card"),
+    ("capsa recover --kit kit.txt --name laptop", "with a recovery kit, which has the words and a card"),
     ("capsa recover --kit kit.txt card.txt", "with another member's card, if the kit's is too old"),
     ("capsa recover --phrase-file words.txt capsa-card:…", "with a card, and the 24 words in a file"),
 )
@@ -49,6 +49,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--phrase-file", type=expanded, metavar="F", help="a file with the 24 words ('-': stdin); default: ask"
     )
+    parser.add_argument("--name", default="", metavar="N", help="a name for this computer, such as laptop")
     add_keys(parser, making=True)
 
 
@@ -58,7 +59,7 @@ def main(options: Namespace, screen: Screen) -> None:
     entropy, card = _given(options, screen)
     known = is_home_of(root, OwnerKeys.from_entropy(entropy), card)
     passphrase = None if known else new_passphrase(options, screen)
-    home, recovered = run(recover_home(root, Newcomer.make("", passphrase, entropy=entropy), card))
+    home, recovered = run(recover_home(root, Newcomer.make(options.name, passphrase, entropy=entropy), card))
     _show(home, recovered, screen)
 
 

@@ -9,8 +9,8 @@ from capsa.api.ending import restart_node
 from capsa.api.settings import read_settings
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.output import Screen
-from capsa.faces.cli.service.homes import installed_service, may_change, restart_service
 from capsa.faces.cli.start import tell_of_silence
+from capsa.faces.service.homes import installed_service, may_change, restart_service
 
 EXPLANATION: Final = (
     "The node ends in order and starts again where it ran, with the options that it was started with, and with what is "
@@ -29,7 +29,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     read_settings(root)  # a node that could not start again is left running
     service = installed_service(root)
     if service is not None and may_change(service):
-        await restart_service(root, service)
+        await restart_service(root, service, tell_of_silence)
     else:
         await restart_node(root, tell_of_silence)
     screen.document({"restarted": True})

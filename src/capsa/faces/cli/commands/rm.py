@@ -10,12 +10,16 @@ from msgspec import Struct
 
 from capsa.api.connection import HomeConnection
 from capsa.api.finding import find_keys
+from capsa.api.shown import Showing, find_showing, ranges_for, take_out
 from capsa.client.removal import Removed
 from capsa.core.caps import looks_like_cap
+from capsa.core.catalog.reading import KeyRange
 from capsa.core.names import Spellings, spellings
 from capsa.core.quantities import count_of, show_size
 from capsa.core.restore import Selection
-from capsa.errors import NotFoundError, UsageError
+from capsa.core.snapshots.moments import show_moment
+from capsa.core.snapshots.record import SHARED
+from capsa.errors import IntegrityError, NotFoundError, UnreachableError, UsageError
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.gathering import gathering
 from capsa.faces.cli.options import add_keys
@@ -35,12 +39,14 @@ EXAMPLES: Final = (
     ("capsa rm report.txt --version 1", "remove one version, as numbered by 'capsa history'"),
     ("capsa rm -r photos/2019", "remove a folder"),
     ("capsa rm -r --dry-run photos", "show what would be removed"),
+    ("capsa rm --from-snapshots diary.txt", "remove a file from all snapshots, too"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("keys", nargs="+", metavar="KEY", help="files to remove; with -r prefixes")
     parser.add_argument("--recursive", "-r", action="store_true", help="remove everything under a prefix")
+    parser.add_argument("--from-snapshots", action="store_true", help="remove them from snapshots, too, for good")
     parser.add_argument("--dry-run", action="store_true", help="show what would be removed, and remove nothing")
     add_keys(parser)
 
@@ -50,9 +56,15 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     asked = _Asked.of(options)
     report = _RemovalReport(screen, asked)
     async with at_home(options, keys=True, members=True) as context, gathering(screen):
+        ranges = ranges_for(await find_keys(context, asked.keys), await find_keys(context, asked.prefixes))
+        shown = await _look_at_snapshots(context, asked, ranges, screen)
         async for removed in asked.carry_out(context):
-            report.tell(removed)
+            if not (isinstance(removed.error, NotFoundError) and asked.from_snapshots and shown.own):
+                report.tell(removed)
+        if asked.from_snapshots and not asked.dry_run and shown.own and report.exit is Exit.DONE:
+            await take_out(context, ranges)
     report.sum_up()
+    _tell_of_snapshots(screen, asked, shown, done=report.exit is Exit.DONE)
     return report.exit
 
 
@@ -63,6 +75,7 @@ class _Asked(Struct, frozen=True):
     prefixes: Sequence[Spellings]
     version: str | None
     dry_run: bool
+    from_snapshots: bool
 
     @classmethod
     def of(cls, options: Namespace) -> _Asked:
@@ -75,9 +88,12 @@ class _Asked(Struct, frozen=True):
             raise UsageError("This is a cap, but a key is needed.", "See 'capsa ls' for the keys.")
         if version is not None and (options.recursive or len(set(typed)) > 1):
             raise UsageError("--version is for one file.", "Remove versions one file at a time.")
+        if version is not None and options.from_snapshots:
+            raise UsageError("--from-snapshots removes all versions.", "Leave out --version.")
+        flags = options.dry_run, options.from_snapshots
         if options.recursive:
-            return cls((), [Selection.spellings(prefix) for prefix in dict.fromkeys(typed)], None, options.dry_run)
-        return cls([spellings(key) for key in typed], (), version, options.dry_run)
+            return cls((), [Selection.spellings(prefix) for prefix in dict.fromkeys(typed)], None, *flags)
+        return cls([spellings(key) for key in typed], (), version, *flags)
 
     async def carry_out(self, context: HomeConnection) -> AsyncIterator[Removed]:
         """Remove the keys, or preview it, and yield each; a prefix without files yields one that failed."""
@@ -95,6 +111,38 @@ class _Asked(Struct, frozen=True):
             act = remover.preview if self.dry_run else remover.remove
             async for removed in act(keys, self.version):
                 yield removed
+
+
+async def _look_at_snapshots(
+    context: HomeConnection, asked: _Asked, ranges: Sequence[KeyRange], screen: Screen
+) -> Showing:
+    """Find the snapshots that show what is to be removed.
+
+    Unless it is to be removed there, too, one that cannot be read stops nothing.
+    """
+    try:
+        return await find_showing(context, ranges)
+    except (IntegrityError, NotFoundError, UnreachableError) as error:
+        if asked.from_snapshots:
+            raise
+        screen.note(f"Snapshots may still show it, but one cannot be read: {error.message}")
+        return Showing([], [])
+
+
+def _tell_of_snapshots(screen: Screen, asked: _Asked, shown: Showing, *, done: bool) -> None:
+    """Say which snapshots show what was removed, or showed it; unless all was `done`, they still do."""
+    for some, where in ((shown.own, ""), (shown.others, " made by another computer")):
+        if not some:
+            continue
+        name = f" {one_line(some[-1].name)!r}" if some[-1].name else ""
+        last = f"{count_of(len(some), 'snapshot')}{where}, the last{name} of {show_moment(some[-1].created)}"
+        if asked.from_snapshots and done and not where:
+            screen.note(f"{'Would be removed' if asked.dry_run else 'Removed'} from {last}.")
+            if not asked.dry_run and any(one.name == SHARED for one in some):
+                screen.note("Others can read folders that you shared with it for seven days more: share these again.")
+        else:
+            hint = "there" if where else "with --from-snapshots"
+            screen.note(f"Still shown by {last}: 'capsa forget' ends that, or 'capsa rm' {hint}.")
 
 
 class _RemovalReport(Report):

@@ -14,8 +14,9 @@ from capsa.faces.cli.commands import up
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.parser import parse
-from capsa.faces.cli.service.homes import check_may_change, installed_service, service_of, start_service
-from capsa.faces.cli.service.managers import manager_of
+from capsa.faces.cli.start import tell_of_silence
+from capsa.faces.service.homes import check_may_change, installed_service, service_of, start_service
+from capsa.faces.service.managers import manager_of
 
 EXPLANATION: Final = (
     "install starts the node now and with the computer, also after it failed. On Linux it is a service of systemd, on "
@@ -69,7 +70,7 @@ async def _install(root: Path, options: Namespace, screen: Screen) -> None:
         return
     check_may_change(system=options.system)
     remark = manager.install()
-    await start_service(root, manager)
+    await start_service(root, manager, tell_of_silence)
     screen.document({"installed": True, "file": str(manager.file)})
     screen.say(f"The node runs as a service, and starts with the computer. Its log: {manager.log}")
     if remark:

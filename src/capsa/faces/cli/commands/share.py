@@ -1,4 +1,4 @@
-"""`share`: the cap of one file."""
+"""`share`: the cap of a file or folder."""
 
 from __future__ import annotations
 
@@ -6,44 +6,56 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.finding import find_view, is_folder
+from capsa.api.snapshots import share_folder
 from capsa.core.caps import format_cap
-from capsa.core.names import spellings
 from capsa.core.pages import Kind
-from capsa.errors import RefusedError
+from capsa.core.restore import Selection
+from capsa.errors import RefusedError, UsageError
+from capsa.faces.cli.looking_back import add_at, contents_then
 from capsa.faces.cli.options import add_key
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
     "A cap is a text that lets any member of this network who has it read this version of this file, and nothing "
-    "else. It cannot be taken back. Send it in a way that others cannot read."
+    "else. It cannot be taken back. Send it in a way that others cannot read.\n\n"
+    "The cap of a folder shows it as it is now. A snapshot is made for that, named 'shared', and keeps these files "
+    "until you forget it. 'capsa publish' lets all members read a folder and its later versions."
 )
 EXAMPLES: Final = (
     ("capsa share photos/sea.jpg > cap.txt", "write the cap of a file to a file"),
+    ("capsa share photos/2024 > cap.txt", "the same for a folder: others read it with 'capsa get -r --cap-file'"),
+    ("capsa share report.txt --at 2026-12-15", "print the cap of the version of that day"),
     ("capsa share sea.jpg | ssh ben capsa get - -o sea.jpg", "send it straight to where it is used"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     add_key(parser)
+    add_at(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Print the cap of a file's current version, and nothing else on stdout: it is to be piped on."""
-    asked = spellings(options.key)
+    """Print the cap of a file's version, or of a folder, and nothing else on stdout: it is to be piped on."""
+    asked = Selection.spellings(options.key)
     async with at_home(options, keys=True) as context:
-        snapshot = await context.snapshot()
-        key = await snapshot.spelling(asked)
-        if await is_folder(snapshot, key):
-            raise _only_files(f"{key} is a folder")
-        version = (await find_view(snapshot, (key,))).versions[0]
-    if version.kind is not Kind.FILE:
-        raise _only_files(f"{key} is a {version.kind.name.lower()}")
-    cap = format_cap(version.cap)
-    screen.document({"key": version.key, "cap": cap})
+        contents = await contents_then("now" if options.at is None else options.at, context, asked, screen)
+        key = await contents.spelling(asked)
+        if not key:
+            raise UsageError("Not everything can be shared at once.", "Name a file or a folder.")
+        folder = await is_folder(contents, key)
+        if folder:
+            cap = await share_folder(context, key, options.at)
+        else:
+            version = (await find_view(contents, (key,))).versions[0]
+            if version.kind is not Kind.FILE:
+                raise RefusedError(
+                    f"{key} is a {version.kind.name.lower()}, and only files and folders can be shared.",
+                    "Share the folder that it is in.",
+                )
+            cap = format_cap(version.cap)
+    screen.document({"key": key, "cap": cap})
     screen.result(cap)
-    screen.note("Any member who has this cap can read this version of the file. It cannot be taken back.")
-
-
-def _only_files(what: str) -> RefusedError:
-    return RefusedError(f"{what}, and only single files can be shared.", "Share each file by itself.")
+    what = "the folder as it was then" if options.at and folder else "the folder as it is now"
+    what = what if folder else "this version of the file"
+    screen.note(f"Any member who has this cap can read {what}. It cannot be taken back.")

@@ -8,10 +8,14 @@ from argparse import Namespace
 from collections.abc import Sequence
 from typing import Final
 
+from capsa.api.health import FileCounter, ask_health
 from capsa.api.homes import Home
-from capsa.api.node_status import NamedNode, NodeCare, NodeStatus, ask_care, ask_status, judge_health
-from capsa.api.unlocking import ask_how_long
+from capsa.api.keeping.status import kept_folders, with_overdue
+from capsa.api.keys.unlocking import ask_how_long
+from capsa.api.node_status import NamedNode, NodeCare, NodeStatus, SlowedOwner, ask_care, ask_status, judge_health
+from capsa.api.results import KeptFolder
 from capsa.client.link import HomeLink
+from capsa.core.diagnosis.network import describe_copies
 from capsa.core.ids import format_id
 from capsa.core.keystore import OpenKeystore
 from capsa.core.quantities import count_of, show_seconds, show_size
@@ -39,7 +43,11 @@ async def main(options: Namespace, screen: Screen) -> None:
         now = context.clock.now()
         home = context.home
         keys = await _show_keys(home, context.link, now)
-    health, reasons = judge_health(told)
+        files = await ask_health(context, FileCounter())
+        kept, overdue = kept_folders(home.root, now)
+        if kept and not told.serving:
+            overdue = [f"no node runs, so {count_of(len(kept), 'folder is', 'folders are')} not kept", *overdue]
+    health, reasons = with_overdue(*judge_health(told), overdue)
     screen.document(
         {
             "node": format_id(home.node),
@@ -50,6 +58,7 @@ async def main(options: Namespace, screen: Screen) -> None:
             "listening": list(told.listening),
             "blocks": told.blocks,
             "bytes": told.size_bytes,
+            "left": told.left,
             "peers": {"alive": told.alive, "suspect": told.suspect, "gone": told.gone},
             "underreplicated": told.underreplicated,
             "repair": {"bytes": told.repair_size, "seconds": told.repair_seconds or None},
@@ -72,17 +81,39 @@ async def main(options: Namespace, screen: Screen) -> None:
             "reasons": reasons,
             "as_of": rfc3339(now),
             "refusing": [_as_json(one) for one in told.refusing],
+            "version": context.facts.version or None,
+            "files": {"safety": files.safety, "sentence": files.sentence},
+            "kept": [_kept_as_json(folder) for folder in kept],
+            "slowed": [
+                {"owner": format_id(one.owner), "name": one.name, "work": list(one.work)} for one in told.slowed
+            ],
+            "copied": {"joining": told.joining, "joined": rfc3339(told.joined) if told.joined else None},
         }
     )
-    screen.result("\n".join(status_lines(told, care, home.node, keys, columns_of(sys.stdout))))
+    width, sentence = columns_of(sys.stdout), safe_line(files.sentence)
+    copied = describe_copies(joining=told.joining, joined=told.joined, now=now)
+    lines = status_lines(told, care, home.node, keys, width, sentence, kept=kept, overdue=overdue, copied=copied)
+    screen.result("\n".join(lines))
     if not told.serving:
         screen.note(NO_NODE)
 
 
-def status_lines(told: NodeStatus, care: NodeCare, node: bytes, keys: str, width: int) -> list[str]:
+def status_lines(
+    told: NodeStatus,
+    care: NodeCare,
+    node: bytes,
+    keys: str,
+    width: int,
+    files: str = "",
+    *,
+    kept: Sequence[KeptFolder] = (),
+    overdue: Sequence[str] = (),
+    copied: str = "",
+) -> list[str]:
     """Format how a node is: in one word, what is wrong, and the figures."""
-    health, reasons = judge_health(told)
+    health, reasons = with_overdue(*judge_health(told), list(overdue))
     facts = (
+        *([("files", files)] if files else []),
         ("node", format_id(node)),
         ("stored", f"{count_of(told.blocks, 'block')}, {show_size(told.size_bytes)}"),
         ("copies", _copies(told)),
@@ -92,9 +123,12 @@ def status_lines(told: NodeStatus, care: NodeCare, node: bytes, keys: str, width
         ("peers", f"{told.alive} alive, {told.suspect} suspect, {told.gone} gone"),
         ("reachable", f"{told.reachable}, from outside" if told.reachable == "yes" else told.reachable),
         ("keys", keys),
+        *(("keeps", _kept(folder)) for folder in kept),
+        *([("copied", copied)] if copied else []),
         ("listens", ", ".join(map(safe_line, told.listening)) or "nowhere"),
         *([("distrusts", _names(told.distrusted))] if told.distrusted else []),
         *([("no room", f"{_names(told.refusing)}: no more space there for your files")] if told.refusing else []),
+        *([("slowed", _slowed(told.slowed))] if told.slowed else []),
         *([("waits for", _outdated(told.outdated))] if told.outdated else []),
     )
     verdict = f"{health}: {'; '.join(reasons)}" if reasons else health
@@ -108,9 +142,34 @@ def _as_json(one: NamedNode) -> dict[str, str]:
     return {"node": format_id(one.node), "owner": format_id(one.owner), "name": one.name}
 
 
+def _kept_as_json(folder: KeptFolder) -> dict[str, object]:
+    return {
+        "folder": folder.folder,
+        "key": folder.key,
+        "last": rfc3339(folder.last.timestamp()) if folder.last else None,
+        "due": rfc3339(folder.due.timestamp()) if folder.due else None,
+        "failed": folder.failed,
+        "problem": folder.problem or None,
+    }
+
+
+def _kept(folder: KeptFolder) -> str:
+    """Say when a folder was stored last."""
+    last = f"stored {rfc3339(folder.last.timestamp())}" if folder.last else "not stored yet"
+    failed = f", but {count_of(folder.failed, 'file')} could not be" if folder.failed else ""
+    return f"{safe_line(folder.folder)}: {last}{failed}"
+
+
 def _names(nodes: Sequence[NamedNode]) -> str:
     shown = [f"{safe_line(one.name) or '-'} ({format_id(one.node)[:12]})" for one in nodes[:_NODES_SHOWN]]
     return f"{', '.join(shown)}{and_more(len(nodes) - len(shown))}"
+
+
+def _slowed(owners: Sequence[SlowedOwner]) -> str:
+    """Name the members who ask too much of this node, and what to do."""
+    shown = [safe_line(one.name) or format_id(one.owner)[:12] for one in owners[:_NODES_SHOWN]]
+    names = f"{', '.join(shown)}{and_more(len(owners) - len(shown))}"
+    return f"{names}: asks too much of this computer; 'capsa revoke NAME' ends a membership"
 
 
 def _outdated(nodes: Sequence[NamedNode]) -> str:

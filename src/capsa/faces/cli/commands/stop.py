@@ -8,11 +8,11 @@ from typing import Final
 from capsa.api.ending import stop_node
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.output import Screen
-from capsa.faces.cli.service.homes import installed_service
 from capsa.faces.cli.start import tell_of_silence
+from capsa.faces.service.homes import installed_service
 
 EXPLANATION: Final = (
-    "The node finishes what it is writing, which takes some seconds at most. The command returns when the home is "
+    "The node finishes what it is writing, for five seconds at most. The command returns when the home is "
     "free. A 'put' or 'get' that is interrupted by this continues when it is run again."
 )
 EXAMPLES: Final = (

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.homes import Home
-from capsa.api.unlocking import OPEN_SECONDS_MAX, keep_open
+from capsa.api.keys.keychain import remember_keys
+from capsa.api.keys.unlocking import OPEN_SECONDS_MAX, keep_open
 from capsa.core.keystore import OpenKeystore
 from capsa.core.quantities import parse_duration, show_seconds
 from capsa.core.times import rfc3339
@@ -19,16 +21,23 @@ from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
     "Commands need no passphrase during that time. The running node keeps the keys in memory only, until the time "
-    f"is up, 'capsa lock', or its end.\n\n{PASSPHRASE}"
+    f"is up, 'capsa lock', or its end.\n\n"
+    "With --keychain they are also stored in the keychain of your desktop (Secret Service, or the Keychain of macOS), "
+    "until 'capsa lock --keychain'. The node takes them from there to store the folders that capsa.toml names; "
+    f"commands still ask for the passphrase.\n\n{PASSPHRASE}"
 )
 EXAMPLES: Final = (
     ("capsa unlock", "keep the keys open for eight hours"),
+    ("capsa unlock --keychain", "let the node store folders whenever you are logged in"),
     ("capsa unlock --for 30m --passphrase-file pass.txt", "for half an hour, with the passphrase in a file"),
 )
 
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--for", dest="time", default="8h", metavar="TIME", help="how long (default 8h)")
+    parser.add_argument(
+        "--keychain", action="store_true", help="also store the keys in this computer's keychain, for folders to keep"
+    )
     add_keys(parser)
 
 
@@ -50,7 +59,11 @@ async def main(options: Namespace, screen: Screen) -> None:
             )
         # The passphrase is wanted even where the node still has the keys: who has none cannot make them stay.
         entropy = await reveal(context.home, None)
+        if options.keychain:
+            await asyncio.to_thread(remember_keys, context.home, entropy)
         kept = await keep_open(context.link, entropy, seconds)
         until = context.clock.now() + kept
     screen.document({"unlocked": True, "until": rfc3339(until)})
     screen.say(f"The keys are unlocked for {show_seconds(kept)}, or until 'capsa lock' runs or the node ends.")
+    if options.keychain:
+        screen.say("The keychain has them until 'capsa lock --keychain'.")

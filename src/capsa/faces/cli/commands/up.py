@@ -3,32 +3,38 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import os
 import shutil
+import socket
 import sys
-from argparse import SUPPRESS, ArgumentParser, Namespace
+from argparse import ArgumentParser, Namespace
+from collections.abc import Callable, Sequence
+from contextlib import closing, nullcontext, suppress
+from functools import partial
 from pathlib import Path
 from typing import Final
 
-from capsa.api.addresses import advertised_addresses, listen_addresses, peer_addresses
+from capsa.api.addresses import NOWHERE, advertised_addresses, listen_addresses, peer_addresses
+from capsa.api.browsers.address import check_http
 from capsa.api.homes import Home
-from capsa.api.nodes import LOCK_SECONDS, Ready, completed
-from capsa.api.settings import HomeSettings, check_relay, write_settings
+from capsa.api.nodes import LOCK_SECONDS, Beside, Ready, completed
+from capsa.api.settings import LOG_FORMATS, HomeSettings, check_relay, write_settings
 from capsa.core.ids import format_id
 from capsa.core.owner_limit import limit_in_bytes, parse_limit
 from capsa.core.quantities import parse_count, parse_rate_limit, parse_size, show_size
 from capsa.core.statements import check_name
-from capsa.errors import CapsaError, UsageError
+from capsa.errors import CapsaError
+from capsa.faces.cli.deadline import EndDeadline
+from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.homes import home_root
-from capsa.faces.cli.options import not_available
+from capsa.faces.cli.logs.starting import end_logging, level_of_environment, start_logging
+from capsa.faces.cli.options import expanded
 from capsa.faces.cli.output import OutputClosedError, Screen, forget
 from capsa.faces.cli.start import run_node
+from capsa.faces.http.server import HttpServer, http_server
 
-_OFF: Final = "off"
 _SIZE_PLAUSIBLE: Final = 10**6
 """Less was probably a number that lacks its unit."""
-_LOG_LEVELS: Final = ("debug", "info", "warning", "error")
 
 EXPLANATION: Final = (
     "It runs until Ctrl-C, 'capsa stop', SIGTERM, or the end of its terminal; with nohup(1) it keeps running then. "
@@ -64,36 +70,87 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--relay", metavar="N", help="connections to pass on between members that cannot reach each other (default: 32)"
     )
-    parser.add_argument("--http", metavar="ADDR|off", help=SUPPRESS)
+    parser.add_argument(
+        "--http", metavar="ADDR|off", help="where browsers and programs find the node (default: 127.0.0.1:4748)"
+    )
+    parser.add_argument("--log", choices=LOG_FORMATS, help="write the log as text, or as one JSON document a line")
+    parser.add_argument(
+        "--log-file", metavar="PATH", help="write a log to this file, too, or none; begin anew at 10 MB"
+    )
 
 
 def main(options: Namespace, screen: Screen) -> None:
     """Run the node until SIGTERM or SIGINT, or until its terminal is closed."""
-    if options.http not in (None, _OFF):
-        raise not_available(f"--http {options.http}")
     given = settings_of(options)
-    _start_logging()
+    level_of_environment()
     root = home_root(options)
     Home.open(root)
+    keep_running(root, given, screen, http_server, again=sys.orig_argv[1:])
+
+
+def keep_running(
+    root: Path,
+    given: HomeSettings,
+    screen: Screen,
+    serve: Callable[[Path, HomeSettings], HttpServer | None],
+    *,
+    beside: Sequence[Beside] = (),
+    again: Sequence[str],
+) -> None:
+    """Run the home's node as `up` does, with the settings `given` now, else those remembered.
+
+    `serve` makes what answers HTTP, and more may run `beside`. `again` are the arguments of Python that start the node
+    once more.
+    """
     remembered = completed(given, root)
+    start_logging(remembered)
+    try:
+        server = serve(root, remembered)
+        with EndDeadline(partial(_end_at_once, again)) as deadline, closing(server) if server else nullcontext():
+            starts_again = _run(root, remembered, screen, deadline, server, beside)
+    finally:
+        end_logging()
+    if starts_again:
+        _start_again(again)
+
+
+def _run(
+    root: Path,
+    remembered: HomeSettings,
+    screen: Screen,
+    deadline: EndDeadline,
+    server: HttpServer | None,
+    beside: Sequence[Beside],
+) -> bool:
+    """Run the node; return whether it is to start again."""
     _note_absurd(remembered, root, screen)
-    if asyncio.run(
+    url = None if server is None else server.url
+    return asyncio.run(
         run_node(
             root,
             remembered,
-            lambda ready: _ready(ready, root, remembered, screen),
+            lambda ready: _ready(ready, root, remembered, screen, url),
             lambda held: screen.note(f"{held.message} Waiting for it to end, {LOCK_SECONDS:g} seconds at most."),
+            deadline=deadline,
+            beside=beside if server is None else (*beside, server.run),
             until_exit=True,
         )
-    ):
-        _start_again()
+    )
 
 
-def _start_again() -> None:
+def _start_again(arguments: Sequence[str]) -> None:
     """Become a new process of the same command: terminal, log and process id stay, but the code may be newer."""
     sys.stdout.flush()
     sys.stderr.flush()
-    os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
+    os.execv(sys.executable, [sys.executable, *arguments])
+
+
+def _end_at_once(arguments: Sequence[str], starts_again: bool) -> None:
+    """End this process, or start it again, without waiting for other threads."""
+    end_logging()
+    if starts_again:
+        _start_again(arguments)
+    os._exit(Exit.DONE)
 
 
 def settings_of(options: Namespace) -> HomeSettings:
@@ -109,7 +166,15 @@ def settings_of(options: Namespace) -> HomeSettings:
         limit_upload=None if options.limit_upload is None else parse_rate_limit(options.limit_upload),
         limit_download=None if options.limit_download is None else parse_rate_limit(options.limit_download),
         lan=None if options.lan is None else options.lan == "on",
+        http=None if options.http is None else check_http(options.http, "--http"),
+        log=options.log,
+        log_file=None if options.log_file is None else _log_file(options.log_file),
     )
+
+
+def _log_file(typed: str) -> str:
+    """Return the absolute path of a log; empty for none."""
+    return "" if typed in {"", NOWHERE} else str(Path(expanded(typed)).absolute())
 
 
 def _note_absurd(options: HomeSettings, root: Path, screen: Screen) -> None:
@@ -132,7 +197,7 @@ def _note_absurd(options: HomeSettings, root: Path, screen: Screen) -> None:
         )
 
 
-def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen) -> None:
+def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen, http: str | None) -> None:
     """Say so; and remember the options now that they have proved to work.
 
     A node that cannot write them down, as on a full disk, serves all the same; and so does one whose output is closed,
@@ -148,17 +213,18 @@ def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen) -> N
     limit = limit_in_bytes(options.owner_limit, options.capacity or 0)
     most = f", up to {show_size(limit)} for each owner" if options.capacity and limit is not None else ""
     try:
-        screen.document({"event": "ready", "node": node, "listen": listen, "http": None, "pid": os.getpid()})
+        screen.document({"event": "ready", "node": node, "listen": listen, "http": http, "pid": os.getpid()})
         screen.say(f"Node {node} is up: {where}, keeps {room} for others{most}.")
+        if http is not None:
+            screen.say(f"Its page is at {http}: 'capsa web' opens it.")
     except (OutputClosedError, OSError):
         forget(sys.stdout)
+    _notify_manager()
 
 
-def _start_logging() -> None:
-    """Log to stderr, from the level that CAPSA_LOG names."""
-    level = os.environ.get("CAPSA_LOG", "").lower() or "warning"
-    if level not in _LOG_LEVELS:
-        raise UsageError(f"CAPSA_LOG cannot be {level!r}.", f"Choose one of {', '.join(_LOG_LEVELS)}.")
-    logging.basicConfig(
-        stream=sys.stderr, level=level.upper(), format="%(asctime)s %(levelname)s %(name)s: %(message)s"
-    )
+def _notify_manager() -> None:
+    """Tell systemd that the service has started, as sd_notify(3) says; others who start nodes set no such variable."""
+    address = os.environ.get("NOTIFY_SOCKET")
+    if address:
+        with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+            manager.sendto(b"READY=1", "\0" + address[1:] if address[0] == "@" else address)

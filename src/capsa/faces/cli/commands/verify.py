@@ -62,7 +62,7 @@ async def check(options: Namespace, screen: Screen, *, deep: bool = False, repai
         async with at_home(options, keys=True, members=True) as context:
             return await verify_copies(
                 context.link,
-                await context.snapshot(),
+                await context.contents(),
                 options.key,
                 deep=deep,
                 repair=repair,

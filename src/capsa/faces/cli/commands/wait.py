@@ -51,8 +51,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
 async def _for_keys(context: HomeConnection, keys: Sequence[Spellings], timeout: int | None, screen: Screen) -> int:
     """Tell of each file as soon as it is complete, and in the end of those that are not; how many these are."""
-    snapshot = await context.snapshot()
-    waiting = [(await find_view(snapshot, key)).versions[0] for key in keys]
+    contents = await context.contents()
+    waiting = [(await find_view(contents, key)).versions[0] for key in keys]
     noted = False
     async for last in looks(timeout):
         found = await find_copies(context.link, waiting, home=context.home.node)
@@ -81,8 +81,8 @@ async def _for_all(context: HomeConnection, timeout: int | None, screen: Screen)
             await _note_lacking(context, max((line.wanted for line in short_lines), default=0), screen)
             noted = True
     short = 0
-    snapshot = await context.snapshot()
-    async for copies in each_copies(context.link, snapshot, home=context.home.node, all_versions=True):
+    contents = await context.contents()
+    async for copies in each_copies(context.link, contents, home=context.home.node, all_versions=True):
         if copies.under_replicated:
             _tell(copies, screen)
             short += 1

@@ -17,11 +17,11 @@ from msgspec.structs import replace
 from capsa.api.homes import Home
 from capsa.api.node_status import ask_transfers
 from capsa.api.running_node import link_to_node
+from capsa.core.meters import Meter
 from capsa.core.quantities import show_size
 from capsa.errors import CapsaError
 from capsa.faces.cli.drawing.bars import bar_lines, show_rate
 from capsa.faces.cli.drawing.cells import cut
-from capsa.faces.cli.drawing.meters import Meter
 from capsa.faces.cli.drawing.style import Column, Paint, Style
 from capsa.faces.cli.drawing.terminal import Region, Terminal
 

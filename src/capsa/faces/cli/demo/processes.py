@@ -139,6 +139,12 @@ class NodeProcess:
         return line
 
     @property
+    def http(self) -> str | None:
+        """Return the address of its page."""
+        found = (self._ready or {}).get("http")
+        return None if found is None else str(found)
+
+    @property
     def pid(self) -> int:
         """Return the process id."""
         return self._process.pid

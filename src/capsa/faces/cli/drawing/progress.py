@@ -15,9 +15,9 @@ from typing import Final, Self
 from capsa.api.node_status import NodeTransfers, PeerLine, ask_peers, ask_transfers
 from capsa.client.link import HomeLink
 from capsa.core.ids import NodeId, format_id
+from capsa.core.meters import Meter
 from capsa.errors import CapsaError, leading
 from capsa.faces.cli.drawing.bars import NodeShare, Transfer, transfer_lines
-from capsa.faces.cli.drawing.meters import Meter
 from capsa.faces.cli.drawing.terminal import Region, Terminal
 from capsa.faces.cli.output import Screen, safe_line
 

@@ -23,9 +23,9 @@ from capsa.api.node_status import (
 )
 from capsa.client.link import HomeLink
 from capsa.core.ids import NodeId, format_id
+from capsa.core.meters import Meter
 from capsa.core.times import rfc3339
 from capsa.errors import DeadlineError
-from capsa.faces.cli.drawing.meters import Meter
 from capsa.faces.cli.output import Json
 from capsa.faces.cli.showing import away_as_json
 

@@ -13,8 +13,8 @@ from msgspec import Struct
 
 from capsa.api import connection
 from capsa.api.homes import Home
+from capsa.api.keys.unlocking import VARIABLE, ask_node, open_sealed
 from capsa.api.runtime import ThreadWorkers
-from capsa.api.unlocking import VARIABLE, ask_node, open_sealed
 from capsa.client.link import HomeLink
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore import OpenKeystore, SealedKeystore

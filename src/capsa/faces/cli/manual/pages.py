@@ -15,7 +15,7 @@ from capsa.faces.cli.manual.syntax import Argument, arguments_of, common_options
 ENVIRONMENT: Final = (
     ("CAPSA_HOME", "The home to use where --home is not given."),
     ("CAPSA_PASSPHRASE", "The passphrase of the owner's keys; empty: they have none."),
-    ("CAPSA_LOG", "How much a node logs to stderr: debug, info, warning or error."),
+    ("CAPSA_LOG", "How much a node logs: debug, info, warning or error."),
     ("CAPSA_DEBUG", "If set, a failed command shows where in capsa it failed."),
     ("HTTPS_PROXY", "The proxy for wss:// and https:// addresses; NO_PROXY names hosts that need none."),
     ("NO_COLOR", "If set, nothing is coloured."),

@@ -1,0 +1,1 @@
+"""What it costs to find a name among all that a catalog ever had: `python -m benchmarks.finding`."""

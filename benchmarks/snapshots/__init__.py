@@ -1,0 +1,1 @@
+"""What snapshots of a large catalog cost: `python -m benchmarks.snapshots`."""

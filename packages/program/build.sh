@@ -1,0 +1,24 @@
+#!/bin/sh
+# Put capsa, Python and all libraries into the folder build/program/capsa. A system needs glibc as new as this one's.
+set -eu
+cd "$(dirname "$0")/../.."
+python=${PYTHON:-/usr/bin/python3}
+
+"$python" -c 'import sysconfig, sys; sys.exit(not sysconfig.get_config_var("Py_ENABLE_SHARED"))' || {
+    echo "$python has no shared library, so it cannot be packed. Name another: make PYTHON=/path/to/python3" >&2
+    exit 1
+}
+[ -x build/program/venv/bin/pip ] || "$python" -m venv --clear build/program/venv
+build/program/venv/bin/pip install --quiet --disable-pip-version-check '.[grpc,iroh,lan,package,ws]'
+build/program/venv/bin/pip install --quiet --disable-pip-version-check --force-reinstall --no-deps . # the newest source
+build/program/venv/bin/pyinstaller --noconfirm --log-level ERROR \
+    --distpath build/program --workpath build/program/work packages/program/capsa.spec
+# Nothing but the program's own start reads these.
+find build/program/capsa -name '*.so*' -exec strip --strip-unneeded {} + 2>/dev/null || true
+# Libraries of the system come with the licences of their packages.
+licences=build/program/capsa/_internal/licences
+mkdir -p "$licences"
+for library in build/program/capsa/_internal/lib*.so*; do
+    package=$(dpkg -S "*/$(basename "$library")" 2>/dev/null | head -n 1 | cut -d : -f 1)
+    [ -z "$package" ] || cp -L "/usr/share/doc/$package/copyright" "$licences/$package"
+done

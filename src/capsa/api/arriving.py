@@ -1,0 +1,108 @@
+"""Bytes that arrive in the event loop, and are stored by a thread that waits for them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import AsyncIterable, AsyncIterator
+from contextlib import asynccontextmanager
+from threading import Condition
+from typing import Final
+
+from capsa.errors import ChangedError
+from capsa.node.runtime import ThreadWorkers
+
+AHEAD_MAX: Final = 4 * 1024 * 1024
+"""Bytes that may have arrived before they are stored."""
+
+
+@asynccontextmanager
+async def arriving(pieces: AsyncIterable[bytes]) -> AsyncIterator[tuple[ArrivingBytes, ThreadWorkers]]:
+    """Give a stream of these bytes, and threads that may wait for it: others' work must not wait for a slow sender.
+
+    What raises in `pieces` is raised by the stream.
+    """
+    stream, workers = ArrivingBytes(), ThreadWorkers()
+    feeding = asyncio.create_task(_feed(stream, pieces))
+    try:
+        yield stream, workers
+    finally:
+        stream.end(ChangedError("The bytes did not arrive to the end.", "Send them again."))
+        feeding.cancel()
+        await asyncio.wait([feeding])
+        workers.close()
+
+
+async def _feed(stream: ArrivingBytes, pieces: AsyncIterable[bytes]) -> None:
+    try:
+        await stream.wanted.wait()  # what is refused for its name need not be sent
+        async for piece in pieces:
+            await stream.add(piece)
+    except Exception as error:  # noqa: BLE001 - it belongs to the reader
+        stream.end(error)
+    else:
+        stream.end()
+
+
+class ArrivingBytes:
+    """A stream that one thread reads, and the event loop fills."""
+
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._room = asyncio.Event()
+        self.wanted = asyncio.Event()
+        """Set when the reader begins."""
+        self._changed = Condition()
+        self._pieces: deque[memoryview] = deque()
+        self._size = 0
+        self._ended = False
+        self._error: Exception | None = None
+
+    async def add(self, piece: bytes) -> None:
+        """Add bytes, and wait while too many are there."""
+        if not piece:
+            return
+        with self._changed:
+            self._pieces.append(memoryview(piece))
+            self._size += len(piece)
+            full = self._size > AHEAD_MAX
+            if full:
+                self._room.clear()
+            self._changed.notify()
+        if full:
+            await self._room.wait()
+
+    def end(self, error: Exception | None = None) -> None:
+        """Let the reader find the end, or this error; a repeat does nothing."""
+        with self._changed:
+            if not self._ended:
+                self._ended, self._error = True, error
+                self._changed.notify()
+
+    def readinto(self, buffer: memoryview) -> int:
+        """Wait for bytes, and move some into the buffer; 0 at the end."""
+        if not self.wanted.is_set():
+            self._loop.call_soon_threadsafe(self.wanted.set)
+        with self._changed:
+            while not (self._pieces or self._ended):
+                self._changed.wait()
+            if self._error is not None:
+                raise self._error
+            count = 0
+            while self._pieces and count < len(buffer):
+                piece = self._pieces.popleft()
+                taken = piece[: len(buffer) - count]
+                buffer[count : count + len(taken)] = taken
+                count += len(taken)
+                if len(taken) < len(piece):
+                    self._pieces.appendleft(piece[len(taken) :])
+            was_full = self._size > AHEAD_MAX
+            self._size -= count
+            if was_full and self._size <= AHEAD_MAX:
+                self._loop.call_soon_threadsafe(self._room.set)
+        return count
+
+    def read(self, size: int, /) -> bytes:
+        """Return up to `size` bytes."""
+        buffer = bytearray(size)
+        return bytes(buffer[: self.readinto(memoryview(buffer))])

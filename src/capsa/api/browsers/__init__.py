@@ -1,0 +1,1 @@
+"""Where a home answers HTTP, and how browsers are let in."""

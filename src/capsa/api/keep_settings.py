@@ -1,0 +1,193 @@
+"""The folders that a node keeps by itself, and what it runs when something is wrong, as `capsa.toml` has them."""
+
+from __future__ import annotations
+
+import difflib
+import re
+from collections.abc import Mapping
+from datetime import time
+from itertools import pairwise
+from pathlib import Path
+from typing import Final
+
+from capsa.client.diskpaths import part_of
+from capsa.core.keeping import DAY, EVERY_SECONDS, FolderRule
+from capsa.core.mirroring import MirrorLimit, parse_mirror_limit
+from capsa.core.names import typed_new_key
+from capsa.core.quantities import parse_duration, show_seconds
+from capsa.core.snapshots.rules import KeepRules, parse_keep_count, parse_keep_within
+from capsa.errors import UsageError
+
+FOLDERS_MAX: Final = 100
+_WORDS_MAX: Final = 64
+_FIELDS: Final = ("folder", "key", "every", "at", "watch", "exclude", "one_file_system", "mirror", "mirror_max")
+_EXAMPLES: Final = {
+    "folder": '"~/Photos"',
+    "key": '"photos"',
+    "every": '"1d"',
+    "at": '"03:00"',
+    "watch": "true",
+    "exclude": '["*.tmp"]',
+    "one_file_system": "true",
+    "mirror": "true",
+    "mirror_max": '"30%"',
+}
+_KEEP_RULES: Final = tuple(f"keep_{name}" for name in KeepRules.__struct_fields__)
+_CLOCK: Final = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])", re.ASCII)
+
+
+def parse_command(value: object, path: Path) -> tuple[str, ...] | None:
+    """Return the words of `on_problem`; `UsageError` if it is no list of words."""
+    if value is None:
+        return None
+    if isinstance(value, list) and not value:
+        return ()
+    words = _texts(value)
+    if words is None or not words[0] or len(words) > _WORDS_MAX:
+        raise UsageError(
+            f"on_problem in {path} is not a command.",
+            'Write it as a list of words: on_problem = ["/home/ann/bin/tell-me", "backup"].',
+        )
+    return words
+
+
+def parse_folders(value: object, path: Path) -> tuple[FolderRule, ...] | None:
+    """Return the folders of the `[[keep]]` tables; `UsageError` if one is invalid, or two keys overlap."""
+    if value is None:
+        return None
+    if not isinstance(value, list) or not all(isinstance(table, dict) for table in value):
+        raise UsageError(
+            f"keep in {path} is not a list of folders.", 'Write [[keep]], and below it folder = "~/Photos".'
+        )
+    if len(value) > FOLDERS_MAX:
+        raise UsageError(f"{path} has more than {FOLDERS_MAX} folders to keep.", "Keep a folder above them.")
+    rules = tuple(_rule(table, path) for table in value)
+    for one, next_one in pairwise(sorted(f"{rule.key}/" for rule in rules)):
+        if next_one.startswith(one):
+            raise UsageError(
+                f"{path} keeps two folders under the key {one[:-1]!r}.", "Give each a key of its own: key = …"
+            )
+    return rules
+
+
+def parse_keep_rules(value: object, path: Path) -> KeepRules | None:
+    """Return which snapshots the `[forget]` table keeps; `UsageError` if it cannot be understood."""
+    if value is None:
+        return None
+    if not isinstance(value, dict):
+        raise UsageError(f"forget in {path} is not a table.", "Write [forget], and below it keep_daily = 30.")
+    rules = {}
+    for name, number in value.items():
+        if name not in _KEEP_RULES:
+            near = difflib.get_close_matches(name, _KEEP_RULES, 1)
+            hint = f"Did you mean {near[0]!r}?" if near else f"It has {', '.join(_KEEP_RULES)}."
+            raise UsageError(f"[forget] in {path} has the unknown rule {name!r}.", hint)
+        parse = parse_keep_within if name == "keep_within" else parse_keep_count
+        example = '"30d"' if name == "keep_within" else "30"
+        if isinstance(number, bool) or not isinstance(number, int | str):
+            raise UsageError(f"{name} in {path} cannot be used.", f"Write it like {name} = {example}.")
+        try:
+            rules[name.removeprefix("keep_")] = parse(str(number))
+        except UsageError as error:
+            hint = error.hint or f"Write it like {name} = {example}."
+            raise UsageError(f"{name} in {path} cannot be used: {error.message}", hint) from None
+    return KeepRules(**rules)
+
+
+def _rule(table: Mapping[str, object], path: Path) -> FolderRule:
+    for name in table:
+        if name not in _FIELDS:
+            near = difflib.get_close_matches(name, _FIELDS, 1)
+            hint = f"Did you mean {near[0]!r}?" if near else f"A folder has {', '.join(_FIELDS)}."
+            raise UsageError(f"[[keep]] in {path} has the unknown setting {name!r}.", f"{hint} Others stand above it.")
+    folder, exclude = table.get("folder"), table.get("exclude", [])
+    if not isinstance(folder, str) or "\0" in folder or not folder.startswith(("/", "~")):
+        raise _error("folder", path)
+    patterns = _texts(exclude)
+    if patterns is None:
+        raise _error("exclude", path)
+    flags = {name: table.get(name, False) for name in ("watch", "one_file_system", "mirror")}
+    for name, flag in flags.items():
+        if not isinstance(flag, bool):
+            raise _error(name, path)
+    if "every" in table and "at" in table:
+        raise UsageError(f"{folder} in {path} has both 'every' and 'at'.", "Leave out one of them.")
+    where = _expanded(folder, path)
+    return FolderRule(
+        str(where),
+        _key(table, where, path),
+        _every(table, path),
+        _at(table, path),
+        flags["watch"] is True,
+        patterns,
+        flags["one_file_system"] is True,
+        "key" in table,
+        _limit(table, path) if flags["mirror"] else None,
+    )
+
+
+def _expanded(folder: str, path: Path) -> Path:
+    try:
+        return Path(folder).expanduser()
+    except RuntimeError:  # no such user
+        raise _error("folder", path) from None
+
+
+def _key(table: Mapping[str, object], folder: Path, path: Path) -> str:
+    key = table.get("key", part_of(folder.name))
+    if not isinstance(key, str) or not key:
+        raise _error("key", path)
+    try:
+        return typed_new_key(key, folder=True)
+    except UsageError as error:
+        raise UsageError(f"key in {path} cannot be used: {error.message}", error.hint) from None
+
+
+def _every(table: Mapping[str, object], path: Path) -> int:
+    every = table.get("every", DAY)
+    if isinstance(every, str):
+        try:
+            every = parse_duration(every)
+        except UsageError:
+            raise _error("every", path) from None
+    if not isinstance(every, int) or isinstance(every, bool):
+        raise _error("every", path)
+    if not EVERY_SECONDS[0] <= every <= EVERY_SECONDS[1]:
+        low, high = map(show_seconds, EVERY_SECONDS)
+        raise UsageError(f"every in {path} is out of range.", f"Give {low} to {high}.")
+    return every
+
+
+def _at(table: Mapping[str, object], path: Path) -> int | None:
+    """Return minutes after midnight."""
+    at = table.get("at")
+    if at is None:
+        return None
+    if isinstance(at, time):  # written without quotes
+        return at.hour * 60 + at.minute
+    found = _CLOCK.fullmatch(at) if isinstance(at, str) else None
+    if found is None:
+        raise _error("at", path)
+    return int(found[1]) * 60 + int(found[2])
+
+
+def _limit(table: Mapping[str, object], path: Path) -> MirrorLimit:
+    most = table.get("mirror_max", "10%")
+    try:
+        if isinstance(most, bool) or not isinstance(most, int | str):
+            raise _error("mirror_max", path)
+        return parse_mirror_limit(str(most))
+    except UsageError:
+        raise _error("mirror_max", path) from None
+
+
+def _texts(value: object) -> tuple[str, ...] | None:
+    """Return a list of texts, which may be passed to a program; None if it is none."""
+    if not isinstance(value, list):
+        return None
+    texts = tuple(text for text in value if isinstance(text, str) and "\0" not in text)
+    return texts if len(texts) == len(value) else None
+
+
+def _error(name: str, path: Path) -> UsageError:
+    return UsageError(f"{name} of a [[keep]] in {path} cannot be used.", f"Write it like {name} = {_EXAMPLES[name]}.")

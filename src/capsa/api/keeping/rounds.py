@@ -1,0 +1,142 @@
+"""Keep one folder once, in a process of its own.
+
+A node must answer while a disk that hangs is looked at, and is to be as small as before when all is stored.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import sys
+import threading
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from capsa.api.connection import HomeConnection, watch_node
+from capsa.api.forgetting import forget_by_rules
+from capsa.api.keeping.finishing import finish_round
+from capsa.api.keeping.settled import SettledSources, check_folder
+from capsa.api.keys.keychain import recall_keys
+from capsa.api.keys.unlocking import unlock_with
+from capsa.api.put_run import PutRun
+from capsa.api.sources import PutSources, homes_at
+from capsa.client.puts.borders import Borders, made_up_devices
+from capsa.client.puts.exclusions import Exclusions
+from capsa.client.puts.jobs import PutOptions, Stored, uncounted
+from capsa.client.removal import Removed
+from capsa.core.keeping import Round, RoundOrder
+from capsa.core.keys import OwnerKeys
+from capsa.core.names import SEPARATOR
+from capsa.errors import CapsaError, ChangedError, LockedError, NoSpaceError, NotFoundError, UsageError
+
+_NICENESS: Final = 10
+_KEYS_LOOKED_AT: Final = 100
+
+
+async def keep_once(order: RoundOrder) -> Round:
+    """Store what is new in a folder; a file that fails does not stop the others."""
+    try:
+        check_folder(order.rule.folder, order.history.files)
+        async with watch_node(Path(order.home)) as locked:
+            connection = replace(locked, opened=await _open_keys(locked))
+            done = await _keep(connection, order)
+            if order.forget and done.snapshot:
+                with suppress(CapsaError):  # the next snapshot is another chance
+                    await forget_by_rules(connection, order.forget, order.rule.key)
+            return done
+    except LockedError:
+        return Round(problem="run 'capsa unlock'", locked=True)
+    except CapsaError as error:
+        return Round(problem=f"{error.message} {error.hint}".strip().rstrip("."))
+
+
+async def _open_keys(connection: HomeConnection) -> OwnerKeys:
+    """Return the owner's keys, from the keychain if nothing else opens them; `LockedError` if that does not either."""
+    try:
+        return await unlock_with(None)(connection.home, connection.link)
+    except LockedError:
+        entropy = await asyncio.to_thread(recall_keys, connection.home)
+        if entropy is None:
+            raise
+        return OwnerKeys.from_entropy(entropy)
+
+
+async def _keep(connection: HomeConnection, order: RoundOrder) -> Round:
+    rule = order.rule
+    if not (order.history.kept or rule.named):
+        await _check_own(connection, rule.key)
+    sources = PutSources(
+        [rule.folder],
+        rule.key,
+        Exclusions(rule.exclude, [rule.folder]),
+        Borders(homes_at(connection.home.root), made_up_devices()),
+        rule.one_file_system,
+    )
+    settled = SettledSources.of(sources, clock=connection.clock, quiet_s=order.quiet_s)
+    run = PutRun(settled, PutOptions(new_version=True, wait=False))
+    files = failed = 0
+    changed = order.history.changed or not order.history.snapshot
+    first: CapsaError | None = None
+    full: CapsaError | None = None
+    async for outcome in run.put(connection.files(), uncounted):
+        if not isinstance(outcome, Stored):
+            changed = changed or isinstance(outcome, Removed)
+            continue
+        if outcome.error is None:
+            files += 1
+            changed = changed or not outcome.unchanged
+        elif isinstance(outcome.error, NoSpaceError):
+            full = outcome.error
+        elif isinstance(outcome.error, ChangedError):
+            settled.busy.add(outcome.key)
+        elif not isinstance(outcome.error, NotFoundError):  # else it was removed meanwhile
+            first = first or outcome.error
+            failed += 1
+    if full is not None:
+        raise full
+    if first is not None and not (files or settled.busy):
+        raise first
+    failure = first.message.rstrip(".") if first else ""
+    left = order.history.kept_back
+    done = Round(files, failed, len(settled.busy), failure=failure, changed=changed, kept_back=left)
+    if not order.snapshot:
+        return done
+    return await finish_round(connection, settled, run.origins.unstored | settled.unsettled, rule.mirror, done)
+
+
+async def _check_own(connection: HomeConnection, key: str) -> None:
+    """Raise if another device of the owner has files there: the two would add versions in turn, without end."""
+    contents, looked_at = await connection.contents(), 0
+    async for view in contents.scan(key + SEPARATOR):
+        if view.versions[0].dot.device != connection.home.node:
+            raise UsageError(
+                f"{key}/ has files of another device of yours.",
+                f'Give this folder a key of its own in capsa.toml, or go on there with key = "{key}".',
+            )
+        looked_at += 1
+        if looked_at == _KEYS_LOOKED_AT:
+            return
+
+
+def main() -> None:
+    """Read a `RoundOrder` from stdin, and write its `Round` to stdout."""
+    order = msgspec.json.decode(sys.stdin.buffer.readline(), type=RoundOrder)
+    threading.Thread(target=_end_with_node, daemon=True).start()
+    os.nice(_NICENESS)
+    done = asyncio.run(keep_once(order))
+    sys.stdout.buffer.write(msgspec.json.encode(done))
+
+
+def _end_with_node() -> None:
+    """End this process when its node does, even if that is killed: the next node begins a round of its own."""
+    while os.read(0, 1):  # not through `sys.stdin`, for which the end of Python would wait
+        pass
+    os._exit(1)
+
+
+if __name__ == "__main__":
+    main()

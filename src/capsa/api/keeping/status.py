@@ -1,0 +1,45 @@
+"""Tell how the folders are that a home's node keeps."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from capsa.api.keeping.records import read_records
+from capsa.api.results import KeptFolder, moment_if
+from capsa.core.keeping import describe_failures, describe_gap, history_of, is_overdue, next_time
+from capsa.errors import CapsaError
+
+
+def kept_folders(root: Path, now: float) -> tuple[list[KeptFolder], list[str]]:
+    """Return the folders that `capsa.toml` names, and in words which are overdue or lack files, and why."""
+    from capsa.api.settings import read_settings  # here, since all clients load this module, and few ask for it
+
+    try:
+        rules = read_settings(root).keep or ()
+    except CapsaError:  # `up` and `doctor` tell of it
+        return [], []
+    if not rules:
+        return [], []
+    histories = read_records(root).folders
+    known = [(rule, history_of(rule, histories, now)) for rule in rules]
+    folders = [
+        KeptFolder(
+            rule.folder,
+            rule.key,
+            moment_if(history.kept),
+            moment_if(next_time(rule, history.kept) if history.kept else 0),
+            history.failed,
+            history.problem,
+        )
+        for rule, history in known
+    ]
+    gaps = [
+        describe_gap(rule, history, now) if is_overdue(rule, history, now) else describe_failures(rule, history)
+        for rule, history in known
+    ]
+    return folders, [gap for gap in gaps if gap]
+
+
+def with_overdue(health: str, reasons: list[str], overdue: list[str]) -> tuple[str, list[str]]:
+    """Return a node's health, and the reasons, with the folders that are overdue."""
+    return ("degraded" if overdue and health == "ok" else health), [*reasons, *overdue]

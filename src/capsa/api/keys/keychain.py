@@ -1,0 +1,93 @@
+"""An owner's keys in the system's keychain, if the owner agreed: the Secret Service on Linux, the Keychain on macOS.
+
+The package `keyring` knows other places, too, some of which are plain files: these are never used.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from importlib import import_module
+from typing import Final, Protocol, TypeAlias
+
+from capsa.core.ids import format_id, from_base32, to_base32
+from capsa.core.keystore import OpenKeystore
+from capsa.errors import CapsaError, RefusedError
+from capsa.node.home import Home
+
+_SERVICE: Final = "capsa"
+_INSTALL: Final = "Install it with: pip install 'capsa[keychain]'"
+
+
+class Keychain(Protocol):
+    """A backend of `keyring`."""
+
+    def get_password(self, service: str, username: str) -> str | None: ...
+    def set_password(self, service: str, username: str, password: str) -> None: ...
+    def delete_password(self, service: str, username: str) -> None: ...
+
+
+FindKeychain: TypeAlias = Callable[[], Keychain]
+
+
+def system_keychain() -> Keychain:
+    """Return the system's keychain; `RefusedError` if there is none."""
+    try:
+        backend = import_module(f"keyring.backends.{'macOS' if sys.platform == 'darwin' else 'SecretService'}")
+    except ImportError:
+        raise RefusedError("The keychain needs the package keyring.", _INSTALL) from None
+    try:
+        backend.Keyring.priority  # noqa: B018 - it raises where the system lacks something
+    except Exception as error:  # noqa: BLE001 - three libraries, each with errors of its own
+        raise RefusedError(
+            f"This session has no keychain: {error}.", "Log in at the desktop, or unlock without --keychain."
+        ) from None
+    keychain: Keychain = backend.Keyring()
+    return keychain
+
+
+def remember_keys(home: Home, entropy: bytes, find: FindKeychain = system_keychain) -> None:
+    """Put the owner's keys into the keychain, which may ask to be unlocked."""
+    with _told():
+        find().set_password(_SERVICE, format_id(home.node), to_base32(entropy))
+
+
+def forget_keys(home: Home, find: FindKeychain = system_keychain) -> None:
+    """Remove the owner's keys from the keychain; a repeat does nothing."""
+    with _told():
+        keychain = find()
+        if keychain.get_password(_SERVICE, format_id(home.node)) is not None:
+            keychain.delete_password(_SERVICE, format_id(home.node))
+
+
+def recall_keys(home: Home, find: FindKeychain = system_keychain) -> bytes | None:
+    """Return the owner's entropy if the keychain has it and is open. It asks for nothing."""
+    try:
+        with _told():
+            if find is system_keychain and not _is_open():
+                return None
+            kept = find().get_password(_SERVICE, format_id(home.node))
+            return None if kept is None else OpenKeystore(from_base32(kept)).reveal(home.owner)
+    except CapsaError:
+        return None
+
+
+def _is_open() -> bool:
+    """Whether reading the keychain shows no window. That of macOS is open while its owner is logged in."""
+    if sys.platform == "darwin":
+        return True
+    storage = import_module("secretstorage")
+    with closing(storage.dbus_init()) as bus:
+        return not storage.get_collection_by_alias(bus, "default").is_locked()
+
+
+@contextmanager
+def _told() -> Iterator[None]:
+    """Raise what goes wrong in the libraries as a `RefusedError`."""
+    try:
+        yield
+    except CapsaError:
+        raise
+    except Exception as error:  # noqa: BLE001 - as above
+        raise RefusedError(f"The keychain refused: {type(error).__name__}.", "Unlock it, then try again.") from None

@@ -1,0 +1,178 @@
+"""An open home, and what its programs do with its node, its keys and its network; `AsyncClient` has its files, too."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, suppress
+from dataclasses import replace
+from types import TracebackType
+from typing import Self, Unpack
+
+from capsa.api import evicting, losing, network
+from capsa.api.absence import Absence, announce
+from capsa.api.connection import SETTLE_SECONDS, HomeConnection, connect_home
+from capsa.api.figures import Figures, ask_figures, check_room, find_failure
+from capsa.api.health import FileCounter, Health, ask_health
+from capsa.api.homes import home_folder
+from capsa.api.keys.kits import make_kit
+from capsa.api.keys.lending import look_at_keys, unlock_home
+from capsa.api.keys.unlocking import Passphrase, are_lent, reveal_with, stop_keeping, unlock_with
+from capsa.api.leaving import Departure, leave
+from capsa.api.members import Member, Revocation, ask_members
+from capsa.api.own_status import Status
+from capsa.api.own_status import ask_status as ask_own_status
+from capsa.api.results import (
+    Balance,
+    Event,
+    EvictedOwner,
+    Invitation,
+    KeysState,
+    Loss,
+    Peer,
+)
+from capsa.api.rotating import Rotation, rotate
+from capsa.api.thefts import RevokeArguments, revoke
+from capsa.api.traffic import Flow, watch_traffic
+from capsa.core.kit import Kit
+from capsa.core.quantities import parse_duration
+from capsa.errors import LockedError, UsageError
+
+
+class OpenHome:
+    """A home that is open for as long as a program uses it: its node, its owner's keys, and its network."""
+
+    def __init__(self, home: str | os.PathLike[str] | None = None, *, passphrase: Passphrase = None) -> None:
+        """Open the home in this folder, by default that of the command line.
+
+        `passphrase` opens the owner's keys, which all but `status` and `peers` need; it may be a function that asks
+        for it. Without one `CAPSA_PASSPHRASE` is used, and keys that `capsa unlock` opened.
+        """
+        self._root = home_folder(home)
+        self._passphrase = passphrase
+        self._unlock = unlock_with(passphrase)
+        self._unlocking = asyncio.Lock()
+        self._stack = AsyncExitStack()
+        self._connection: HomeConnection | None = None
+        self._counter = FileCounter()
+
+    async def __aenter__(self) -> Self:
+        connecting = connect_home(self._root, settle=SETTLE_SECONDS)
+        self._connection = await self._stack.enter_async_context(connecting)
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._connection = None
+        await self._stack.__aexit__(kind, error, trace)
+
+    @property
+    def _open(self) -> HomeConnection:
+        if self._connection is None:
+            raise UsageError("This client is not open.", "Use it in an 'async with' statement.")
+        return self._connection
+
+    async def _unlocked(self) -> HomeConnection:
+        async with self._unlocking:
+            connection, lent = self._open, are_lent(self._open.home, self._passphrase)
+            if connection.opened is None or lent:
+                keys = await self._unlock(connection.home, connection.link)
+                connection = replace(connection, opened=keys, pages={}, snapshots={})
+                self._connection = replace(connection, opened=None, pages={}, snapshots={}) if lent else connection
+            return connection
+
+    # --- the owner's keys
+
+    async def keys(self) -> KeysState:
+        """Return whether the keys have a passphrase, and are open now."""
+        return await look_at_keys(self._open)
+
+    async def unlock(self, passphrase: str, *, time: str = "8h") -> KeysState:
+        """Have the home's running node keep the keys open for its owner's programs, as `capsa unlock` does."""
+        return await unlock_home(self._open, passphrase, time)
+
+    async def kit(self) -> Kit:
+        """Return the recovery words, and what else brings everything back: a secret, to be printed."""
+        return await make_kit(self._open, await reveal_with(self._passphrase)(self._open.home, self._open.link))
+
+    async def lock(self) -> None:
+        """Have the home's node forget the keys."""
+        await stop_keeping(self._open.link)
+
+    # --- the network
+
+    async def status(self) -> Status:
+        """Return the health and the figures of this computer's node."""
+        return await ask_own_status(self._open)
+
+    async def health(self) -> Health:
+        """Return whether the files are safe, in a sentence, with the figures; uncounted while the keys are locked."""
+        connection = self._open
+        with suppress(LockedError):
+            connection = await self._unlocked()
+        return await ask_health(connection, self._counter)
+
+    async def figures(self) -> Figures:
+        """Return the figures of this computer's node for programs that watch it."""
+        return await ask_figures(self._open)
+
+    async def check_room(self, size: int) -> None:
+        """Raise `NoSpaceError` if this computer's disk certainly has no room for a new file of so many bytes."""
+        await check_room(self._open, size)
+
+    async def find_failure(self) -> str:
+        """Return in a sentence why this computer's node cannot serve; nothing if it can."""
+        return await find_failure(self._open)
+
+    async def peers(self) -> list[Peer]:
+        """Return the nodes of the network, this computer's first."""
+        return await network.ask_peers(self._open)
+
+    async def members(self, *, revoked: bool = False) -> list[Member]:
+        """Return the members, each behind its inviter, with their devices; with `revoked`, past ones, too."""
+        return await ask_members(self._open, revoked=revoked)
+
+    async def revoke(self, name: str, **options: Unpack[RevokeArguments]) -> Revocation:
+        """End the membership of an owner, or the access of a device; with `preview`, only return what that does."""
+        return await revoke(await self._unlocked(), name, **options)
+
+    async def balance(self) -> Balance:
+        """Return how much this computer keeps for other owners, and they for it."""
+        return await network.ask_balance(self._open)
+
+    async def what_if(self, *names: str) -> Loss:
+        """Return what losing some nodes for good would do to this owner's files; a name as `losing.predict` says."""
+        return await losing.predict(await self._unlocked(), names)
+
+    async def evict(self, *names: str, undo: bool = False) -> list[EvictedOwner]:
+        """Store nothing more for some owners, and move their files to other nodes; a name as `what_if` takes it."""
+        return await evicting.evict(self._open, names, undo=undo)
+
+    async def away(self, until: str = "", *, back: bool = False) -> Absence:
+        """Announce that this computer is off `until` a day, or `back`; return what is announced."""
+        return await announce(self._open, until, back=back)
+
+    async def leave(self, *, now: bool = False) -> AsyncIterator[Departure]:
+        """Take this computer out of the network once others have all copies, or `now`; yield how far that is."""
+        async for departure in leave(await self._unlocked(), now=now):
+            yield departure
+
+    async def events(self, *, interval: float = 1.0, begin: bool = False) -> AsyncIterator[Event]:
+        """Report what changes from now on, looking every `interval` seconds; to `begin`, tell the health as it is."""
+        async for event in network.watch(self._open, interval, begin=begin):
+            yield event
+
+    async def traffic(self, *, interval: float = 1.0) -> AsyncIterator[tuple[Flow, ...]]:
+        """Report what flows to and from other nodes whenever that changes, looking every `interval` seconds."""
+        async for flows in watch_traffic(self._open, interval):
+            yield flows
+
+    async def rotate(self, *, finish: bool = False) -> Rotation:
+        """Give the network a new secret; or `finish` that, which shuts out nodes that cannot take it."""
+        return await rotate(await self._unlocked(), finish=finish)
+
+    async def invite(self, *, expires: str = "48h") -> Invitation:
+        """Make an invite for one person, which is good for that long."""
+        return (await network.make_invite(await self._unlocked(), parse_duration(expires)))[0]

@@ -1,0 +1,61 @@
+"""Let other members see later versions of published folders: after each change of the catalog, whatever made it."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Final
+
+from capsa.errors import CapsaError
+
+if TYPE_CHECKING:
+    from capsa.client.recording import Recorder
+
+PAUSE_SECONDS: Final = 5.0
+"""Between two renewals by a program that goes on changing the catalog."""
+_END_SECONDS: Final = 60.0
+"""How long a command may take for the last one: the next change makes up for what is left."""
+_log = logging.getLogger(__name__)
+
+
+class Renewals:
+    """Renews what a home publishes while a program is connected to it."""
+
+    def __init__(self, renew: Callable[[Recorder], Awaitable[None]]) -> None:
+        self._renew = renew
+        self._recorder: Recorder | None = None
+        """That of the last change that others do not see yet. It has the owner's keys."""
+        self._changed = asyncio.Event()
+        self._turn = asyncio.Lock()
+
+    def recorded(self, recorder: Recorder) -> None:
+        """The catalog has changed."""
+        self._recorder = recorder
+        self._changed.set()
+
+    async def run(self) -> None:
+        """Renew from time to time, until cancelled."""
+        while True:
+            await self._changed.wait()
+            await asyncio.sleep(PAUSE_SECONDS)
+            await self._catch_up()
+
+    async def finish(self) -> None:
+        """Renew what is left, now that the program is done."""
+        try:
+            async with asyncio.timeout(_END_SECONDS):
+                await self._catch_up()
+        except TimeoutError:
+            _log.warning("published folders are not up to date yet: the next change renews them")
+
+    async def _catch_up(self) -> None:
+        async with self._turn:
+            recorder, self._recorder = self._recorder, None
+            self._changed.clear()
+            if recorder is None:
+                return
+            try:
+                await self._renew(recorder)
+            except CapsaError as error:
+                _log.warning("published folders are not up to date yet: %s", error.message)

@@ -1,0 +1,138 @@
+"""Read what a catalog says at one moment, or what a snapshot shows: fetch its pages, and decrypt them."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterable, Mapping
+from typing import Final, TypeVar
+
+from capsa.client.link import HomeLink
+from capsa.core.catalog.pages import Inner, Page, PageRef, Steps, open_page
+from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.survey import KeyStatus, survey
+from capsa.core.catalog.view import KeyView, UnionCursor, look_up, look_up_all
+from capsa.core.ids import BlockId, NodeId
+from capsa.core.names import SEPARATOR, Spellings, usual
+
+PAGES_CACHED_MAX: Final = 128
+"""In memory, a page takes up to ten times its encoded 64 KiB."""
+PAGES_LASTING_MAX: Final = 16
+"""Pages that a program keeps between its looks at the catalog: so many hold some thousand files."""
+
+T = TypeVar("T")
+
+
+class Contents:
+    """What the union of some trees of entries holds. Pages that were read are cached."""
+
+    def __init__(
+        self,
+        link: HomeLink,
+        roots: Mapping[NodeId, PageRef | None],
+        pages: dict[BlockId, Page] | None = None,
+        lasting: dict[BlockId, Page] | None = None,
+        made: Mapping[BlockId, bytes] | None = None,
+    ) -> None:
+        """Read the trees that begin at `roots`, by the devices that wrote them. Blocks in `made` are stored nowhere.
+
+        `lasting` are the last few pages that were read for earlier contents, and those that are read from now on.
+        """
+        self._link = link
+        self._pages = {} if pages is None else pages
+        self._lasting = {} if lasting is None else lasting
+        self._made = made or {}
+        self.roots = dict(roots)
+
+    async def drive(self, steps: Steps[T]) -> T:
+        """Run a generator of `capsa.core.catalog`, and fetch the pages that it asks for."""
+        try:
+            wanted = next(steps)
+            while True:
+                wanted = steps.send(await self._page(wanted))
+        except StopIteration as stop:
+            result: T = stop.value
+            return result
+
+    async def _page(self, ref: PageRef) -> Page:
+        if ref.id not in self._pages:
+            page = self._lasting.pop(ref.id, None)
+            if page is None:
+                # Keep pages of the owner's other devices at home, so that the catalog can be read offline.
+                block = self._made.get(ref.id) or await self._link.fetch(ref.id, keep=True)
+                page = self._opened(open_page(ref, block))
+            _remember(self._lasting, ref.id, page, PAGES_LASTING_MAX)
+            _remember(self._pages, ref.id, page, PAGES_CACHED_MAX)
+        return self._pages[ref.id]
+
+    def _opened(self, page: Page) -> Page:
+        """Return a page as it is to be read."""
+        return page
+
+    async def pages(self) -> AsyncIterator[tuple[NodeId, PageRef]]:
+        """Yield all pages of the catalog, each with the device that stored it."""
+        for device, root in self.roots.items():
+            ahead = [] if root is None else [(root, True)]
+            while ahead:
+                ref, may_be_inner = ahead.pop()
+                yield device, ref
+                if may_be_inner and isinstance(page := await self._page(ref), Inner):
+                    ahead += [(child.page, page.height > 1) for child in page.items]
+
+    async def spelling(self, spellings: Spellings, *, prefix: bool = False) -> str:
+        """Return the first spelling under which something is or was stored; else the usual one.
+
+        This may be a file, or the files in a folder. With `prefix`, keys need only begin with it.
+        """
+        for text in spellings[: len(spellings) if len(spellings) > 1 else 0]:
+            ranges = [KeyRange.under(text)] if prefix else [KeyRange.only(text), KeyRange.under(text + SEPARATOR)]
+            for keys in ranges:
+                cursor = UnionCursor(self.roots.values(), keys)
+                while (view := await self.drive(cursor.next_key())) is not None:
+                    if view.versions or view.removed:
+                        return text
+        return usual(spellings)
+
+    async def look_up(self, key: str) -> KeyView:
+        """Return all that is known of one key."""
+        return await self.drive(look_up(self.roots.values(), key))
+
+    async def look_up_all(self, keys: Iterable[str]) -> dict[str, KeyView]:
+        """Return all that is known of each key, in one walk."""
+        return await self.drive(look_up_all(self.roots.values(), keys))
+
+    async def views(self, keys: KeyRange, limit: int) -> list[KeyView]:
+        """Return up to `limit` of the keys in a range that have a version, in order."""
+        cursor = UnionCursor(self.roots.values(), keys)
+        found: list[KeyView] = []
+        while len(found) < limit and (view := await self.drive(cursor.next_key())) is not None:
+            if view.versions:
+                found.append(view)
+        return found
+
+    async def scan(self, prefix: str = "") -> AsyncIterator[KeyView]:
+        """Yield the keys that begin with `prefix` and have a version, in order."""
+        async for view in self.scan_all(prefix):
+            if view.versions:
+                yield view
+
+    async def scan_all(self, prefix: str = "", after: str = "") -> AsyncIterator[KeyView]:
+        """Yield all keys that begin with `prefix`, in order, including removed ones; those behind `after` if given."""
+        keys = KeyRange.under(prefix)
+        cursor = UnionCursor(self.roots.values(), keys.after(after) if after else keys)
+        while (view := await self.drive(cursor.next_key())) is not None:
+            yield view
+
+    async def scan_removed(self, prefix: str = "", after: str = "") -> AsyncIterator[KeyView]:
+        """Yield those of `scan_all` that had a version that was removed."""
+        async for view in self.scan_all(prefix, after):
+            if view.removed:
+                yield view
+
+    async def survey(self, keys: Iterable[str]) -> dict[str, KeyStatus]:
+        """Return the status of each key, in one walk."""
+        return await self.drive(survey(self.roots.values(), keys))
+
+
+def _remember(pages: dict[BlockId, Page], block: BlockId, page: Page, most: int) -> None:
+    while len(pages) >= most:
+        del pages[next(iter(pages))]
+    pages[block] = page

@@ -1,0 +1,1 @@
+"""The index of all names that the catalog has or had, on the home's disk: made, brought up to date, and read."""

@@ -1,0 +1,37 @@
+"""Read who the members are from the home's node, and publish statements that change it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from capsa.client.link import HomeLink
+from capsa.core.ids import NetworkId
+from capsa.core.publishing import ListStatements, PublishStatements, StatementList, StatementsPublished
+from capsa.core.signing import Signed, decode_signed, encode_signed
+from capsa.core.trust import Roster
+
+
+async def read_statements(link: HomeLink) -> list[Signed]:
+    """Return all statements that the home's node knows, in the order of their digests."""
+    statements: list[Signed] = []
+    last = b""
+    while True:
+        reply = await link.ask(ListStatements(last), StatementList)
+        statements += map(decode_signed, reply.statements)
+        if not reply.last:
+            return statements
+        last = reply.last
+
+
+async def read_roster(link: HomeLink, network: NetworkId) -> Roster:
+    """Return the members and their devices, as the home's node knows them."""
+    return Roster.evaluate(network, await read_statements(link))
+
+
+async def publish(link: HomeLink, statements: Iterable[Signed]) -> int:
+    """Have the home's node take in statements durably; return how many other nodes were told at once.
+
+    Raises `FormatError` or `SignatureError` if one is invalid, and none is taken in then.
+    """
+    message = PublishStatements(tuple(map(encode_signed, statements)))
+    return (await link.ask(message, StatementsPublished)).told

@@ -1,0 +1,105 @@
+"""Messages by which commands claim blocks that are stored already, as snapshots do, without reading any data."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+from msgspec import Meta
+
+from capsa.core.ids import CLAIM_ID_SIZE
+from capsa.core.messages import LIST_MAX, Blob, Claim16, Count, Ids, Indexes, Message, Sizes
+
+BATCH_SIZE: Final = 8
+"""With so many bytes in common begin the claim ids that one maker of a snapshot drew."""
+
+_Claims = Annotated[tuple[Claim16, ...], Meta(max_length=LIST_MAX)]
+_Counts = Annotated[tuple[Annotated[int, Meta(ge=0, le=LIST_MAX)], ...], Meta(max_length=LIST_MAX)]
+
+
+class TellBlocks(Message, frozen=True, array_like=True):
+    """Ask which blocks these claims of this home cover, from the claim part number `part` and index `first` on.
+
+    The reply is `ClaimBlocks`.
+    """
+
+    code = 230
+    claims: _Claims
+    part: Count = 0
+    first: Count = 0
+
+
+class ClaimBlocks(Message, frozen=True, array_like=True):
+    """The ids and sizes of at most 1,024 blocks, and where to go on (`part` 0: that was all).
+
+    They are in runs: the next `blocks` of them belong to the claim at that place in the request. A claim may have
+    several runs, and those that this home does not know have none. `offloaded` are places of claims whose blocks need
+    not be at home; `damaged` those of claims that cannot be told completely now.
+    """
+
+    code = 231
+    claims: Indexes
+    blocks: _Counts
+    ids: Ids
+    sizes: Sizes
+    part: Count = 0
+    first: Count = 0
+    offloaded: Indexes = ()
+    damaged: Indexes = ()
+
+
+class Adopt(Message, frozen=True, array_like=True):
+    """Collect receipts for a signed claim part over blocks that are stored already. The reply is `Committed`.
+
+    Those of the items at the indexes in `elsewhere` need not be at home: unless they are, one more other node than the
+    item's `copies` has each. Nothing is sent to nodes that have them. So an item gets the `copies` of its version,
+    whichever device stored that. Without `wait`, all this is done after the reply.
+    """
+
+    code = 232
+    part: Blob
+    elsewhere: Indexes = ()
+    wait: bool = True
+
+
+class BatchClaims(Message, frozen=True, array_like=True):
+    """Ask for the claims that begin with these bytes and are not released, from the one behind `after` on.
+
+    The reply is `ClaimsOfBatch`.
+    """
+
+    code = 233
+    prefix: Annotated[bytes, Meta(min_length=BATCH_SIZE, max_length=BATCH_SIZE)]
+    after: Annotated[bytes, Meta(max_length=CLAIM_ID_SIZE)] = b""
+
+
+class ClaimsOfBatch(Message, frozen=True, array_like=True):
+    """The next of these claims in order, at most 1,024; fewer mean that there are no more.
+
+    For `SnapshotClaims`, `places` has for each the place of its version in the request.
+    """
+
+    code = 234
+    claims: _Claims
+    places: Indexes = ()
+
+
+class SnapshotClaims(Message, frozen=True, array_like=True):
+    """Ask which claims of this home's snapshots keep the same versions as these `claims` of its catalog.
+
+    `roots` has the block id of each version's root page. The reply is `ClaimsOfBatch`.
+    """
+
+    code = 235
+    claims: _Claims
+    roots: Ids
+
+
+CLAIMING_MESSAGES: tuple[type[Message], ...] = (
+    TellBlocks,
+    ClaimBlocks,
+    Adopt,
+    BatchClaims,
+    ClaimsOfBatch,
+    SnapshotClaims,
+)
+"""Messages from a home's commands to its node about blocks that are claimed once more."""

@@ -1,0 +1,30 @@
+"""Draw lots from a seed, where a decision needs an order that others do not know, and stays repeatable."""
+
+from __future__ import annotations
+
+from typing import TypeVar
+
+from blake3 import blake3
+
+_T = TypeVar("_T")
+
+
+class Lots:
+    """A sequence of draws that follows from the seed alone."""
+
+    def __init__(self, seed: bytes) -> None:
+        self._seed = seed
+        self._drawn = 0
+
+    def draw(self, below: int) -> int:
+        """Return a number from 0 up to, but not including, `below`."""
+        self._drawn += 1
+        return int.from_bytes(blake3(self._seed + self._drawn.to_bytes(8, "big")).digest(8), "big") % below
+
+    def shuffled(self, things: list[_T]) -> list[_T]:
+        """Return the things in a new order."""
+        order = list(things)
+        for last in range(len(order) - 1, 0, -1):
+            other = self.draw(last + 1)
+            order[last], order[other] = order[other], order[last]
+        return order

@@ -1,0 +1,166 @@
+"""Write a listing: the versions that a snapshot shows, in the same pages as a catalog, but without removals.
+
+A page ends where a hash of its last item says so, or where it is full. So a change rewrites the pages around it, and
+all others are shared with the listing before, whatever the history of both.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.pages import (
+    PAGE_SIZE_MAX,
+    Child,
+    Inner,
+    Leaf,
+    NewPage,
+    Page,
+    PageRef,
+    Place,
+    Steps,
+    fetch_root,
+    page_size,
+    places_in,
+    seal_page,
+)
+from capsa.core.encoding import encode
+from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
+from capsa.core.names import KEY_SIZE_MAX
+
+_CUTS: Final = 128
+"""One item in so many ends a page."""
+_CHILD_SIZE_MAX: Final = KEY_SIZE_MAX + 256
+_ENTRY_SIZE_MAX: Final = KEY_SIZE_MAX + 1024
+
+
+UNCLAIMED: Final = ClaimId(bytes(CLAIM_ID_SIZE))
+"""In place of the claim on a version whose blocks could not all be found out: the next snapshot tries it again."""
+
+
+def ends_leaf(key: str) -> bool:
+    """Whether a leaf ends behind this key."""
+    return zlib.crc32(key.encode()) % _CUTS == 0
+
+
+class ListingWriter:
+    """Writes a listing from its versions in order. Leaves of an older one can be taken over as they are."""
+
+    def __init__(self, secret: bytes, new_claim: Callable[[], ClaimId], known: Mapping[bytes, PageRef]) -> None:
+        """Seal pages with the owner's convergence key; `known` are pages of the older listing by the ids of blocks."""
+        self._secret = secret
+        self._new_claim = new_claim
+        self._known = known
+        self._entries: list[VersionEntry] = []
+        self._size = 0
+        self._ends = False
+        """Whether the last version ends its leaf."""
+        self._rows: list[_Row] = []
+        self._pages: list[NewPage] = []
+
+    @property
+    def at_cut(self) -> bool:
+        """Whether the next version begins a leaf, so that a leaf of the older listing can follow."""
+        return not self._entries or self._ends
+
+    def add(self, entry: VersionEntry) -> None:
+        """Add a version; its key and dot are behind those of the one before."""
+        ends = self._ends or page_size(self._size) > PAGE_SIZE_MAX - 2 * _ENTRY_SIZE_MAX
+        if ends and self._entries and entry.key != self._entries[-1].key:  # a key is never on two leaves
+            self._close_leaf()
+        self._entries.append(entry)
+        self._size += len(encode(entry))
+        self._ends = ends_leaf(entry.key)
+
+    def take_over(self, leaf: Child) -> None:
+        """Add a leaf of the older listing; only `at_cut`."""
+        assert self.at_cut
+        if self._entries:
+            self._close_leaf()
+        self._add_child(leaf, 0)
+
+    def take_pages(self) -> list[NewPage]:
+        """Return the pages that were written since the last call, and are not `known`."""
+        pages, self._pages = self._pages, []
+        return pages
+
+    def finish(self) -> PageRef | None:
+        """Write what is left; return where the listing begins, None if it is empty."""
+        if self._entries:
+            self._close_leaf()
+        for height, row in enumerate(self._rows):  # which grows on the way
+            if row.full is None and len(row.open) == 1:
+                return row.open[0].page
+            if row.full is not None and len(row.open) == 1:  # an inner page has two children at least
+                row.full, row.open = [*row.full, *row.open], []
+            for children in (row.full, row.open):
+                if children:
+                    self._write_inner(children, height)
+        return None
+
+    def _close_leaf(self) -> None:
+        leaf, self._entries, self._size = Leaf(tuple(self._entries)), [], 0
+        self._add_child(self._write(leaf), 0)
+
+    def _add_child(self, child: Child, height: int) -> None:
+        """Put a page of this height below an inner page, which is written one page later than it is full."""
+        if height == len(self._rows):
+            self._rows.append(_Row())
+        row, size = self._rows[height], len(encode(child))
+        if len(row.open) > 1 and page_size(row.size + size) > PAGE_SIZE_MAX - _CHILD_SIZE_MAX:
+            self._close_inner(row, height)
+        row.open.append(child)
+        row.size += size
+        if len(row.open) > 1 and child.page.id[-1] % _CUTS == 0:
+            self._close_inner(row, height)
+
+    def _close_inner(self, row: _Row, height: int) -> None:
+        full, row.full, row.open, row.size = row.full, row.open, [], 0
+        if full is not None:
+            self._write_inner(full, height)
+
+    def _write_inner(self, children: list[Child], height: int) -> None:
+        self._add_child(self._write(Inner(height + 1, tuple(children))), height + 1)
+
+    def _write(self, page: Page) -> Child:
+        child, new = seal_page(page, self._secret, self._new_claim())
+        known = self._known.get(new.id)
+        if known is not None:
+            return Child(child.key, child.dot, known, child.entries)
+        self._pages.append(new)
+        return child
+
+
+class _Row:
+    """The pages of one height that no inner page has yet: those of one that is `full`, and those behind them."""
+
+    def __init__(self) -> None:
+        self.full: list[Child] | None = None
+        self.open: list[Child] = []
+        self.size = 0
+
+
+def pages_of(root: PageRef | None) -> Steps[tuple[list[Place], dict[bytes, PageRef]]]:
+    """Return the leaves of a listing in order, and all its pages by the ids of their blocks. No leaf is read, but one
+    that is the root."""
+    leaves: list[Place] = []
+    pages: dict[bytes, PageRef] = {}
+    if root is None:
+        return leaves, pages
+    pages[root.id] = root
+    top = yield from fetch_root(root)
+    if not isinstance(top, Inner):
+        return [Place(Child(*top.first, root, top.entries), 0, None)], pages
+    ahead = places_in(top, None)[::-1]
+    while ahead:
+        place = ahead.pop()
+        pages[place.child.page.id] = place.child.page
+        if place.height == 0:
+            leaves.append(place)
+            continue
+        page = yield from fetch_root(place.child.page)
+        assert isinstance(page, Inner)
+        ahead += places_in(page, place.below)[::-1]
+    return leaves, pages

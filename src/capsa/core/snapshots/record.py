@@ -1,0 +1,64 @@
+"""The small file that stands for a snapshot in its owner's catalog."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from capsa.core.catalog.entries import Count, Device
+from capsa.core.catalog.pages import PageRef
+from capsa.core.encoding import decode, encode
+from capsa.core.ids import Buffer
+from capsa.core.names import KEY_SIZE_MAX
+from capsa.core.pages import INLINE_SIZE_MAX
+from capsa.core.statements import NAME_LENGTH_MAX
+
+VERSION: Final = 1
+BATCH_SIZE: Final = 8
+SHARED: Final = "shared"
+"""The name of a snapshot that is made to share a folder. The cap ends when its file is written anew."""
+
+
+class State(IntEnum):
+    """How far a snapshot has come."""
+
+    BEGUN = 1
+    """It is being made, or its maker died."""
+    WHOLE = 2
+    ENDING = 3
+    """It is being forgotten."""
+    RELEASED = 4
+    """No snapshot: another device took this one for gone, and released claims of its snapshots."""
+
+
+class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
+    """What was in a folder, or in everything, at one time. Grows.
+
+    `created` in Unix seconds by the clock of the `device` that made it; its snapshots of one `prefix` are counted by
+    `number`, whatever the clock did. `listing` is where its listing begins; `files` and `size` are sums over it, and
+    `lacking` counts versions that had too few copies when it was made. `batch` begins the ids of its new claims.
+    """
+
+    version: Annotated[int, Meta(ge=VERSION, le=VERSION)]
+    state: State
+    device: Device
+    number: Count
+    created: Count
+    name: Annotated[str, Meta(max_length=NAME_LENGTH_MAX)]
+    prefix: Annotated[str, Meta(max_length=KEY_SIZE_MAX)]
+    batch: Annotated[bytes, Meta(min_length=BATCH_SIZE, max_length=BATCH_SIZE)]
+    listing: PageRef | None = None
+    files: Count = 0
+    size: Count = 0
+    lacking: Count = 0
+
+    @classmethod
+    def parse(cls, content: Buffer) -> SnapshotRecord:
+        """Read the content of such a file; raises `FormatError`."""
+        return decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
+
+    def encode(self) -> bytes:
+        return encode(self)

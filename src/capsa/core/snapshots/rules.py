@@ -1,0 +1,140 @@
+"""Say which snapshots to keep: the rules of restic's `forget`, in the calendar of this computer.
+
+The snapshots of each device and prefix are a group of their own. As with restic, an hour, a day and so on without a
+snapshot does not count, weeks begin on Monday, and the oldest snapshot of a group is kept while a rule has room left.
+Unlike restic:
+
+- Snapshots that are dated in the future, by a clock that was ahead, are all kept until that time, and no rule counts
+  them. restic counts them, so that a week of a wrong clock costs a week of true days.
+- Snapshots that were made to share a folder are kept until they are named: others have caps of them.
+- A pause that is longer than the time of `keep-within` does not count for it: maybe the clock jumped ahead, and restic
+  would forget all that was before.
+- Days are those of the computer that applies the rule. restic takes those of the one that made a snapshot.
+- A year is 365 days for `keep-within`, and a month 31, rather than those of the calendar.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from datetime import UTC, datetime, tzinfo
+from typing import Final, Generic, TypeVar
+
+from msgspec import Struct
+from msgspec.structs import asdict
+
+from capsa.core.quantities import means_minutes, parse_count, parse_duration, show_seconds
+from capsa.core.snapshots.record import SHARED
+from capsa.core.snapshots.when import Dated
+from capsa.errors import UsageError
+
+KEEP_ALL: Final = 1_000_000
+"""More snapshots than there can be; what `unlimited` means."""
+
+S = TypeVar("S", bound=Dated)
+
+
+class KeepRules(Struct, frozen=True):
+    """How many of the last snapshots, hours, days … to keep, and all of the last `within` seconds; 0 for no rule."""
+
+    last: int = 0
+    hourly: int = 0
+    daily: int = 0
+    weekly: int = 0
+    monthly: int = 0
+    yearly: int = 0
+    within: int = 0
+
+    def __bool__(self) -> bool:
+        """Whether there is a rule."""
+        return any(asdict(self).values())
+
+
+class Kept(Struct, Generic[S], frozen=True):
+    """A snapshot, and the rules that keep it, such as `daily` or `within 30 days`; none if it is to be forgotten."""
+
+    snapshot: S
+    reasons: tuple[str, ...]
+
+
+_PERIODS: Final[dict[str, Callable[[datetime], object]]] = {
+    "hourly": lambda local: (local.date(), local.hour),
+    "daily": lambda local: local.date(),
+    "weekly": lambda local: local.isocalendar()[:2],
+    "monthly": lambda local: (local.year, local.month),
+    "yearly": lambda local: local.year,
+}
+
+
+def parse_keep_count(text: str) -> int:
+    """Return how many snapshots a rule keeps: a whole number, or `unlimited`; `UsageError`."""
+    return KEEP_ALL if text.strip().lower() == "unlimited" else check_keep_count(parse_count(text))
+
+
+def check_keep_count(number: int) -> int:
+    """Return a number of snapshots to keep; `UsageError` if it cannot be meant."""
+    if not 0 <= number <= KEEP_ALL:
+        raise UsageError(f"{number} snapshots cannot be kept.", "Write 'unlimited' to keep all.")
+    return number
+
+
+def parse_keep_within(text: str) -> int:
+    """Return the seconds in which all snapshots are kept; `UsageError`, also for `6m`, which restic reads as months."""
+    if means_minutes(text):
+        number = text.strip().rstrip("mM ")
+        raise UsageError(f"{text!r} may mean minutes or months.", f"Write {number}min or {number}mo.")
+    return parse_duration(text)
+
+
+def apply_rules(
+    rules: KeepRules, snapshots: Sequence[S], now: float, zone: tzinfo | None = None
+) -> tuple[Kept[S], ...]:
+    """Return all snapshots in their order, each with the rules that keep it; `UsageError` without a rule."""
+    if not rules:
+        raise UsageError("No rule says which snapshots to keep.", "Give one, such as --keep-daily 30.")
+    groups: defaultdict[tuple[bytes, str], list[int]] = defaultdict(list)
+    for index, snapshot in enumerate(snapshots):
+        groups[snapshot.device, snapshot.prefix].append(index)
+    reasons: dict[int, list[str]] = {index: [] for index in range(len(snapshots))}
+    for group in groups.values():
+        own = [index for index in group if snapshots[index].name != SHARED]
+        past = [index for index in own if snapshots[index].created <= now]
+        for index in set(group) - set(past):
+            reasons[index].append("dated in the future" if index in own else "others can read it")
+        past.sort(key=lambda index: (snapshots[index].created, snapshots[index].number), reverse=True)
+        newest_first = [snapshots[index] for index in past]
+        for place, reason in [*_kept_by_count(rules, newest_first, zone), *_kept_within(rules.within, newest_first)]:
+            reasons[past[place]].append(reason)
+    return tuple(Kept(snapshot, tuple(reasons[index])) for index, snapshot in enumerate(snapshots))
+
+
+def _kept_by_count(rules: KeepRules, newest_first: Sequence[Dated], zone: tzinfo | None) -> Iterator[tuple[int, str]]:
+    """Yield the places of the snapshots that rules keep, each with the name of the rule."""
+    yield from ((place, "last") for place in range(min(rules.last, len(newest_first))))
+    local = [datetime.fromtimestamp(one.created, UTC).astimezone(zone) for one in newest_first]
+    counts = asdict(rules)
+    for name, period in _PERIODS.items():
+        left: int = counts[name]
+        before: object = None
+        for place, moment in enumerate(local):
+            if not left:
+                break
+            if (this := period(moment)) != before:
+                yield place, name
+            elif place == len(local) - 1:
+                yield place, f"oldest {name}"
+            else:
+                continue
+            before, left = this, left - 1
+
+
+def _kept_within(seconds: int, newest_first: Sequence[Dated]) -> Iterator[tuple[int, str]]:
+    passed = 0.0
+    for place, one in enumerate(newest_first if seconds else ()):
+        if place:
+            next_one = newest_first[place - 1]
+            pause = next_one.created - one.created
+            passed += 0 if pause > seconds and next_one.number == one.number + 1 else pause
+        if passed >= seconds:
+            break
+        yield place, f"within {show_seconds(seconds)}"

@@ -1,0 +1,47 @@
+"""`away`: announce that this computer will be off for a while."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from capsa.api.absence import announce
+from capsa.core.quantities import count_of
+from capsa.core.times import rfc3339
+from capsa.errors import UsageError
+from capsa.faces.cli.output import Screen
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "Usually, when a computer is off for 12 hours, the others make new copies of what it keeps. They do not until the "
+    "announced day, unless only one other copy is left. Say it before you switch off: the absence ends when this node "
+    "starts again, or the computer wakes. Without an option, shows what is announced."
+)
+EXAMPLES: Final = (
+    ("capsa away --until 2027-08-15", "be away until that day"),
+    ("capsa away --until 3w", "be away for three weeks"),
+    ("capsa away --back", "be here after all"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--until", metavar="DATE", help="when this computer is back, at most 400 days ahead")
+    parser.add_argument("--back", action="store_true", help="end the announced absence")
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Announce an absence, end it, or show it."""
+    if options.until is not None and (options.back or not options.until.strip()):
+        raise UsageError("Give either a day or --back.", "Write it like --until 2027-08-15.")
+    async with at_home(options, members=True) as context:
+        absence = await announce(context, options.until or "", back=options.back)
+    until = rfc3339(absence.until.timestamp()) if absence.until else None
+    screen.document({"until": until, "told": absence.told})
+    screen.say(f"This computer is away until {until[:10]}." if until else "No absence is announced.")
+    if options.until or options.back:
+        if absence.told:
+            screen.note(
+                f"{count_of(absence.told, 'other node knows', 'other nodes know')} it; the rest learn it from them."
+            )
+        else:
+            screen.note("No other node was reached. Leave this one on until 'capsa peers' shows one that is alive.")

@@ -1,0 +1,71 @@
+"""`du`: how much is stored, and what it costs."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from capsa.api.usage import DiskUsage, UsedFolder, measure
+from capsa.core.quantities import parse_count, show_size
+from capsa.faces.cli.options import add_keys
+from capsa.faces.cli.output import Json, Screen
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "Lists the folders in PREFIX, the largest first: the number of files, their size, that of older versions, and that "
+    "of removed files which only snapshots show. Equal files are stored once, but each is counted in its folder."
+)
+EXAMPLES: Final = (
+    ("capsa du", "see which folders take most space"),
+    ("capsa du photos --depth 2", "look two levels into a folder"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="a folder (default: everything)")
+    parser.add_argument("--depth", type=parse_count, default=1, metavar="N", help="levels of folders (default: 1)")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Tell how much is stored in each folder, what that costs on this computer and others, and what could be freed."""
+    async with at_home(options, keys=True) as context:
+        usage = await measure(context, options.prefix, options.depth)
+    screen.document(
+        {
+            **_as_json(usage.total),
+            "here": usage.here,
+            "elsewhere": usage.elsewhere,
+            "missing": usage.missing,
+            "binned": usage.binned,
+            "folders": [_as_json(folder) for folder in usage.folders],
+        }
+    )
+    screen.result("\n".join(_as_lines(usage)))
+
+
+def _as_json(folder: UsedFolder) -> Json:
+    return {
+        "key": folder.key,
+        "files": folder.files,
+        "versions": folder.versions,
+        "size": folder.size,
+        "older": folder.older,
+        "snapshots": folder.snapshots,
+    }
+
+
+def _as_lines(usage: DiskUsage) -> list[str]:
+    lines = [f"{'files':>9}  {'size':>8}  {'older':>8}  {'snapshots':>9}"]
+    for folder in (*usage.folders, usage.total):
+        sizes = f"{show_size(folder.size):>8}  {show_size(folder.older):>8}  {show_size(folder.snapshots):>9}"
+        lines.append(f"{folder.files:>9,}  {sizes}  {folder.key if folder is not usage.total else 'in all'}")
+    here, elsewhere = show_size(usage.here), show_size(usage.elsewhere)
+    lines.append(f"This takes about {here} on this computer, and {elsewhere} on others.")
+    if usage.missing:
+        lines.append(f"{show_size(usage.missing)} of copies are still to be sent.")
+    if usage.total.snapshots:
+        lines.append(f"Forgetting all snapshots would free {show_size(usage.total.snapshots)}, and the copies of that.")
+    if usage.binned:
+        lines.append(f"'capsa bin empty' would free {show_size(usage.binned)} on this computer.")
+    return lines

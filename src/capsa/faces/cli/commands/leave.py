@@ -1,0 +1,83 @@
+"""`leave`: take this computer out of the network."""
+
+from __future__ import annotations
+
+import sys
+import textwrap
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from capsa.api.leaving import Departure, is_last_device, leave, undo_leaving
+from capsa.core.quantities import count_of, show_size
+from capsa.errors import RefusedError, UsageError
+from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there
+from capsa.faces.cli.options import add_keys
+from capsa.faces.cli.output import Json, Screen, is_terminal
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "The node takes nothing more, makes sure that other nodes have all copies that it keeps for others, and then this "
+    "computer is revoked. That may take hours: if interrupted, the node goes on, and so does the next 'capsa leave'. "
+    "Your own files stay with the others."
+)
+EXAMPLES: Final = (
+    ("capsa leave", "leave once others have all copies"),
+    ("capsa leave --undo", "stay after all, while it has not ended"),
+    ("capsa leave --now --yes", "leave at once, without a question"),
+)
+_LAST: Final = (
+    "This is your last computer in this network. Your files stay with the others: the recovery words and any member's "
+    "contact card bring them back. If they are to go, remove them first with 'capsa rm -r .'."
+)
+_WIDTH: Final = 79
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--now", action="store_true", help="do not wait for copies: some may be missing then")
+    parser.add_argument("--undo", action="store_true", help="stay in the network")
+    parser.add_argument("--yes", "-y", action="store_true", help="do not ask")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Leave, and show what remains to be done."""
+    if options.undo and options.now:
+        raise UsageError("Give either --now or --undo.")
+    async with at_home(options, keys=not options.undo, members=True) as context:
+        if options.undo:
+            screen.document(_as_json(await undo_leaving(context)))
+            screen.say("This computer stays in the network.")
+            return
+        if not options.yes:
+            if not somebody_is_there():
+                raise RefusedError("There is no terminal for the question, so nothing was done.", "Give --yes.")
+            last = f"{textwrap.fill(_LAST, _WIDTH)}\n" if await is_last_device(context) else ""
+            if not await ask_whether(f"{last}Leave the network? [y/N] ", context.workers, instead="Give --yes."):
+                raise RefusedError("This computer stays in the network.", "Answer y to leave, or give --yes.")
+        shown: Departure | None = None
+        async for departure in leave(context, now=options.now):
+            if departure != shown:
+                screen.document(_as_json(departure))
+                if departure.moving and is_terminal(sys.stderr):
+                    screen.note(f"{show_size(departure.moving)} to move to other nodes")
+            shown = departure
+    assert shown is not None
+    screen.say("This computer has left the network. Its home folder can be deleted.")
+    if shown.alone:
+        screen.note(
+            f"{count_of(shown.alone, 'version')} of your files had no copy elsewhere: keep the folder for them."
+        )
+    if shown.moving or shown.stuck:
+        screen.note("Some files of others have fewer copies now. Their nodes make new ones, as far as there is space.")
+    if not shown.told:
+        screen.note("No other node was told now. Leave this one running until it has met one.")
+
+
+def _as_json(departure: Departure) -> Json:
+    return {
+        "left": departure.left,
+        "moving": departure.moving,
+        "stuck": departure.stuck,
+        "alone": departure.alone,
+        "told": departure.told,
+    }

@@ -1,0 +1,94 @@
+"""`members`: the people of the network, as a tree of who invited whom."""
+
+from __future__ import annotations
+
+import sys
+from argparse import ArgumentParser, Namespace
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from typing import Final
+
+from capsa.api.members import Member, MemberDevice, ask_members
+from capsa.api.node_names import ID_SHOWN
+from capsa.core.ids import format_id
+from capsa.core.quantities import show_age
+from capsa.core.times import rfc3339
+from capsa.faces.cli.drawing.cells import cells, left
+from capsa.faces.cli.drawing.terminal import columns_of
+from capsa.faces.cli.output import Json, Screen, safe_line
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "Everybody stands below the member who invited them, with their devices. A device was last seen when its node "
+    "answered this one."
+)
+EXAMPLES: Final = (
+    ("capsa members", "see who invited whom, and everybody's devices"),
+    ("capsa members --all", "see revoked members and devices, too"),
+)
+_OTHER_COLUMNS: Final = 50
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--all", action="store_true", help="also revoked members and devices")
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """List the members, each below its inviter."""
+    async with at_home(options, members=True) as context:
+        members = await ask_members(context, revoked=options.all)
+        now, here = context.clock.now(), format_id(context.home.node)
+    screen.document({"members": [member_as_json(one) for one in members], "as_of": rfc3339(now)})
+    screen.result("\n".join(member_lines(members, here, now, columns_of(sys.stdout))))
+
+
+def member_as_json(member: Member) -> Json:
+    """Return what `--json` says of a member."""
+    return {
+        "owner": member.owner,
+        "name": member.name,
+        "inviter": member.inviter,
+        "since": _time(member.since),
+        "revoked": member.revoked,
+        "leads": member.leads,
+        "devices": [device_as_json(device) for device in member.devices],
+    }
+
+
+def device_as_json(device: MemberDevice) -> Json:
+    """Return what `--json` says of a member's device."""
+    seen = _time(device.seen) if device.seen else None
+    return {"node": device.node, "name": device.name, "since": _time(device.since), "seen": seen, "state": device.state}
+
+
+def member_lines(members: Sequence[Member], here: str, now: float, width: int) -> list[str]:
+    """Return a line for each member, indented by how far it is from the founder, and for each of its devices."""
+    rows = list(_rows(members, here, now))
+    names = min(max((cells(name) for name, *_ in rows), default=0), max(20, width - _OTHER_COLUMNS))
+    return [f"{left(name, names)}  {identifier[:ID_SHOWN]}  {rest}".rstrip() for name, identifier, rest in rows]
+
+
+def _rows(members: Sequence[Member], here: str, now: float) -> Iterator[tuple[str, str, str]]:
+    depths: dict[str | None, int] = {}
+    for member in members:
+        depths[member.owner] = depth = depths.get(member.inviter, -1) + 1
+        remark = "revoked" if member.revoked else ""
+        if not depth and member.inviter is not None:
+            remark = remark or "inviter revoked"
+        yield "  " * depth + (safe_line(member.name) or "-"), member.owner, f"since {member.since:%Y-%m-%d}  {remark}"
+        for device in member.devices:
+            name = f"{'  ' * depth}  - {safe_line(device.name) or '-'}{' (here)' if device.node == here else ''}"
+            yield name, device.node, f"since {device.since:%Y-%m-%d}  {_seen(device, now)}"
+
+
+def _seen(device: MemberDevice, now: float) -> str:
+    if device.state == "revoked":
+        return "revoked"
+    if device.seen is None:
+        return "never seen"
+    age = show_age(max(0.0, now - device.seen.timestamp()))
+    return "online" if device.state == "alive" else f"seen {age}{'' if age == 'now' else ' ago'}"
+
+
+def _time(moment: datetime) -> str:
+    return rfc3339(moment.timestamp())

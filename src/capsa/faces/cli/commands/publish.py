@@ -1,0 +1,64 @@
+"""`publish`: let all members read a folder, or list those that they can."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from capsa.api.connection import HomeConnection
+from capsa.api.members import ask_members
+from capsa.api.publications import list_published, publish
+from capsa.core.quantities import count_of
+from capsa.errors import RefusedError
+from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there
+from capsa.faces.cli.options import add_keys
+from capsa.faces.cli.output import Screen, one_line
+from capsa.faces.cli.published import published_as_json
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "All members can list, find and fetch the files in a published folder, and those that you store there later, also "
+    "while your computers are off. They see its name, and those of the folders that it lies in. 'capsa unpublish' ends "
+    "this, but what a member has read by then cannot be taken back. Without PREFIX it lists what you publish.\n\n"
+    "Where a member reads @Ann/films, a file of their own whose key begins like that comes first."
+)
+EXAMPLES: Final = (
+    ("capsa publish media/films", "let all members read this folder as @YOU/films"),
+    ("capsa publish media/films --name movies", "the same, as @YOU/movies"),
+    ("capsa publish", "list the folders that you publish"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("prefix", nargs="?", metavar="PREFIX", help="the folder")
+    parser.add_argument("--name", default="", metavar="N", help="what others call it; by default its own name")
+    parser.add_argument("--yes", action="store_true", help="do not ask before the first time")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Publish a folder, or list the published ones."""
+    async with at_home(options, keys=True, members=True) as context:
+        published = await list_published(context, own=True)
+        if options.prefix is not None:
+            if not published:
+                await _make_sure(context, options, screen)
+            published = [await publish(context, options.prefix, options.name)]
+    for folder in published:
+        screen.document(published_as_json(folder))
+        screen.result(f"{one_line(folder.path)}  {one_line(folder.key)}")
+    if not published:
+        screen.note("You publish no folder.")
+
+
+async def _make_sure(context: HomeConnection, options: Namespace, screen: Screen) -> None:
+    """Say who will be able to read it; raise `RefusedError` if the person at the terminal does not want that."""
+    people = count_of(len(await ask_members(context)), "person", "people")
+    readers = (
+        f"All members of this network ({people} now, and all who join later) can then "
+        f"read all files in {one_line(options.prefix)}. What they have read cannot be taken back."
+    )
+    if options.yes or not somebody_is_there():
+        screen.note(readers)
+    elif not await ask_whether(f"{readers}\nPublish it? [y/N] ", context.workers, instead="Give --yes."):
+        raise RefusedError("Nothing was published.", "To let one person read a file, use 'capsa share'.")

@@ -1,0 +1,153 @@
+"""`revoke`: end the membership of a person, or the access of a device."""
+
+from __future__ import annotations
+
+import textwrap
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+from typing import Final
+
+from capsa.api.members import Revocation, revoke
+from capsa.api.node_names import ID_SHOWN
+from capsa.api.thefts import rotate_after
+from capsa.core.quantities import count_of, show_size
+from capsa.core.times import rfc3339
+from capsa.errors import RefusedError, UsageError
+from capsa.faces.cli.commands.members import device_as_json, member_as_json
+from capsa.faces.cli.commands.revoke_stolen import advise, rotation_as_json
+from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there
+from capsa.faces.cli.options import add_keys
+from capsa.faces.cli.output import Screen, safe_line
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "A revoked device can no longer connect to any member, and a revoked owner with none of their devices. Shows who "
+    "and what is affected, and asks before it does anything.\n\n"
+    "Who leads the network (the founder, until another takes over) can revoke every other owner, a member those whom "
+    "they invited, and everybody their own devices. Members whom a revoked owner invited stay, unless --with-invitees "
+    "is given."
+)
+EXAMPLES: Final = (
+    ("capsa revoke laptop", "shut out a device of yours that is lost or sold"),
+    ("capsa revoke laptop --stolen", "also keep the network's next secret from the thief"),
+    ("capsa revoke Ben", "end Ben's membership"),
+    ("capsa revoke Ben --with-invitees", "also that of everybody who came through Ben"),
+)
+_WIDTH: Final = 79
+_NAMED_MAX: Final = 8
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("name", metavar="OWNER|DEVICE", help="a name or id, as 'capsa members' shows it")
+    parser.add_argument("--with-invitees", action="store_true", help="also revoke everybody who came through them")
+    parser.add_argument(
+        "--stolen", action="store_true", help="also change the network's secret, and say what is left to do"
+    )
+    parser.add_argument("--yes", "-y", action="store_true", help="do not ask")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Show what a revocation does, ask, and carry it out."""
+    async with at_home(options, keys=True, members=True) as context:
+        found = await revoke(context, options.name, with_invitees=options.with_invitees, preview=True)
+        if options.stolen and not found.device:
+            raise UsageError("--stolen is for a device.", "Name the stolen one: 'capsa members' lists yours.")
+        if found.changed and not options.yes:
+            if not somebody_is_there():
+                raise RefusedError("Nothing was revoked: there is no terminal for the question.", "Give --yes.")
+            kind = "the device " if found.device else ""
+            question = f"{explain(found)}\nRevoke {kind}{_called(found)}? [y/N] "
+            if not await ask_whether(question, context.workers, instead="Give --yes."):
+                raise RefusedError("Nothing was revoked.", "Answer y to revoke, or give --yes.")
+        shown = {device.node for device in found.devices}
+        done = await revoke(context, options.name, with_invitees=options.with_invitees, shown=shown)
+        _tell(done, screen)
+        changed = await rotate_after(context, done.subject) if options.stolen else None
+    screen.document(_as_json(done) | ({"secret": rotation_as_json(changed)} if options.stolen else {}))
+    if options.stolen:
+        advise(screen, changed)
+
+
+def _tell(done: Revocation, screen: Screen) -> None:
+    if not done.changed:
+        screen.say(f"{_called(done)} was revoked before.")
+        return
+    told = f" {count_of(done.told, 'other node')} told; the rest learn it from them." if done.told else ""
+    screen.say(f"Revoked {_called(done)}.{told}")
+    if not done.told:
+        screen.note("No other node was reached. Keep 'capsa up' running until one is: only then does this take effect.")
+
+
+def explain(found: Revocation) -> str:
+    """Return what a revocation does, and what cannot be undone, in sentences for people."""
+    sentences = _of_device(found) if found.device else _of_owner(found)
+    return "\n".join(textwrap.fill(each, _WIDTH) for each in sentences)
+
+
+def _of_device(found: Revocation) -> list[str]:
+    [device] = found.devices or (None,)
+    seen = f", last seen {rfc3339(device.seen.timestamp())}" if device is not None and device.seen else ""
+    return [
+        f"Your device {_called(found)} ({found.subject[:ID_SHOWN]}{seen}) can no longer connect to any member. Files "
+        "that you stored from it stay yours.",
+        *_stored(found),
+        "This cannot be undone. To use that computer again, delete its home folder, then run 'capsa recover' on it.",
+    ]
+
+
+def _of_owner(found: Revocation) -> list[str]:
+    name, sentences = _called(found), list[str]()
+    if found.leaving:
+        leaving = _list([one.name or one.owner[:ID_SHOWN] for one in found.leaving])
+        sentences.append(f"No longer {'a member' if len(found.leaving) == 1 else 'members'}: {leaving}.")
+    if found.devices:
+        devices = _list([one.name or one.node[:ID_SHOWN] for one in found.devices])
+        sentences.append(f"{count_of(len(found.devices), 'device')} can no longer connect: {devices}.")
+    if found.inviters:
+        sentences.append(f"{name} remains a member until revoked by {_list(found.inviters)}, too.")
+    if found.staying:
+        stay = "stays" if found.staying == 1 else "stay"
+        sentences.append(f"{count_of(found.staying, 'member')} whom {name} invited {stay}.")
+    sentences += _stored(found)
+    if found.kept_by:
+        sentences.append(f"Among them are about {show_size(found.kept_by)} of yours.")
+    if found.leaving:
+        here = f" ({show_size(found.kept_for)} on this one)" if found.kept_for else ""
+        sentences.append(f"Their own files stay on members' computers{here} for 30 days, and are then deleted.")
+    back = (
+        f"This cannot be undone: {name} can only come back as a new member, with new recovery words."
+        if found.final
+        else f"You cannot undo this. Another member can invite {name} again, unless the leader revokes them, too."
+    )
+    return [*sentences, back, "What they have already read or copied stays with them."]
+
+
+def _stored(found: Revocation) -> list[str]:
+    if not found.stored:
+        return []
+    size = f"at most {show_size(found.stored)}"
+    return [f"Copies of other members' files are lost with it ({size}): other nodes make them again."]
+
+
+def _called(found: Revocation) -> str:
+    return safe_line(found.name) or found.subject[:ID_SHOWN]
+
+
+def _list(names: Sequence[str]) -> str:
+    """Return names in a row, the first ones of many."""
+    more = f" and {len(names) - _NAMED_MAX:,} more" if len(names) > _NAMED_MAX else ""
+    return ", ".join(safe_line(name) for name in names[:_NAMED_MAX]) + more
+
+
+def _as_json(done: Revocation) -> dict[str, object]:
+    return {
+        "revoked": done.subject,
+        "name": done.name,
+        "owner": done.owner,
+        "changed": done.changed,
+        "members": [member_as_json(one) for one in done.leaving],
+        "devices": [device_as_json(one) for one in done.devices],
+        "inviters": list(done.inviters),
+        "told": done.told,
+    }

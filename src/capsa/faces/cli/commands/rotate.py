@@ -1,0 +1,75 @@
+"""`rotate`: a new secret of the network, and the end of the old one's time."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+from typing import Final
+
+from capsa.api.connection import HomeConnection
+from capsa.api.own_status import NamedNode
+from capsa.api.rotating import find_outdated, rotate
+from capsa.core.quantities import count_of
+from capsa.errors import RefusedError
+from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there
+from capsa.faces.cli.options import add_keys
+from capsa.faces.cli.output import Screen, safe_line
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "The network's secret hides it from strangers; it is in every invite, contact card and recovery kit. Change it "
+    "when a computer or a card was stolen. Members' computers take the new one by themselves, now or when they are "
+    "next on. Older kits and unused invites still work.\n\n"
+    "Computers with an old version of capsa cannot take it, and still use the old one. Once they are updated, "
+    "--finish ends that. It names those that are left, and asks first, unless --yes is given."
+)
+EXAMPLES: Final = (
+    ("capsa rotate", "give the network a new secret"),
+    ("capsa rotate --finish", "let no computer in any more that knows only old secrets"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--finish", action="store_true", help="end the time of older secrets")
+    parser.add_argument("--yes", action="store_true", help="do not ask first")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Change the network's secret, or finish an earlier change."""
+    async with at_home(options, keys=True, members=True) as context:
+        if options.finish and not options.yes:
+            await _make_sure(context)
+        done = await rotate(context, finish=options.finish)
+    left = [{"node": one.node, "owner": one.owner, "name": one.name} for one in done.outdated]
+    screen.document({"number": done.number, "taken": done.taken, "outdated": left, "finished": done.finished})
+    if done.finished:
+        screen.say("Computers that cannot take the new secret are shut out now.")
+        if done.outdated:
+            screen.say(f"Update capsa on {_names(done.outdated)}: until then, they are shut out.")
+        return
+    screen.say(f"The network has a new secret. {count_of(done.taken, 'other computer')} took it; the rest will follow.")
+    screen.say("Print a new recovery kit with 'capsa kit' when you can. The old one still works.")
+    if done.outdated:
+        screen.say(
+            f"Not yet able to take it, and still using the old one: {_names(done.outdated)}. Update capsa there, and "
+            "start its node. Then run 'capsa rotate --finish'."
+        )
+
+
+async def _make_sure(context: HomeConnection) -> None:
+    """Raise `RefusedError` unless nobody is shut out, or the person at the terminal agrees."""
+    outdated = await find_outdated(context)
+    if not outdated:
+        return
+    shut_out = f"This shuts out {_names(outdated)}, where capsa is too old for a new secret"
+    hint = "Update capsa there and start its node, or give --yes."
+    if not somebody_is_there():
+        raise RefusedError(f"{shut_out}.", hint)
+    question = f"{shut_out}.\nUpdate capsa there first. Finish nevertheless? [y/N] "
+    if not await ask_whether(question, context.workers, instead="Give --yes."):
+        raise RefusedError("Nothing was changed.", hint)
+
+
+def _names(nodes: Sequence[NamedNode]) -> str:
+    return ", ".join(safe_line(one.name) or one.node[:12] for one in nodes)

@@ -1,0 +1,90 @@
+"""`snapshots`: the days that one can go back to."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from collections import Counter
+from collections.abc import Mapping
+from typing import Final
+
+from capsa.api.connection import HomeConnection
+from capsa.api.node_status import ask_peers
+from capsa.api.snapshots import Snapshot, find_snapshots
+from capsa.core.ids import format_id
+from capsa.core.names import spellings
+from capsa.core.quantities import count_of, show_size
+from capsa.core.snapshots.moments import show_moment
+from capsa.core.snapshots.when import shows
+from capsa.core.times import rfc3339
+from capsa.faces.cli.options import add_keys
+from capsa.faces.cli.output import Json, Screen, one_line
+from capsa.faces.cli.showing import ID_SHOWN
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "Other commands find one by its time or its name: --at WHEN. In an incomplete one, some files had too few copies "
+    "when it was made."
+)
+EXAMPLES: Final = (
+    ("capsa snapshots", "list all snapshots, the oldest first"),
+    ("capsa snapshots photos", "list those that show a folder"),
+    ("capsa --json snapshots | jq -r .time", "print only the times, for a script"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("prefix", nargs="?", metavar="PREFIX", help="only those that show this folder")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """List the snapshots that all of the owner's devices made, the oldest first."""
+    folders = () if options.prefix is None else spellings(options.prefix.rstrip("/"))
+    async with at_home(options, keys=True) as context:
+        found = await find_snapshots(context)
+        names = {} if screen.json else await names_of_devices(context)
+    shown = [Snapshot.of(one) for one in found if not folders or any(shows(one, folder) for folder in folders)]
+    for snapshot in shown:
+        screen.document(snapshot_as_json(snapshot))
+        screen.result(snapshot_as_text(snapshot, names))
+    if not shown:
+        what = f"No snapshot shows {options.prefix}." if found else "There are no snapshots yet."
+        screen.note(f"{what} 'capsa snapshot' makes one.")
+
+
+async def names_of_devices(context: HomeConnection) -> dict[str, str]:
+    """Return the names of the nodes that this one knows, by their ids."""
+    return tell_apart({format_id(line.node): line.name for line in await ask_peers(context.link)})
+
+
+def tell_apart(names: Mapping[str, str]) -> dict[str, str]:
+    """Add the beginning of its id to each name that several nodes have, as one person's computers often do."""
+    counts = Counter(names.values())
+    return {node: name if counts[name] == 1 else f"{name} {node[:ID_SHOWN]}" for node, name in names.items()}
+
+
+def snapshot_as_json(snapshot: Snapshot) -> Json:
+    """Return what `--json` says of a snapshot."""
+    return {
+        "name": snapshot.name,
+        "time": rfc3339(snapshot.created.timestamp()),
+        "prefix": snapshot.prefix,
+        "files": snapshot.files,
+        "bytes": snapshot.size,
+        "device": snapshot.device,
+        "complete": snapshot.complete,
+    }
+
+
+def snapshot_as_text(snapshot: Snapshot, names: Mapping[str, str]) -> str:
+    """Return a snapshot in one line; `names` are those of devices."""
+    columns = (
+        f"{show_moment(snapshot.created.timestamp()):>24}",
+        f"{count_of(snapshot.files, 'file'):>13}",
+        f"{show_size(snapshot.size):>8}",
+        one_line(names.get(snapshot.device) or snapshot.device[:ID_SHOWN]),
+        one_line(snapshot.prefix or "everything"),
+        *([repr(snapshot.name)] if snapshot.name else []),
+        *([] if snapshot.complete else ["incomplete"]),
+    )
+    return "  ".join(columns)

@@ -1,0 +1,122 @@
+"""`succession`: who leads the network, who follows, and taking over."""
+
+from __future__ import annotations
+
+import textwrap
+from argparse import ArgumentParser, Namespace
+from collections.abc import Iterable
+from typing import Final
+
+from capsa.api.succession import Successors, ask_successors, name_successor, succeed
+from capsa.core.ids import format_id
+from capsa.errors import RefusedError, UsageError
+from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there
+from capsa.faces.cli.options import add_keys
+from capsa.faces.cli.output import Json, Screen, safe_line
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "The founder leads the network: only they can revoke any member, and invite where that is reserved. Name a member "
+    "who may take over when you are gone, or when somebody has stolen your recovery words.\n\n"
+    "The follower can take over at any time, without asking you. Nodes of more than half of the witnesses, other "
+    "members, have to confirm it, which they do by themselves."
+)
+EXAMPLES: Final = (
+    ("capsa succession", "see who leads the network, and who follows"),
+    ("capsa succession Ben", "let Ben take over when you are gone"),
+    ("capsa succession --withdraw", "take that back"),
+    ("capsa succession --take-over", "as Ben: lead the network from now on"),
+)
+_WIDTH: Final = 79
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("name", nargs="?", metavar="MEMBER", help="who may take over from you: a name or id")
+    parser.add_argument("--withdraw", action="store_true", help="nobody may take over from you")
+    parser.add_argument("--take-over", action="store_true", help="lead the network from now on")
+    parser.add_argument("--yes", "-y", action="store_true", help="do not ask before taking over")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Show who leads and who follows, after what the options ask for."""
+    if (options.name is not None) + options.withdraw + options.take_over > 1:
+        raise UsageError("Give a member, --withdraw or --take-over, not several of them.")
+    changes = options.name is not None or options.withdraw or options.take_over
+    async with at_home(options, keys=changes, members=changes) as context:
+        me = format_id(context.home.owner)
+        told = await ask_successors(context)
+        if options.take_over:
+            if me == told.follower and not options.yes:
+                if not somebody_is_there():
+                    raise RefusedError("Nothing was done: there is no terminal for the question.", "Give --yes.")
+                question = f"{_warning(told)}\nTake over? [y/N] "
+                if not await ask_whether(question, context.workers, instead="Give --yes."):
+                    raise RefusedError("Nothing was done.", "Answer y to take over, or give --yes.")
+            told = await succeed(context)
+        elif changes:
+            told = await name_successor(context, options.name)
+    screen.document(_as_json(told))
+    screen.result("\n".join(textwrap.fill(line, _WIDTH) for line in explain(told, me)))
+
+
+def explain(told: Successors, me: str) -> list[str]:
+    """Return who leads the network and who follows, in sentences."""
+    you = told.leader == me
+    lines = [f"{'You lead' if you else f'{_name(told.leader_name, told.leader)} leads'} the network."]
+    if told.follower is None:
+        hint = " Name somebody with 'capsa succession MEMBER'." if you else ""
+        return [*lines, f"Nobody may take over.{hint}"]
+    witnesses = _listed(one.name for one in told.witnesses)
+    who = "You" if told.follower == me else _name(told.follower_name, told.follower)
+    if told.pending:
+        done = sum(one.confirmed for one in told.witnesses)
+        lines.append(
+            f"{who} asked to take over: {done} of {told.needed} confirmations. Nodes of {witnesses} confirm by "
+            "themselves when they are on."
+        )
+    else:
+        lines.append(f"{who} may take over, once {told.needed} of these confirm: {witnesses}.")
+    if gone := [one.name for one in told.witnesses if not one.able and not one.confirmed]:
+        hint = (
+            "Name the follower again, to choose others."
+            if you
+            else "They can again once they run 'capsa recover' on a computer."
+        )
+        lines.append(f"Not able to confirm, without a computer in the network: {_listed(gone)}. {hint}")
+    if told.waits_for:
+        lines.append(f"This takes effect when all nodes of {_listed(told.waits_for)} run this version of capsa.")
+    return lines
+
+
+def _warning(told: Successors) -> str:
+    """Return what taking over means."""
+    leader = _name(told.leader_name, told.leader)
+    sentences = (
+        f"You will lead this network instead of {leader}: you can revoke every member, {leader} included, and name who "
+        f"follows you. {leader} remains a member, and can lead again only if you name them.",
+        f"If somebody stole the recovery words of {leader}, run 'capsa revoke' for {leader} next.",
+    )
+    return "\n".join(textwrap.fill(each, _WIDTH) for each in sentences)
+
+
+def _name(name: str, owner: str) -> str:
+    return safe_line(name) or owner[:12]
+
+
+def _listed(names: Iterable[str]) -> str:
+    return ", ".join(map(safe_line, names))
+
+
+def _as_json(told: Successors) -> Json:
+    return {
+        "leader": {"owner": told.leader, "name": told.leader_name},
+        "follower": None if told.follower is None else {"owner": told.follower, "name": told.follower_name},
+        "witnesses": [
+            {"owner": one.owner, "name": one.name, "confirmed": one.confirmed, "able": one.able}
+            for one in told.witnesses
+        ],
+        "needed": told.needed,
+        "pending": told.pending,
+        "waits_for": list(told.waits_for),
+    }

@@ -1,0 +1,143 @@
+"""`web`: the page of a home in a browser, with its node or without, and even where no home is yet."""
+
+from __future__ import annotations
+
+import webbrowser
+from argparse import ArgumentParser, Namespace
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from threading import Thread
+from typing import Final
+
+from capsa.api import AsyncClient
+from capsa.api.browsers.listening import find_address, link_of, listen_for_http, new_code, read_token, tell_address
+from capsa.api.browsers.login import ask_login
+from capsa.api.homes import Home
+from capsa.api.nodes import free_listen
+from capsa.api.runtime import SystemEntropy
+from capsa.api.settings import HomeSettings, read_settings
+from capsa.errors import CapsaError, UsageError
+from capsa.faces.cli.commands.up import keep_running
+from capsa.faces.cli.homes import home_root
+from capsa.faces.cli.output import Screen
+from capsa.faces.cli.running import run
+from capsa.faces.http.server import END_SECONDS, HttpServer, http_server, trust_own
+
+_USUAL_TIME: Final = "1h"
+
+EXPLANATION: Final = (
+    "It prints a link that works once, within ten minutes, and opens it. Where no node runs, it runs the node as "
+    "'capsa up' does, until Ctrl-C. Where there is no home yet, the page makes one, or joins a network by an "
+    "invite.\n\n"
+    "With --lan, it lets a phone in the same network in, by a code to scan, until the time is up or Ctrl-C.\n\n"
+    "With --token, it prints the secret that programs send as 'Authorization: Bearer …', and nothing else."
+)
+EXAMPLES: Final = (
+    ("capsa web", "open the page of this home, or begin with a new one"),
+    ("capsa web --no-open", "only print the link"),
+    ("capsa web --lan --for 20m", "let a phone in the same network in, for twenty minutes"),
+    ("capsa web --token > token", "keep the token in a file, for programs"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--token", action="store_true", help="print the token for programs, and nothing else")
+    parser.add_argument("--no-open", action="store_true", help="print the link, and open no browser")
+    parser.add_argument("--lan", action="store_true", help="let a phone in the local network in")
+    parser.add_argument("--for", dest="time", metavar="TIME", help="with --lan: for how long (default 1h)")
+
+
+def main(options: Namespace, screen: Screen) -> None:
+    """Open the page, or print the token."""
+    root: Path = home_root(options)
+    if options.token:
+        token = read_token(Home.open(root).root)
+        screen.document({"token": token})
+        screen.say(token)
+        return
+
+    if options.time is not None and not options.lan:
+        raise UsageError("--for belongs to --lan.", "Give both, or neither.")
+    url = run(find_address(root)) if Home.exists(root) else None
+    if options.lan:
+        _let_phones_in(root, screen, options.time or _USUAL_TIME, runs=url is not None)
+        return
+
+    def show(link: str) -> Thread:
+        screen.document({"url": link})
+        screen.say(link)
+        # Some browsers run in the terminal, and would keep the page that they wait for from being served.
+        opening = Thread(target=webbrowser.open, args=(link,), daemon=True)
+        if not options.no_open:
+            opening.start()
+        return opening
+
+    if url:
+        opening = show(run(ask_login(url, read_token(root), trust_own(root, url))))
+        if not options.no_open:
+            opening.join()
+        return
+    code = new_code(SystemEntropy())
+    if url is not None:
+        server = HttpServer(root, *listen_for_http(root, None), codes=(code,))
+        show(link_of(server.url, code))
+        try:
+            run(server.run())
+        finally:
+            tell_address(root, "")  # the node itself has no page
+    elif Home.exists(root):
+        _run_node(root, screen, code, show)
+    else:
+        _begin(root, screen, code, show)
+
+
+def _run_node(root: Path, screen: Screen, code: str, show: Callable[[str], object]) -> None:
+    """Run the home's node, with its page even if `capsa.toml` says that it has none."""
+
+    def serve(root: Path, settings: HomeSettings) -> HttpServer:
+        server = http_server(root, settings, (code,)) or HttpServer(root, *listen_for_http(root, None), codes=(code,))
+        show(link_of(server.url, code))
+        return server
+
+    keep_running(root, _given(root), screen, serve, again=_up(root))
+
+
+def _let_phones_in(root: Path, screen: Screen, time: str, *, runs: bool) -> None:
+    """Serve the page in the local network; where no node `runs`, run that, too, and go on with it afterwards."""
+    from capsa.faces.cli.commands.web_phones import PhoneServer
+
+    phones = PhoneServer(Home.open(root).root, time)
+    phones.show(screen)
+    if runs:
+        run(phones.run())
+        screen.say("Phones are no longer let in.")
+    else:
+        keep_running(root, _given(root), screen, http_server, beside=(phones.run,), again=_up(root))
+
+
+def _begin(root: Path, screen: Screen, code: str, show: Callable[[str], object]) -> None:
+    """Let the page make a home; then run its node, which answers at the same socket."""
+    from capsa.faces.http.first_steps import take_first_steps
+
+    listener, url = listen_for_http(root, None)
+    show(link_of(url, code))
+    passphrase = run(take_first_steps(root, listener, code, END_SECONDS))
+
+    async def unlock() -> None:
+        with suppress(CapsaError):  # else the page asks for it
+            async with AsyncClient(root) as client:
+                await client.unlock(passphrase)
+
+    server = HttpServer(root, listener, url, prepare=unlock if passphrase else None)
+    keep_running(root, _given(root), screen, lambda *_: server, again=_up(root))
+
+
+def _given(root: Path) -> HomeSettings:
+    """Return what is not as remembered: a node that runs for the first time listens at a port that is free."""
+    return HomeSettings(listen=(free_listen(),) if read_settings(root).listen is None else None)
+
+
+def _up(root: Path) -> tuple[str, ...]:
+    """Return how Python runs the node when it starts again: then nobody waits for a link."""
+    return ("-P", "-m", "capsa", "--home", str(root), "up")

@@ -1,0 +1,55 @@
+"""`web --lan`: the page for a phone in the same network."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+from capsa.api.browsers.listening import link_of, new_code
+from capsa.api.results import moment
+from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.core.quantities import show_seconds
+from capsa.core.times import rfc3339
+from capsa.faces.cli.drawing.codes import code_rows, lit
+from capsa.faces.cli.output import Screen, wants_colour
+from capsa.faces.http.phones import check_time, open_door
+from capsa.faces.http.server import END_SECONDS
+from capsa.faces.http.serving import serve
+from capsa.faces.kit_page import text_code
+
+
+class PhoneServer:
+    """The page at an address of the local network, for a while."""
+
+    def __init__(self, root: Path, time: str) -> None:
+        """Listen for so long."""
+        self._root = root
+        self._seconds = check_time(time)
+        self._door = open_door(root)
+        self._code = new_code(SystemEntropy())
+
+    def show(self, screen: Screen) -> None:
+        """Show the link, as text and as a code, and what the phone will say."""
+        link, mark = link_of(self._door.url, self._code), self._door.fingerprint
+        until = rfc3339(moment(SystemClock().now() + self._seconds).timestamp())
+        screen.document({"url": link, "until": until, "fingerprint": mark})
+        rows = code_rows(text_code(link))
+        for row in lit(rows) if wants_colour(sys.stdout) else rows:
+            screen.drawn(row)
+        screen.result(link)
+        screen.say(
+            "\nScan this with a phone in the same network, within ten minutes. It lets one phone in.\n\n"
+            "The phone will warn that the connection is not private. It is encrypted, but no company\n"
+            "has signed this computer's certificate. To be sure that nobody stands in between, look\n"
+            f"at the certificate: its SHA-256 fingerprint begins with {mark}.\n"
+            "Then go on to the page.\n\n"
+            f"Phones are let in for {show_seconds(self._seconds)}, or until Ctrl-C."
+        )
+
+    async def run(self) -> None:
+        """Answer until the time is up, or until cancelled."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._seconds):
+                await serve(self._root, self._door.listener, self._door.tls, END_SECONDS, (self._code,))

@@ -1,0 +1,195 @@
+"""Gather what tells a person who helps how a home and its node are: nothing secret, and nobody's name."""
+
+from __future__ import annotations
+
+import asyncio
+import getpass
+import json
+import platform
+import socket
+import sys
+from collections.abc import Mapping
+from contextlib import suppress
+from importlib.metadata import PackageNotFoundError, requires, version
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.api.builds import this_build
+from capsa.api.connection import connect_home
+from capsa.api.doctor.checks import examine
+from capsa.api.homes import Home
+from capsa.api.node_status import (
+    NodeCare,
+    NodeStatus,
+    NodeTransfers,
+    PeerLine,
+    UnfinishedWork,
+    ask_care,
+    ask_peers,
+    ask_status,
+    ask_transfers,
+    ask_unfinished,
+)
+from capsa.api.settings import HomeSettings, read_settings
+from capsa.errors import CapsaError
+from capsa.faces.cli.exits import as_capsa_error
+from capsa.faces.cli.support.masking import HIDDEN, Masker
+from capsa.faces.cli.support.vocabulary import vocabulary
+from capsa.faces.service.homes import installed_service
+from capsa.faces.service.managers import read_log
+
+_ASK_SECONDS: Final = 20.0
+_LOG_SIZE_MAX: Final = 2 * 1024 * 1024
+_README: Final = """\
+What 'capsa support-bundle' collected for a person who helps you.
+
+{files}
+
+Names of people, computers and places are replaced: the same one is name-1 everywhere, the same address host-1. Of the
+log, words that capsa does not use itself are replaced by ***. There are no keys, no recovery words, no passphrases,
+no caps, no invites, no tokens, and no names of files. Read it before you pass it on: these are all text files.
+"""
+
+
+class Network(Struct, frozen=True):
+    """What the home's node told; `problem` says why not, where it did not."""
+
+    status: NodeStatus | None = None
+    care: NodeCare | None = None
+    unfinished: UnfinishedWork | None = None
+    transfers: tuple[NodeTransfers, ...] = ()
+    peers: tuple[PeerLine, ...] = ()
+    version: str = ""
+    problem: str = ""
+
+
+async def gather(root: Path) -> dict[str, bytes]:
+    """Return the files of the bundle by name. Whatever fails on the way is named there."""
+    home = Home.open(root)
+    network = await _ask(root)
+    findings = await examine(root, as_capsa_error)
+    settings, problem = _settings(root)
+    masker = _masker(home, settings, network.peers)
+    documents: Mapping[str, tuple[str, object]] = {
+        "settings.json": ("the settings in capsa.toml", {**_shown(settings), "problem": problem}),
+        "status.json": ("the node's health, and its transfers", _without_peers(network)),
+        "peers.json": ("the nodes of the network, as this one sees them", network.peers),
+        "doctor.json": ("what 'capsa doctor' found", findings),
+        "sizes.json": ("the sizes of the home's files", _sizes(root)),
+    }
+    files = {name: json.dumps(masker.value(value), indent=1).encode() for name, (_, value) in documents.items()}
+    files["versions.json"] = json.dumps(_versions(network.version), indent=1).encode()
+    about = {name: what for name, (what, _) in documents.items()}
+    about["versions.json"] = "capsa, Python, the system, and the packages that capsa uses"
+    if log := _log(settings) or _service_log(root):
+        files["log.txt"] = "\n".join(_masked(line, masker) for line in log.splitlines() if line).encode()
+        about["log.txt"] = "the end of the log"
+    listed = "\n".join(f"{name:15}{what}" for name, what in about.items())
+    return {"README.txt": _README.format(files=listed).encode(), **files}
+
+
+async def _ask(root: Path) -> Network:
+    try:
+        async with asyncio.timeout(_ASK_SECONDS), connect_home(root) as context:
+            link = context.link
+            return Network(
+                status=await ask_status(link),
+                care=await ask_care(link),
+                unfinished=await ask_unfinished(link),
+                transfers=tuple(await ask_transfers(link)),
+                peers=tuple(await ask_peers(link)),
+                version=context.facts.version,
+            )
+    except (CapsaError, TimeoutError) as error:
+        return Network(problem=as_capsa_error(error).message)
+
+
+def _masker(home: Home, settings: HomeSettings, peers: tuple[PeerLine, ...]) -> Masker:
+    names = {home.name, settings.zone or "", socket.gethostname()}
+    names.update(text for peer in peers for text in (peer.name, peer.zone))
+    with suppress(OSError, KeyError):  # a user of a container may have no name
+        names.add(getpass.getuser())
+    ids = {home.node, home.owner, *(each for peer in peers for each in (peer.node, peer.owner))}
+    return Masker(vocabulary(), names, ids)
+
+
+def _without_peers(network: Network) -> dict[str, object]:
+    return {name: getattr(network, name) for name in network.__struct_fields__ if name != "peers"}
+
+
+def _versions(node: str) -> dict[str, object]:
+    packages = {}
+    with suppress(PackageNotFoundError):
+        for line in requires("capsa") or ():
+            name = line.split(";")[0].strip().partition(">")[0].partition("=")[0].partition("<")[0].partition("[")[0]
+            with suppress(PackageNotFoundError):
+                packages[name] = version(name)
+    return {
+        "capsa": str(this_build()),
+        "node": node,
+        "python": platform.python_version(),
+        "system": f"{platform.system()} {platform.machine()}",
+        "release": platform.release(),
+        "frozen": bool(getattr(sys, "frozen", False)),
+        "packages": packages,
+    }
+
+
+def _masked(line: str, masker: Masker) -> str:
+    """Return a line of the log, which may be JSON, masked."""
+    if line.startswith("{"):
+        with suppress(ValueError):
+            return json.dumps(masker.value(json.loads(line)))
+    return masker.text(line)
+
+
+def _settings(root: Path) -> tuple[HomeSettings, str]:
+    try:
+        return read_settings(root), ""
+    except CapsaError as error:
+        return HomeSettings(), error.message
+
+
+def _shown(settings: HomeSettings) -> dict[str, object]:
+    """Return the settings that are set, without what may be a password in a command, or the name of a folder."""
+    shown = {name: value for name in settings.__struct_fields__ if (value := getattr(settings, name)) is not None}
+    if settings.on_problem:
+        shown["on_problem"] = HIDDEN
+    if settings.keep:
+        shown["keep"] = [replace(rule, folder=HIDDEN, key=HIDDEN, exclude=()) for rule in settings.keep]
+    return shown
+
+
+def _sizes(root: Path) -> dict[str, object]:
+    """Return the sizes of databases, and of all segment files together."""
+    names = ("state.db", "state.db-wal", "store/index.db", "store/index.db-wal", "capsa.toml")
+    sizes: dict[str, object] = {name: (root / name).stat().st_size for name in names if (root / name).is_file()}
+    segments = [file.stat().st_size for file in (root / "store" / "segments").glob("*")]
+    return {**sizes, "segments": {"files": len(segments), "bytes": sum(segments)}}
+
+
+def _service_log(root: Path) -> str:
+    """Return the end of what the home's service logged; nothing without one."""
+    try:
+        service = installed_service(root)
+        return "" if service is None else read_log(service)
+    except CapsaError:
+        return ""
+
+
+def _log(settings: HomeSettings) -> str:
+    """Return the end of the log, of the file before, too, if this one is short."""
+    if not settings.log_file:
+        return ""
+    data = b""
+    for name in (settings.log_file, f"{settings.log_file}.1"):
+        with suppress(OSError), Path(name).open("rb") as file:
+            size = file.seek(0, 2)
+            file.seek(max(0, size - (_LOG_SIZE_MAX - len(data))))
+            data = file.read(_LOG_SIZE_MAX - len(data)) + data
+        if len(data) >= _LOG_SIZE_MAX:
+            break
+    return data.decode("utf-8", "replace")

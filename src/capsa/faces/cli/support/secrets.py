@@ -1,0 +1,60 @@
+"""The home's secrets, to make sure that none of them leaves in a bundle."""
+
+from __future__ import annotations
+
+import os
+from base64 import b32encode, b64encode, urlsafe_b64encode
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from typing import Final
+
+from capsa.api.browsers.listening import read_token
+from capsa.api.homes import Home
+from capsa.api.keys.unlocking import VARIABLE
+from capsa.client.phrases import phrase_of
+from capsa.core.ids import from_base32
+from capsa.core.keystore import OpenKeystore
+from capsa.errors import CapsaError
+
+_LENGTH_MIN: Final = 6
+"""Shorter texts are in any file by chance."""
+
+
+def secrets_of(home: Home) -> list[bytes]:
+    """Return all secrets of a home that can be read without its passphrase, in every form that they may take."""
+    found: list[bytes] = []
+    for read in (
+        home.secret,
+        lambda: from_base32((home.root / "keys" / "device").read_text("ascii")),
+        lambda: _entropy(home),
+    ):
+        found += _forms(_read(read))
+    if phrase := _read(lambda: phrase_of(_entropy(home)).encode()):
+        found.append(phrase)
+    found += _forms(_read(lambda: read_token(home.root).encode()))
+    found += _forms(os.environ.get(VARIABLE, "").encode())
+    return [each for each in found if len(each) >= _LENGTH_MIN]
+
+
+def has_secret(data: bytes, secrets: Iterable[bytes]) -> bool:
+    """Whether one of the secrets stands in this, in whatever case."""
+    lowered = data.lower()
+    return any(secret.lower() in lowered for secret in secrets)
+
+
+def _entropy(home: Home) -> bytes:
+    keystore = home.keystore()
+    return keystore.entropy if isinstance(keystore, OpenKeystore) else b""
+
+
+def _read(read: Callable[[], bytes]) -> bytes:
+    with suppress(
+        CapsaError, OSError, ValueError
+    ):  # a home that is damaged has no fewer secrets, but these it cannot tell
+        return read()
+    return b""
+
+
+def _forms(secret: bytes) -> list[bytes]:
+    encoded = (b32encode(secret), b64encode(secret), urlsafe_b64encode(secret))
+    return [secret, secret.hex().encode(), *(each.rstrip(b"=") for each in encoded)] if secret else []

@@ -1,0 +1,103 @@
+"""Let through only what the owner asked for: from a program with the token, or from the node's own page."""
+
+from __future__ import annotations
+
+import ipaddress
+import socket
+from collections.abc import Collection
+from typing import Final
+from urllib.parse import urlsplit
+
+from starlette.applications import Starlette
+from starlette.datastructures import Headers
+from starlette.requests import HTTPConnection
+from starlette.responses import Response
+from starlette.types import Message, Receive, Scope, Send
+
+from capsa.errors import CapsaError
+from capsa.faces.http.logins import Logins
+from capsa.faces.http.problems import problem, refuse
+
+_PROTECTED: Final = ("/api/", "/metrics")
+_OPEN: Final = ("/api/v1/openapi.json",)
+_SAFE: Final = ("GET", "HEAD", "OPTIONS")
+_HEADERS: Final = {
+    "x-content-type-options": "nosniff",
+    "referrer-policy": "no-referrer",
+    "cross-origin-resource-policy": "same-origin",
+    "cross-origin-opener-policy": "same-origin",
+}
+
+
+class Access:
+    """Refuses what comes by another name, from another site, or from a stranger."""
+
+    def __init__(self, app: Starlette, logins: Logins, cookie: str, hosts: Collection[str] = ()) -> None:
+        """Stand before `app`; browsers show the cookie of this name.
+
+        `hosts` are names of web servers that pass requests on.
+        """
+        self.app = app
+        self._logins = logins
+        self._cookie = cookie
+        self._hosts = frozenset(hosts)
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http":
+            return
+        try:
+            refusal = self._refusal(scope, Headers(scope=scope))
+        except CapsaError as error:  # the token cannot be read
+            refusal = refuse(error)
+
+        async def send_guarded(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                there = {name for name, _ in message["headers"]}
+                extra = [(name.encode(), value.encode()) for name, value in _HEADERS.items()]
+                message["headers"] = [*message["headers"], *(one for one in extra if one[0] not in there)]
+            await send(message)
+
+        await (refusal or self.app)(scope, receive, send_guarded)
+
+    def _refusal(self, scope: Scope, headers: Headers) -> Response | None:
+        """Return what is answered to those who may not; None for those who may."""
+        if not _is_own_name(headers.get("host", ""), self._hosts):
+            hint = "Use its IP address, or localhost; http_hosts in capsa.toml allows other names."
+            return problem(421, "This node is not known by that name.", hint)
+        if scope["method"] not in _SAFE and not _is_own_page(headers):
+            return problem(403, "Another web site sent this request.", "Use the node's own page.")
+        if scope["path"].startswith(_PROTECTED) and scope["path"] not in _OPEN and not self._knows(scope, headers):
+            refusal = problem(401, "Only the owner may do this.", "Run 'capsa web', or send the token.", "locked")
+            refusal.headers["www-authenticate"] = "Bearer"
+            return refusal
+        return None
+
+    def _knows(self, scope: Scope, headers: Headers) -> bool:
+        scheme, _, token = headers.get("authorization", "").partition(" ")
+        if scheme.lower() == "bearer":
+            return self._logins.is_token(token.strip())
+        return self._logins.is_cookie(HTTPConnection(scope).cookies.get(self._cookie, ""))
+
+
+def _is_own_name(host: str, others: Collection[str]) -> bool:
+    """Whether a `Host` is an address or a name of this computer: a name of a site that leads here by DNS is none."""
+    try:
+        name = urlsplit(f"//{host}").hostname or ""
+    except ValueError:
+        return False
+    own = socket.gethostname().lower()
+    if name in ("localhost", own, f"{own}.local", *others) or name.endswith(".localhost"):
+        return True
+    try:
+        ipaddress.ip_address(name)
+    except ValueError:
+        return False
+    return True
+
+
+def _is_own_page(headers: Headers) -> bool:
+    """Whether a request comes from the page of this node, or from no page."""
+    origin = headers.get("origin")
+    if origin is not None and urlsplit(origin).netloc != headers.get("host"):
+        return False
+    return headers.get("sec-fetch-site", "same-origin") in ("same-origin", "none")

@@ -1,0 +1,86 @@
+"""The HTTP application of a home: who may, the API, and the page."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+from starlette.applications import Starlette
+from starlette.exceptions import HTTPException
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from capsa.api import AsyncClient
+from capsa.api.browsers.listening import read_token
+from capsa.api.homes import Home
+from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.api.settings import read_settings
+from capsa.core.ids import format_id
+from capsa.errors import CapsaError
+from capsa.faces.http.access import Access
+from capsa.faces.http.assets import send_asset, send_file
+from capsa.faces.http.logins import Logins
+from capsa.faces.http.operations import Operation, make_routes
+from capsa.faces.http.problems import of_capsa, of_defect, of_route
+from capsa.faces.http.routes import OPERATIONS
+from capsa.faces.http.shared import SharedFiles
+from capsa.faces.http.unfinished import Uploads
+
+
+def make_app(root: Path, client: AsyncClient, uploads: Uploads, codes: Sequence[str] = ()) -> Access:
+    """Return the application of the home in `root`, which the open `client` uses, and the running `uploads`.
+
+    Each of the `codes` lets one browser in.
+    """
+    logins = logins_of(root)
+    for code in codes:
+        logins.admit(code)
+    access = make_site(OPERATIONS, client, logins, cookie_of(root), "index.html", _hosts_of(root))
+    access.app.state.uploads, access.app.state.root = uploads, root
+    access.app.state.shared = SharedFiles(SystemEntropy())
+    return access
+
+
+def make_site(
+    operations: Sequence[Operation],
+    client: AsyncClient,
+    logins: Logins,
+    cookie: str,
+    first_page: str,
+    hosts: Collection[str] = (),
+) -> Access:
+    """Return an application that does these operations and sends the page's files, for those whom `logins` knows.
+
+    `hosts` as `Access` takes them.
+    """
+
+    async def send_first(request: Request) -> Response:
+        return send_file(first_page)
+
+    app = Starlette(
+        routes=[*make_routes(operations, client), Route("/", send_first), Route("/{name}", send_asset)],
+        exception_handlers={CapsaError: of_capsa, HTTPException: of_route, Exception: of_defect},
+    )
+    app.router.redirect_slashes = False
+    app.state.logins, app.state.cookie, app.state.hosts = logins, cookie, hosts
+    return Access(app, logins, cookie, hosts)
+
+
+def _hosts_of(root: Path) -> Collection[str]:
+    """Return the names of web servers in front; none if the settings were broken since the node began."""
+    with suppress(CapsaError):
+        return read_settings(root).http_hosts or ()
+    return ()
+
+
+def logins_of(root: Path) -> Logins:
+    """Return who may use a home."""
+    return Logins(partial(read_token, root), SystemClock(), SystemEntropy())
+
+
+def cookie_of(root: Path) -> str:
+    """Return the name of a home's cookie: browsers keep one jar for all ports of a computer."""
+    return f"capsa-{format_id(Home.open(root).node)[:12]}"

@@ -1,0 +1,150 @@
+"""What is left to do in a new home: recovery words, a node that starts with the computer, codes to be scanned."""
+
+from __future__ import annotations
+
+import asyncio
+import subprocess
+import sys
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+from starlette.responses import HTMLResponse, Response
+
+from capsa.api.homes import Home
+from capsa.api.keys.kits import are_words_of, note_tried, tried_at
+from capsa.api.runtime import SystemClock
+from capsa.core.ids import format_id
+from capsa.errors import RefusedError, UsageError
+from capsa.faces.http.operations import Call, Operation
+from capsa.faces.kit_page import draw_kit, text_code
+from capsa.faces.service.homes import can_be_installed, installed_service
+
+_CODE_TEXT_MAX: Final = 4000
+"""Characters that a QR code can hold: ISO/IEC 18004."""
+_KIT_POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'self'"
+
+
+class ToDo(Struct, frozen=True):
+    """When the owner has shown to have the recovery words. `starts_alone`: the node starts with the computer.
+
+    `can_start_alone` says whether this computer can do that.
+    """
+
+    words_tried: datetime | None
+    starts_alone: bool
+    can_start_alone: bool
+
+
+class TypedWords(Struct, frozen=True):
+    """Some of the recovery words, by their places from 1 to 24."""
+
+    words: dict[int, str]
+
+    def __repr__(self) -> str:
+        return "TypedWords()"
+
+
+class Judged(Struct, frozen=True):
+    """Whether these words are right."""
+
+    right: bool
+
+
+class ThisNode(Struct, frozen=True):
+    """The id of the node that is asked, as a sign that this computer is meant to be changed."""
+
+    node: str
+
+
+class CodeText(Struct, frozen=True):
+    """A card, an invite, a link or another text."""
+
+    text: str
+
+    def __repr__(self) -> str:
+        return "CodeText()"
+
+
+class DrawnCode(Struct, frozen=True):
+    """A QR code: `1` is a dark square."""
+
+    rows: tuple[str, ...]
+
+
+async def get_to_do(call: Call) -> ToDo:
+    """Return what is left to do."""
+    root = _root(call)
+    installed, possible = await asyncio.to_thread(lambda: (installed_service(root) is not None, can_be_installed(root)))
+    return ToDo(tried_at(root), installed, possible)
+
+
+async def get_kit(call: Call) -> Response:
+    """Return the page to print."""
+    headers = {"cache-control": "no-store", "content-security-policy": _KIT_POLICY}
+    return HTMLResponse(await asyncio.to_thread(draw_kit, await call.client.kit()), headers=headers)
+
+
+async def try_words(call: Call) -> Judged:
+    """Compare some words."""
+    right = are_words_of(await call.client.kit(), call.body.words)
+    if right:
+        note_tried(_root(call), SystemClock())
+    return Judged(right)
+
+
+async def draw_code(call: Call) -> DrawnCode:
+    """Draw a text."""
+    text = call.body.text
+    if not 0 < len(text) <= _CODE_TEXT_MAX:
+        raise UsageError(f"A code cannot hold {len(text):,} characters.", f"Give 1 to {_CODE_TEXT_MAX:,}.")
+    try:
+        code = await asyncio.to_thread(text_code, text)
+    except ValueError:
+        raise UsageError("This text is too long for a code.", "Give a shorter one.") from None
+    return DrawnCode(tuple("".join(str(int(dot > 0)) for dot in row) for row in code.matrix))
+
+
+async def start_alone(call: Call) -> ToDo:
+    """Install the service. It ends this node and starts its own, which answers at the same address."""
+    root = _root(call)
+    if call.body.node != format_id(Home.open(root).node):
+        raise UsageError("This is not the id of this node.", "See 'node' in its status.")
+    if not await asyncio.to_thread(can_be_installed, root):
+        raise RefusedError("This computer starts no services for you.", "Start capsa yourself, with 'capsa web'.")
+    host, port = call.request.scope["server"]
+    await asyncio.to_thread(_install, root, f"{host}:{port}")
+    return ToDo(tried_at(root), starts_alone=True, can_start_alone=True)
+
+
+def _install(root: Path, http: str) -> None:
+    """Begin to install the service, in a process that goes on when this one has ended."""
+    subprocess.Popen(
+        [sys.executable, "-P", "-m", "capsa", "--home", str(root), "service", "install", "--", "--http", http],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+        start_new_session=True,
+    )
+
+
+def _root(call: Call) -> Path:
+    return Path(call.request.app.state.root)
+
+
+OPERATIONS: Final = (
+    Operation("GET", "/api/v1/to-do", "Tell what is left to do in a new home.", get_to_do, returns=ToDo),
+    Operation("GET", "/api/v1/kit", "Return the recovery kit, a page to print.", get_kit, gives="text/html"),
+    Operation("POST", "/api/v1/kit/try", "Check recovery words.", try_words, takes=TypedWords, returns=Judged),
+    Operation("POST", "/api/v1/codes", "Draw a QR code.", draw_code, takes=CodeText, returns=DrawnCode),
+    Operation(
+        "POST",
+        "/api/v1/service",
+        "Let the system start this node.",
+        start_alone,
+        takes=ThisNode,
+        returns=ToDo,
+        status=202,
+    ),
+)

@@ -1,0 +1,72 @@
+"""How a browser is let in: a program with the token asks for a link, which the browser follows once."""
+
+from __future__ import annotations
+
+from typing import Final, cast
+
+from msgspec import Struct
+from starlette.responses import HTMLResponse, Response
+
+from capsa.faces.http.assets import PAGE_POLICY
+from capsa.faces.http.logins import SESSION_SECONDS, Logins
+from capsa.faces.http.operations import Call, Operation
+from capsa.faces.http.problems import problem
+
+_ENTER: Final = '<!doctype html><meta charset="utf-8"><meta http-equiv="refresh" content="0;url=/"><title>capsa</title>'
+"""From here the browser goes on by itself: a cookie for this site alone is not sent along a redirect from elsewhere."""
+
+_HEADERS: Final = {"cache-control": "no-store", "content-security-policy": PAGE_POLICY}
+
+
+class LoginLink(Struct, frozen=True):
+    """Where a browser is let in, once, within ten minutes."""
+
+    path: str
+
+    def __repr__(self) -> str:
+        return "LoginLink()"
+
+
+class Code(Struct, frozen=True):
+    """The code of a link."""
+
+    code: str = ""
+
+    def __repr__(self) -> str:
+        return "Code()"
+
+
+async def make_login(call: Call) -> LoginLink:
+    """Return a new link."""
+    return LoginLink(f"/login?code={_logins(call).make_code()}")
+
+
+async def log_in(call: Call) -> Response:
+    """Let the browser in that followed a link of `capsa web`."""
+    value = _logins(call).use_code(call.query.code)
+    if value is None:
+        if "text/html" in call.request.headers.get("accept", ""):  # a person: the page opens, or tells the way in
+            return HTMLResponse(_ENTER, 403, headers=_HEADERS)
+        return problem(403, "This link was used before, or is too old.", "Run 'capsa web' for a new one.")
+    response = HTMLResponse(_ENTER, headers=_HEADERS)
+    keep_logged_in(call, response, call.request.app.state.cookie, value)
+    return response
+
+
+def keep_logged_in(call: Call, response: Response, cookie: str, value: str) -> None:
+    """Have the browser show this cookie from now on."""
+    url = call.request.url
+    secure = url.scheme == "https" or url.hostname in call.request.app.state.hosts
+    response.set_cookie(cookie, value, SESSION_SECONDS, httponly=True, samesite="strict", secure=secure)
+
+
+def _logins(call: Call) -> Logins:
+    return cast(Logins, call.request.app.state.logins)
+
+
+OPERATIONS: Final = (
+    Operation(
+        "POST", "/api/v1/logins", "Make a link that lets a browser in.", make_login, returns=LoginLink, status=201
+    ),
+    Operation("GET", "/login", "Let a browser in.", log_in, query=Code, gives="text/html", open=True),
+)

@@ -1,0 +1,285 @@
+"""The content of files: put, fetched in whole or in part, removed."""
+
+from __future__ import annotations
+
+import codecs
+import re
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import suppress
+from datetime import datetime
+from email.utils import format_datetime
+from functools import partial
+from typing import Final
+from urllib.parse import quote
+
+from msgspec import Struct
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import Response, StreamingResponse
+
+from capsa.api import AsyncStoredFile, PutArguments
+from capsa.api.results import File, Listing, RemovedFile, StoredFile
+from capsa.errors import ChangedError, NotFoundError, SurpriseError, UsageError
+from capsa.faces.http.conditions import Conditions, conditions_of, etag
+from capsa.faces.http.operations import Call, Operation, as_json
+from capsa.faces.http.problems import problem
+from capsa.faces.http.ranges import parse_range
+
+_PIECE: Final = 256 * 1024
+_LARGE: Final = 1024 * 1024
+"""Bytes of a file that is not sent in vain to a disk that is full. Curl waits from here on to be told to send."""
+_LOOK: Final = 4096
+"""Bytes of a text that tell its encoding."""
+_SHOWN: Final = ("image/", "video/", "audio/", "text/plain", "application/pdf")
+"""What a browser may show by itself; everything else is saved. Pages and drawings could run a program."""
+_NO_PLAIN_NAME: Final = re.compile(r"[^A-Za-z0-9 ._()+-]")
+_MEDIA_TYPE: Final = re.compile(r"[\w.+-]+/[\w.+-]+(?:; ?charset=[\w-]+)?", re.ASCII)
+_RUNS: Final = ("image/svg",)
+_PARTS_OF_PAGES: Final = ("script", "style", "worker", "sharedworker", "serviceworker", "xslt")
+"""What browsers would run with the rights of the node's own page: it lies at the same address."""
+_STORED_POLICY: Final = "default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'"
+
+
+class Browse(Struct, frozen=True):
+    """Which files to list: those whose keys begin with `prefix`, behind `after`, folded at the `delimiter`.
+
+    They are listed as they were `at` a time, by a snapshot.
+    """
+
+    prefix: str = ""
+    delimiter: str = ""
+    after: str = ""
+    limit: int = 1000
+    at: str | None = None
+
+
+class Which(Struct, frozen=True):
+    """Which version is meant, by number or id, or by the time `at` which it was there; by default the newest.
+
+    With `download`, the browser saves it.
+    """
+
+    version: str | None = None
+    at: str | None = None
+    download: bool = False
+
+
+class Keep(Struct, frozen=True):
+    """How to store a file: `copies` on other nodes, `retain` as in `--retain`; `wait` for the copies.
+
+    The file keeps the time when it was `modified`, by default now.
+    """
+
+    copies: int | None = None
+    retain: str | None = None
+    private: bool = False
+    wait: bool = True
+    modified: datetime | None = None
+
+    @property
+    def options(self) -> PutArguments:
+        """Return the options of a put, which adds a version where the key holds other bytes."""
+        options: PutArguments = {"new_version": True, "private": self.private, "wait": self.wait}
+        if self.copies is not None:
+            options["copies"] = self.copies
+        if self.retain is not None:
+            options["retain"] = self.retain
+        return options
+
+
+class Remove(Struct, frozen=True):
+    """Which version to remove, by default all; with `recursive`, all files below the key."""
+
+    version: str | None = None
+    recursive: bool = False
+
+
+class Removed(Struct, frozen=True):
+    """What was removed; for seven days it can be restored."""
+
+    removed: tuple[RemovedFile, ...]
+
+
+async def list_files(call: Call) -> Listing:
+    """List files and folders."""
+    query: Browse = call.query
+    return await call.client.browse(
+        *(query.prefix,), delimiter=query.delimiter, after=query.after, limit=query.limit, at=query.at
+    )
+
+
+async def get_file(call: Call) -> Response:
+    """Send a file, or the part that is asked for; for `HEAD`, only what is known of it."""
+    query: Which = call.query
+    file = await call.client.look_up(call.key, version=query.version, at=query.at)
+    headers = _headers(file, download=query.download)
+    conditions = conditions_of(call.request)
+    if conditions.is_same(file.version):
+        return Response(status_code=304, headers={"etag": headers["etag"]})
+    if not conditions.hold(file.version):
+        raise SurpriseError(call.key)
+    same = partial(call.client.open, call.key, version=file.version)  # a newer one may come before it is opened
+    return await send_content(
+        call.request, file.size, headers, same if query.at is None else partial(call.client.open, file.cap)
+    )
+
+
+async def send_content(
+    request: Request, size: int, headers: dict[str, str], open_file: Callable[[], Awaitable[AsyncStoredFile]]
+) -> Response:
+    """Send a stored file of some `size`, or the part that is asked for; `headers` tell of the whole."""
+    if request.headers.get("sec-fetch-dest") in _PARTS_OF_PAGES:
+        return problem(403, "A stored file cannot be a part of a page.", "Open it by itself.")
+    wanted, status = range(size), 200
+    if_range = request.headers.get("if-range")
+    text = request.headers.get("range") if request.method == "GET" else None  # RFC 9110, 14.2
+    if text is not None and if_range in (None, headers["etag"]):
+        part = parse_range(text, size)
+        if part is not None and not part:
+            response = problem(416, "The file has no such part.", f"It has {size:,} bytes.")
+            response.headers["content-range"] = f"bytes */{size}"
+            return response
+        if part is not None:
+            wanted, status = part, 206
+            headers["content-range"] = f"bytes {part.start}-{part.stop - 1}/{size}"
+    headers["content-length"] = str(len(wanted))
+    if request.method == "HEAD":
+        return Response(status_code=status, headers=headers)
+    stored = await open_file()
+    if headers["content-type"].startswith("text/"):
+        headers["content-type"] += await _charset_of(stored)
+
+    async def pieces() -> AsyncIterator[memoryview]:
+        async with stored:
+            stored.seek(wanted.start)
+            left = len(wanted)
+            while left and (piece := await stored.read_some(min(left, _PIECE))):
+                left -= len(piece)
+                yield piece
+
+    return StreamingResponse(pieces(), status, headers)
+
+
+async def _charset_of(stored: AsyncStoredFile) -> str:
+    """Return what the type of a text has to say: browsers take one that says nothing for Windows-1252."""
+    try:
+        begins = await stored.read(_LOOK)
+    except BaseException:
+        await stored.close()
+        raise
+    if begins.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return "; charset=utf-16"
+    with suppress(UnicodeDecodeError):
+        codecs.getincrementaldecoder("utf-8")().decode(begins)
+        return "; charset=utf-8"
+    return ""
+
+
+async def put_file(call: Call) -> Response:
+    """Store what is sent, as a new version if the key holds other bytes."""
+    query: Keep = call.query
+    if "content-range" in call.request.headers:  # RFC 9110, 14.5: else the part would be taken for the whole
+        raise UsageError("A file cannot be stored in parts like this.", "Send all of it, or see /api/v1/uploads.")
+    conditions = conditions_of(call.request)
+    await _check_conditions(call, conditions)  # before the file is sent, and again when it is recorded
+    if (size := int(call.request.headers.get("content-length", 0))) >= _LARGE:
+        await call.client.check_room(size)
+    cut_off = ChangedError("The upload was cut off, and nothing was stored.", "Send the file again.")
+    stored = await call.client.write(
+        *(call.key, content_of(call.request, cut_off)),
+        modified=query.modified,
+        expected=conditions.hold if conditions else None,
+        **query.options,
+    )
+    response = as_json(stored, 200 if stored.unchanged else 201)
+    response.headers.update({"etag": etag(stored.version), "location": f"/api/v1/files/{quote(stored.key)}"})
+    return response
+
+
+async def _check_conditions(call: Call, conditions: Conditions) -> None:
+    if conditions:
+        version = None
+        with suppress(NotFoundError):
+            version = (await call.client.look_up(call.key)).version
+        if not conditions.hold(version):
+            raise SurpriseError(call.key)
+
+
+async def remove_file(call: Call) -> Removed:
+    """Remove a file, one version of it, or a folder; what was removed can be restored for seven days."""
+    query: Remove = call.query
+    conditions = conditions_of(call.request)
+    await _check_conditions(call, conditions)  # of a folder, too, which has no version
+    removed = await call.client.remove(
+        *(call.key,),
+        version=query.version,
+        recursive=query.recursive,
+        expected=conditions.hold if conditions else None,
+    )
+    return Removed(tuple(removed))
+
+
+async def content_of(request: Request, cut_off: ChangedError) -> AsyncIterator[bytes]:
+    """Yield the bytes of a file that is sent; raise `cut_off` if the client leaves before their end."""
+    try:
+        async for piece in request.stream():
+            yield piece
+    except ClientDisconnect:
+        raise cut_off from None
+
+
+def _headers(file: File, *, download: bool) -> dict[str, str]:
+    return {
+        **content_headers(file.key.rpartition("/")[2], file.media_type, download=download),
+        "etag": etag(file.version),
+        "last-modified": format_datetime(file.mtime, usegmt=True),
+    }
+
+
+def content_headers(name: str, media_type: str, *, download: bool) -> dict[str, str]:
+    """Return headers by which a browser shows or saves a stored file, and never runs it."""
+    if not _MEDIA_TYPE.fullmatch(media_type):  # another member may have written anything there
+        media_type = "application/octet-stream"
+    shown = media_type.startswith(_SHOWN) and not media_type.startswith(_RUNS) and not download
+    plain = _NO_PLAIN_NAME.sub("_", name)  # for those that do not read the other, such as curl
+    names = f"filename=\"{plain}\"; filename*=UTF-8''{quote(name, safe='')}"
+    return {
+        "accept-ranges": "bytes",
+        "cache-control": "private, no-cache",
+        "content-disposition": f"{'inline' if shown else 'attachment'}; {names}",
+        "content-security-policy": _STORED_POLICY + ("" if media_type == "application/pdf" else "; sandbox"),
+        "content-type": media_type,
+    }
+
+
+_FILE: Final = "/api/v1/files/{key:path}"
+_SAME: Final = (304, "The file is still the one with this ETag.")
+
+OPERATIONS: Final = (
+    Operation("GET", "/api/v1/files", "List files and folders, in order.", list_files, query=Browse, returns=Listing),
+    Operation(
+        *("GET", _FILE, "Fetch a file, or a part of it.", get_file),
+        query=Which,
+        gives="*/*",
+        headers=("Range", "If-Range", "If-Match", "If-None-Match"),
+        also=((206, "The part that was asked for."), _SAME),
+    ),
+    Operation(
+        *("HEAD", _FILE, "Tell the size, type and ETag of a file.", get_file),
+        query=Which,
+        gives="*/*",
+        headers=("If-Match", "If-None-Match"),
+        also=(_SAME,),
+    ),
+    Operation(
+        *("PUT", _FILE, "Store a file, as a new version if there is one.", put_file),
+        query=Keep,
+        returns=StoredFile,
+        status=201,
+        sends_file=True,
+        headers=("If-Match", "If-None-Match"),
+        also=((200, "It was stored already, with these bytes."),),
+    ),
+    Operation(
+        "DELETE", _FILE, "Remove a file or a folder.", remove_file, query=Remove, returns=Removed, headers=("If-Match",)
+    ),
+)

@@ -1,0 +1,151 @@
+"""The first steps: what the page can ask where no home is yet. When one was made, its node takes over the address."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import pwd
+import socket
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+from starlette.responses import Response
+
+from capsa.api import AsyncClient
+from capsa.api.browsers.listening import new_code
+from capsa.api.making import Newcomer, check_invite, found_network, join_network
+from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.api.trying import InviteFacts, try_invite
+from capsa.core.cards import parse_invite
+from capsa.errors import UsageError
+from capsa.faces.http import entering
+from capsa.faces.http.access import Access
+from capsa.faces.http.app import cookie_of, logins_of, make_site
+from capsa.faces.http.entering import keep_logged_in
+from capsa.faces.http.logins import Logins
+from capsa.faces.http.operations import Call, Operation, as_json
+from capsa.faces.http.serving import answer
+
+_COOKIE: Final = "capsa-first-steps"
+HOMES_MAX: Final = 100
+_COPIES_USUAL: Final = 3
+
+
+class Beginning(Struct, frozen=True):
+    """Where the home will be, and how this computer calls its user."""
+
+    folder: str
+    name: str
+
+
+class Invited(Struct, frozen=True):
+    """An invite, with whatever text was copied along with it."""
+
+    invite: str
+
+    def __repr__(self) -> str:
+        return "Invited()"
+
+
+class NewHome(Struct, frozen=True):
+    """A home to make: in the network of an `invite`, or else in a new one for so many `homes`."""
+
+    name: str
+    homes: int = 2
+    invite: str = ""
+    passphrase: str = ""
+
+    def __repr__(self) -> str:
+        return f"NewHome(name={self.name!r}, homes={self.homes})"
+
+
+class Made(Struct, frozen=True):
+    """Whether a member has let the new home in already; its node goes on asking."""
+
+    admitted: bool
+
+
+class FirstSteps:
+    """Makes one home, for the browser that has the link."""
+
+    def __init__(self, root: Path) -> None:
+        """Make it in this folder."""
+        self._root = root
+        self._making = asyncio.Lock()
+        self.made = asyncio.Event()
+        self.left = asyncio.Event()
+        """Set when no more connections are taken here."""
+        self.passphrase = ""
+
+    async def begin(self, call: Call) -> Beginning:
+        """Say what is known before anything is asked."""
+        return Beginning(str(self._root), _name_of_user())
+
+    async def look(self, call: Call) -> InviteFacts:
+        """Look at an invite, and try the road to the others. Nothing is stored."""
+        return await try_invite(call.body.invite)
+
+    async def make(self, call: Call) -> Response:
+        """Make the home: all of it, or nothing. The browser is logged in to its node, which answers here next."""
+        new: NewHome = call.body
+        if not 1 <= new.homes <= HOMES_MAX:
+            raise UsageError(f"A network cannot begin with {new.homes} homes.", f"Give 1 to {HOMES_MAX}.")
+        async with self._making:
+            newcomer = await asyncio.to_thread(Newcomer.make, new.name.strip(), new.passphrase or None)
+            admitted = True
+            if new.invite:
+                invite = parse_invite(new.invite)
+                check_invite(invite)
+                _, admitted = await join_network(self._root, newcomer, invite)
+            else:
+                copies = min(new.homes - 1, _COPIES_USUAL)
+                await asyncio.to_thread(found_network, self._root, newcomer, copies=copies)
+            self.passphrase = new.passphrase
+            self.made.set()
+            await self.left.wait()  # what the browser asks next is for the node
+        response = as_json(Made(admitted), 201)
+        keep_logged_in(call, response, cookie_of(self._root), logins_of(self._root).make_cookie())
+        return response
+
+    def operations(self) -> tuple[Operation, ...]:
+        """Return what can be asked."""
+        return (
+            Operation("GET", "/api/v1/first-steps", "Tell what is known.", self.begin, returns=Beginning),
+            Operation("POST", "/api/v1/first-steps/invite", "Look.", self.look, takes=Invited, returns=InviteFacts),
+            Operation("POST", "/api/v1/first-steps/home", "Make.", self.make, takes=NewHome, returns=Made),
+        )
+
+
+async def take_first_steps(root: Path, listener: socket.socket, code: str, end_seconds: int) -> str:
+    """Answer at this socket until a home was made; return its passphrase. The socket goes on listening.
+
+    The `code` lets one browser in.
+    """
+    steps = FirstSteps(root)
+    async with asyncio.TaskGroup() as tasks:
+        app, own = _make_app(steps, root, code), listener.dup()
+        answering = tasks.create_task(answer(app, own, None, end_seconds, steps.left.set))
+        await steps.made.wait()
+        answering.cancel()
+    return steps.passphrase
+
+
+def _make_app(steps: FirstSteps, root: Path, code: str) -> Access:
+    entropy = SystemEntropy()
+    token = new_code(entropy)
+    logins = Logins(lambda: token, SystemClock(), entropy)
+    logins.admit(code)
+
+    operations = (*steps.operations(), *entering.OPERATIONS)
+    return make_site(operations, AsyncClient(root), logins, _COOKIE, "first.html")
+
+
+def _name_of_user() -> str:
+    """Return the first name of this computer's user, as far as the system knows it."""
+    with suppress(KeyError, IndexError):
+        if not os.getuid():
+            return ""
+        return pwd.getpwuid(os.getuid()).pw_gecos.partition(",")[0].split()[0]
+    return ""

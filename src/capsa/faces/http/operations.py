@@ -1,0 +1,149 @@
+"""What one operation of the API is, and how a request becomes a call of its handler."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass
+from itertools import groupby
+from typing import Any, Final, TypeAlias
+from urllib.parse import unquote_to_bytes
+
+import msgspec
+from msgspec import Struct
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from capsa.api import AsyncClient
+from capsa.errors import UsageError
+
+BODY_MAX: Final = 1024 * 1024
+"""Bytes of a JSON request."""
+_BODY_SECONDS: Final = 30
+"""How long a JSON request may take to arrive."""
+
+
+class TooLongError(UsageError):
+    """More bytes were sent than one request may have."""
+
+
+class Nothing(Struct, frozen=True):
+    """No query parameters, or no body."""
+
+
+@dataclass(frozen=True, slots=True)
+class Call:
+    """A request, with the home that it is about; `query` and `body` as the operation declares them."""
+
+    client: AsyncClient
+    request: Request
+    query: Any
+    body: Any
+
+    @property
+    def key(self) -> str:
+        """Return the key in the path."""
+        return str(self.request.path_params["key"])
+
+
+Handler: TypeAlias = Callable[[Call], Awaitable[Any]]
+
+
+class Operation(Struct, frozen=True):
+    """A method and a path: `does` says in a sentence what happens.
+
+    `returns` is the type of a JSON answer, `gives` the media type of another one. `sends_file`: the request's body is
+    the content of a file, else JSON as `takes` says. `headers` are those of requests that matter, and `also` are
+    further statuses that are no errors, and what they mean. `open` ones need no login.
+    """
+
+    method: str
+    path: str
+    does: str
+    handler: Handler
+    query: type[Struct] = Nothing
+    takes: type[Struct] = Nothing
+    returns: Any = None
+    status: int = 200
+    gives: str = "application/json"
+    sends_file: bool = False
+    headers: tuple[str, ...] = ()
+    also: tuple[tuple[int, str], ...] = ()
+    open: bool = False
+
+
+def make_routes(operations: Iterable[Operation], client: AsyncClient) -> list[Route]:
+    """Return the routes that answer these operations: one for each path, so that it knows all its methods."""
+    by_path = sorted(operations, key=lambda operation: operation.path)
+    return [_route(path, tuple(same), client) for path, same in groupby(by_path, lambda operation: operation.path)]
+
+
+def _route(path: str, operations: tuple[Operation, ...], client: AsyncClient) -> Route:
+    by_method = {operation.method: operation for operation in operations}
+    methods = [*by_method, "OPTIONS"]
+    if "GET" in by_method:
+        by_method.setdefault("HEAD", by_method["GET"])
+
+    async def answer(request: Request) -> Response:
+        if request.method == "OPTIONS":
+            return Response(status_code=204, headers={"allow": ", ".join(sorted(route.methods or ()))})
+        return await _answer(by_method[request.method], client, request)
+
+    route = Route(path, answer, methods=methods)
+    route.path_regex = re.compile(route.path_regex.pattern, re.DOTALL)  # else a key with a line break is no path
+    return route
+
+
+async def _answer(operation: Operation, client: AsyncClient, request: Request) -> Response:
+    _check_text(request)
+    query = _understood(lambda: msgspec.convert(_query_of(request), operation.query, strict=False))
+    body = None
+    if operation.takes is not Nothing:
+        data = await _read(request)
+        body = _understood(lambda: msgspec.json.decode(data or b"{}", type=operation.takes))
+    result = await operation.handler(Call(client, request, query, body))
+    return result if isinstance(result, Response) else as_json(result, operation.status)
+
+
+def _query_of(request: Request) -> dict[str, str]:
+    """Return the parameters; `ValueError` if one is given twice: which is meant, only the sender knows."""
+    given = request.query_params.multi_items()
+    if len(dict(given)) < len(given):
+        raise ValueError("a parameter is given twice")
+    return dict(given)
+
+
+def _check_text(request: Request) -> None:
+    """Raise `UsageError` if an address is not UTF-8: with other characters in their place, it names other files."""
+    try:
+        unquote_to_bytes(request.scope["raw_path"]).decode()
+        unquote_to_bytes(request.scope["query_string"]).decode()
+    except UnicodeDecodeError:
+        raise UsageError("This address is not UTF-8.", "Encode names as UTF-8, then as %XX.") from None
+
+
+def as_json(value: object, status: int = 200, media_type: str = "application/json") -> Response:
+    """Return an answer with this value, whose fields are those of `--json`."""
+    return Response(msgspec.json.encode(value), status, media_type=media_type)
+
+
+async def _read(request: Request) -> bytes:
+    data = bytearray()
+    try:
+        async with asyncio.timeout(_BODY_SECONDS):
+            async for piece in request.stream():
+                data += piece
+                if len(data) > BODY_MAX:
+                    raise TooLongError(f"This request has more than {BODY_MAX:,} bytes.", "Only files may be larger.")
+    except (TimeoutError, ClientDisconnect):
+        raise UsageError(f"This request did not end within {_BODY_SECONDS} s.", "Send it again.") from None
+    return bytes(data)
+
+
+def _understood(decode: Callable[[], Any]) -> Any:
+    try:
+        return decode()
+    except ValueError as error:
+        raise UsageError(f"The request cannot be understood: {error}.", "See the API's page in the manual.") from None

@@ -1,0 +1,63 @@
+// Ask the node. What it refuses is thrown as a `Problem`, with the sentences that it gave.
+// Where the keys are locked, the person is asked for the passphrase, and the question is put again.
+
+import { unlock } from "./unlocking.js";
+
+export class Problem extends Error {
+  constructor({ title, hint = "", status = 0, kind = "failed", retryable = false }) {
+    super(title);
+    Object.assign(this, { hint, status, kind, retryable });
+  }
+}
+
+const away = () => new Problem({ title: "The node on this computer does not answer.", hint: "Start it, then try again.", kind: "unreachable", retryable: true });
+
+// Ask for anything below `/api/v1`, and return the `Response`.
+export async function request(path, options = {}) {
+  try {
+    return await send(path, options);
+  } catch (problem) {
+    if (problem.status !== 423) throw problem;
+    await unlock(open, problem);
+    return send(path, options);
+  }
+}
+
+const open = (passphrase) =>
+  send("/unlock", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ passphrase }) });
+
+async function send(path, options) {
+  let response;
+  try {
+    response = await fetch(`/api/v1${path}`, options);
+  } catch (error) {
+    throw error.name === "AbortError" ? error : away();
+  }
+  if (!response.ok) throw problemOf(response.status, await response.text());
+  return response;
+}
+
+export async function call(method, path, body, options = {}) {
+  const json = body === undefined ? {} : { headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
+  return (await request(path, { method, ...json, ...options })).json();
+}
+
+// What an answer with this status and text says; status 0 stands for no answer.
+export function problemOf(status, text) {
+  if (!status) return away();
+  try {
+    return new Problem({ status, ...JSON.parse(text) });
+  } catch {
+    return new Problem({ status, title: `The node answered ${status}.` });
+  }
+}
+
+// Let this browser in, with the token that `capsa web --token` prints.
+export async function logIn(token) {
+  if (!/^[\w-]+$/.test(token)) throw new Problem({ title: "This is not a token.", status: 401 });
+  const { path } = await call("POST", "/logins", undefined, { headers: { authorization: `Bearer ${token}` } });
+  await fetch(path);
+}
+
+export const keyPath = (key) => key.split("/").map(encodeURIComponent).join("/");
+export const fileUrl = (key) => `/api/v1/files/${keyPath(key)}`;

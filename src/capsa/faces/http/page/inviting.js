@@ -1,0 +1,57 @@
+// An invite, to be sent, copied, saved or scanned.
+
+import { call } from "./api.js";
+import { drawCode } from "./codes.js";
+import { button, h, notify, notifyProblem } from "./dom.js";
+import { day } from "./words.js";
+
+const KEPT = "invite";
+
+export const makeInvite = () => call("POST", "/invites", { expires: "14d" });
+
+// Copy a text; where the browser copies nothing by itself, as without a safe connection, mark it in `field`.
+export async function copyText(text, field) {
+  try {
+    await navigator.clipboard.writeText(text);
+    notify("Copied. Paste it where only that person reads it.");
+  } catch {
+    field.value = text;
+    field.select();
+    notify("Copy the marked text.");
+  }
+}
+
+// Fill `place` with an invite for one person: the last one that this tab made, or a button that makes one.
+export function showInvite(place, label = "Make an invite", look = "primary") {
+  const kept = JSON.parse(sessionStorage.getItem(KEPT) ?? "null");
+  if (kept && new Date(kept.expires) > new Date()) return show(place, kept);
+  place.replaceChildren(button(label, make, { look, picture: "plus" }));
+
+  async function make(event) {
+    event.target.disabled = true;
+    try {
+      const made = await makeInvite();
+      sessionStorage.setItem(KEPT, JSON.stringify(made));
+      show(place, made);
+    } catch (problem) {
+      notifyProblem(problem);
+      event.target.disabled = false;
+    }
+  }
+}
+
+export const forgetInvite = () => sessionStorage.removeItem(KEPT);
+
+function show(place, { invite, expires }) {
+  const field = h("textarea", { readonly: true, rows: 4, "aria-label": "The invite", onfocus: () => field.select() }, invite);
+  const code = h("div", { class: "code" });
+  const file = URL.createObjectURL(new Blob([`${invite}\n`], { type: "text/plain" }));
+  place.replaceChildren(h("div", { class: "invite" }, code, h("div", {}, field,
+    h("div", { class: "actions note" },
+      button("Copy", () => copyText(invite, field), { look: "primary" }),
+      navigator.share && button("Send", () => navigator.share({ text: invite }).catch(() => {}), { picture: "share" }),
+      h("a", { class: "button", href: file, download: "capsa-invite.txt" }, "Save as a file"),
+      button("Another one", () => { forgetInvite(); showInvite(place); }, { look: "plain" })),
+    h("p", { class: "note" }, `It lets one person join, until ${day(expires)}. Send it in a way that others cannot read. They type `, h("code", {}, "capsa web"), ", choose “I was invited”, and paste it, or scan the code."))));
+  drawCode(code, invite, "The invite as a code to scan").catch(notifyProblem);
+}

@@ -1,0 +1,74 @@
+// Show the view that the address names: `#/files/photos%2F` is `files` with `photos/`.
+
+import { takeDrops } from "./choosing.js";
+import { h } from "./dom.js";
+import * as files from "./files.js";
+import { showHealth } from "./health.js";
+import { icon } from "./icons.js";
+import * as network from "./network.js";
+import * as past from "./past.js";
+import { showProblem } from "./problems.js";
+import * as removed from "./removed.js";
+import { showUploads } from "./uploadpanel.js";
+import * as welcome from "./welcome.js";
+
+// Each view has a `title` and an `icon` for the navigation, unless it is `hidden` there, and `show(place, main)`, which
+// fills its own element `main` and may return what ends the view. With `move(place)`, it may go there by itself. One that
+// is a `part` of another is not named there.
+const VIEWS = { files, past, removed, network, welcome };
+
+let end = () => {};
+let view = files;
+
+function showNavigation() {
+  document.querySelector("nav").replaceChildren(
+    ...Object.entries(VIEWS).filter(([, one]) => !one.part && (!one.hidden || one === view)).map(([key, one]) =>
+      h("a", { href: `#/${key}/`, "aria-current": one === view ? "page" : key === view.part ? "true" : null }, icon(one.icon ?? key), h("span", {}, one.title))),
+  );
+}
+
+function find() {
+  const [, name, place] = location.hash.match(/^#\/([a-z-]+)\/?(.*)$/) ?? [null, "files", ""];
+  try {
+    return [name, VIEWS[name] ?? files, decodeURIComponent(place)];
+  } catch { // the address was cut off when it was copied
+    return ["files", files, ""];
+  }
+}
+
+async function show() {
+  const [name, found, place] = find();
+  view = found;
+  end();
+  document.title = `${view.title} · capsa`;
+  showNavigation();
+  const page = h("div", { class: `view ${name}` });
+  document.getElementById("main").replaceChildren(page);
+  let ended = false;
+  let endView = () => {};
+  end = () => { ended = true; endView(); };
+  try {
+    endView = (await view.show(place, page)) ?? endView;
+  } catch (problem) {
+    if (!ended) endView = showProblem(problem, page, show);
+  }
+  if (ended) endView();
+}
+
+addEventListener("hashchange", async () => {
+  const [, found, place] = find();
+  if (found === view && view.move?.(place)) return;
+  await show();
+  const main = document.getElementById("main");
+  if (!main.contains(document.activeElement)) main.focus({ preventScroll: true });
+});
+document.querySelector(".skip").addEventListener("click", () => document.getElementById("main").focus());
+show();
+showHealth(document.getElementById("standing"));
+showUploads(document.getElementById("corner"));
+takeDrops(files.folder);
+
+// What is left to do in a new home stands in the navigation until it is done.
+const remind = () => welcome.remind().then((changed) => changed && showNavigation(), () => {});
+addEventListener("capsa:changed", remind);
+remind();

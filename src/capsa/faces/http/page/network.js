@@ -1,0 +1,118 @@
+// The network: who takes part, where, how full their computers are, and what would be lost without them.
+
+import { call } from "./api.js";
+import { button, h } from "./dom.js";
+import { follow } from "./events.js";
+import { housesOf } from "./houses.js";
+import { openInvite } from "./invite.js";
+import { showKeeping } from "./keeping.js";
+import { tellLoss } from "./loss.js";
+import { People } from "./people.js";
+import { aloneOf, Picture } from "./picture.js";
+import { since, size, until } from "./words.js";
+
+export const title = "Network";
+export const icon = "network";
+
+const ALONE = "Only you so far. Invite a person: you then keep each other's files.";
+const HINT = "Click a house or a person to see what you would lose without them.";
+
+export async function show(place, main) {
+  const [status, { nodes }] = await Promise.all([call("GET", "/status"), call("GET", "/peers")]);
+  const ground = h("div", { class: "ground" });
+  const answer = h("p", { class: "answer", role: "status" });
+  const list = h("div", { class: "homes" });
+  const keeping = h("section", { "aria-label": "What is kept" });
+  const people = new People(status, () => look());
+  main.append(
+    h("div", { class: "headline" }, h("h1", {}, "Network"), button("Invite a person", openInvite, { look: "primary", picture: "plus" })),
+    h("div", { class: "sheet" }, ground, answer), list, people.place, keeping);
+
+  const here = status.node;
+  let houses = [];
+  let shown = "";
+  let chosen = "";
+  let flows = new Map();
+  const picture = new Picture(ground, ask);
+  update(nodes);
+
+  function update(known) {
+    houses = housesOf(known, here);
+    const text = JSON.stringify(known.map((node) => [node.node, node.name, node.zone, node.state, size(node.free), size(node.capacity), describe(node)]));
+    if (text === shown) return;
+    shown = text;
+    picture.show(houses, here, describe, chosen);
+    const focused = list.contains(document.activeElement) && document.activeElement.getAttribute("aria-label");
+    list.replaceChildren(...houses.map(showHouse));
+    if (focused) list.querySelector(`[aria-label="${CSS.escape(focused)}"]`)?.focus();
+    if (!answer.dataset.asked) answer.replaceChildren(known.length > 1 ? HINT : ALONE);
+    showFlows();
+  }
+
+  function describe(node) {
+    if (node.node === here) return "this computer";
+    if (node.state !== "alive" && node.away_until) return `away until ${until(node.away_until)}`;
+    if (node.state === "alive") return node.owner === status.owner ? "yours, too" : "";
+    return node.seen ? `off since ${since(node.seen)}` : "not seen yet";
+  }
+
+  function showHouse(house) {
+    const name = house.name || `${house.nodes[0].name}'s`;
+    return h("section", { class: "home" }, h("h2", {}, name),
+      h("ul", {}, house.nodes.map((node) => h("li", { "data-node": node.node, class: node.state === "alive" ? null : "off" },
+        h("strong", {}, node.name), h("span", { class: "state" }, describe(node) || "there now"),
+        h("span", { class: "room" }, roomOf(node)), h("span", { class: "rate" }),
+        house.nodes.length > 1 && asking("What if it is lost?", `What if the computer of ${node.name} is lost?`, aloneOf(node))))),
+      asking(house.nodes.length > 1 ? "What if all are lost?" : "What if it is lost?", `What if ${name} is lost?`, house));
+  }
+
+  function asking(text, label, what) {
+    return button(text, () => ask(what), { look: "plain", "aria-label": label });
+  }
+
+  function showFlows() {
+    for (const line of list.querySelectorAll("[data-node]")) {
+      const flow = flows.get(line.dataset.node);
+      const told = flow ? [flow.sending && `gets ${size(flow.sending)} a second`, flow.receiving && `sends ${size(flow.receiving)} a second`] : [];
+      line.querySelector(".rate").textContent = told.filter(Boolean).join(", ");
+    }
+  }
+
+  async function ask(house) {
+    answer.dataset.asked = "yes";
+    chosen = house.key;
+    picture.show(houses, here, describe, chosen);
+    answer.replaceChildren("Counting …");
+    try {
+      const loss = await call("POST", "/what-if", { names: house.nodes.map((node) => node.node) });
+      answer.replaceChildren(...tellLoss(house, loss, here));
+    } catch (problem) {
+      answer.replaceChildren(problem.message);
+    }
+    answer.scrollIntoView({ block: "nearest" });
+  }
+
+  const look = async () => {
+    try {
+      const known = (await call("GET", "/peers")).nodes;
+      update(known);
+      await people.look(known);
+      await showKeeping(keeping);
+    } catch { /* the sentence of the page's frame says so */ }
+  };
+  const ends = [
+    follow("/events", ["node", "health"], look, look),
+    follow("/traffic", ["traffic"], (told) => {
+      if (flows.size && !told.length) look(); // all came to rest: how full is everybody now?
+      flows = new Map(told.map((flow) => [flow.node, flow]));
+      picture.flow(told);
+      showFlows();
+    }),
+    () => picture.end(),
+  ];
+  return () => ends.forEach((end) => end());
+}
+
+function roomOf({ free, capacity }) {
+  return capacity ? `${size(free)} of ${size(capacity)} free for others` : "keeps nothing for others";
+}

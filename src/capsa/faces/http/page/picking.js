@@ -1,0 +1,61 @@
+// Several files chosen together: with Ctrl or Shift and the mouse, with the space bar, or by a long touch.
+
+import { fileUrl } from "./api.js";
+import { button, h } from "./dom.js";
+import { count } from "./words.js";
+
+export class Picked {
+  // `all()` returns the entries in their order, `changed()` shows the choice, `remove(entries)` removes them.
+  constructor({ all, changed, remove }) {
+    Object.assign(this, { all, changed, keys: new Set(), last: 0 });
+    this.told = h("p", { role: "status" });
+    this.bar = h("div", { class: "picked sheet", hidden: true }, this.told,
+      h("div", { class: "actions" }, button("Remove", () => remove(this.entries), { picture: "trash" }),
+        this.download = button("Download", () => this.save(), { picture: "download" }), button("Clear", () => this.clear(), { look: "plain" })));
+  }
+
+  get entries() {
+    return this.all().filter(({ key }) => this.keys.has(key));
+  }
+
+  toggle(index) {
+    const { key } = this.all()[index];
+    if (!this.keys.delete(key)) this.keys.add(key);
+    this.last = index;
+    this.show();
+  }
+
+  // Choose all from the last one to this.
+  reach(index) {
+    if (!this.keys.size) this.last = index;
+    for (const { key } of this.all().slice(Math.min(this.last, index), Math.max(this.last, index) + 1)) this.keys.add(key);
+    this.last = index;
+    this.show();
+  }
+
+  clear() {
+    this.keys.clear();
+    this.show();
+  }
+
+  show() {
+    this.bar.hidden = !this.keys.size;
+    this.told.textContent = this.keys.size ? `${count(this.keys.size, "item")} chosen` : "";
+    this.download.hidden = [...this.keys].some((key) => key.endsWith("/"));
+    this.changed();
+  }
+
+  save() {
+    for (const { key, name } of this.entries) h("a", { href: `${fileUrl(key)}?download=true`, download: name }).click();
+  }
+
+  // Whether a click on a row was about the choice, and not to open it.
+  take(event, index) {
+    if (event.type === "contextmenu" && event.pointerType !== "touch") return false;
+    if (event.shiftKey) this.reach(index);
+    else if (event.ctrlKey || event.metaKey || event.type === "contextmenu" || (this.keys.size && event.pointerType === "touch")) this.toggle(index);
+    else return false;
+    event.preventDefault();
+    return true;
+  }
+}

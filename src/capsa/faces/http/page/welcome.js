@@ -1,0 +1,168 @@
+// What is left to do in a new home. Each part looks for itself whether it is done, so that a reload goes on from there.
+
+import { call, fileUrl } from "./api.js";
+import { button, h, notifyProblem } from "./dom.js";
+import { icon as draw } from "./icons.js";
+import { forgetInvite, showInvite } from "./inviting.js";
+import { letPhoneIn } from "./phones.js";
+import { printKit, tryWords } from "./recovery.js";
+
+export let title = "First steps";
+export const icon = "home";
+
+const EVERY_MS = 2000;
+
+// Find out whether something is left to do, which the navigation says; return whether that changed.
+export async function remind() {
+  const before = title;
+  title = (await call("GET", "/to-do")).words_tried === null ? "First steps" : "This computer";
+  return title !== before;
+}
+
+export async function show(place, main) {
+  const known = await look();
+  const parts = [people(known), firstFile(known), words(known), service(known)].filter(Boolean);
+  const lead = h("p", { class: "lead" });
+  main.append(h("div", { class: "steps" }, h("h1", {}, title === "This computer" ? title : known.name ? `Welcome, ${known.name}` : "Welcome"), lead, h("ol", { class: "todo" }, parts.map((part) => part.element)),
+    h("section", { class: "sheet phone" }, draw("picture"), h("div", {}, h("h2", {}, "Are your photos on your phone?"),
+      h("p", {}, "Open this page there, and store them from it."),
+      button("Let a phone in", () => letPhoneIn().catch(notifyProblem)))),
+    h("p", { class: "actions" }, h("a", { class: "button", href: "#/files/" }, "Go to your files"))));
+  update(known);
+
+  function update(known) {
+    for (const part of parts) {
+      const done = part.update(known);
+      part.element.classList.toggle("done", done);
+      part.element.querySelector(".mark").replaceChildren(done ? draw("check") : "");
+    }
+    lead.textContent = parts.every((part) => part.element.classList.contains("done")) ? "Everything is set up." : "Your home is ready. This makes it safe:";
+  }
+
+  let timer = 0;
+  const again = async () => {
+    try {
+      if (!document.hidden) update(await look());
+    } catch { /* the next time */ }
+    timer = setTimeout(again, EVERY_MS);
+  };
+  timer = setTimeout(again, EVERY_MS);
+  return () => clearTimeout(timer);
+}
+
+async function look() {
+  const [{ nodes }, status, toDo, { files }] = await Promise.all([call("GET", "/peers"), call("GET", "/status"), call("GET", "/to-do"), call("GET", "/files?limit=1")]);
+  const me = nodes.find((node) => node.node === status.node);
+  const others = nodes.filter((node) => node.owner !== status.owner);
+  return { ...status, toDo, files, others, name: me?.name ?? "", addresses: me?.addresses ?? [] };
+}
+
+// Whether an address may be reached from another house.
+const isPublic = (address) => !/:\/\/(10\.|127\.|169\.254\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|\[?(::1|f[cde]))/.test(address);
+
+function part(heading, ...content) {
+  return h("li", {}, h("span", { class: "mark", "aria-hidden": "true" }), h("div", {}, h("h2", {}, heading), content));
+}
+
+const names = (nodes) => new Intl.ListFormat("en").format([...new Set(nodes.map((node) => node.name || "somebody"))]);
+
+function people(first) {
+  const text = h("p", { role: "status" });
+  const invite = h("div", {});
+  const far = h("details", {}, h("summary", {}, "Does the person live elsewhere?"), h("p", { class: "note" }, "Your router must let connections to port 4747 in. If neither of you can change that, first invite a third computer that both can reach, such as a friend's: it passes everything on, and sees only encrypted bytes. To let it in, start capsa here with its address: ", h("code", {}, "capsa up --peer tcp://ADDRESS:4747"), "."));
+  const element = part("Bring somebody in", text, invite, far);
+  let state = "";
+  return { element, update(known) {
+    const here = known.others.filter((node) => node.state === "alive");
+    const now = !known.admitted ? "waiting" : known.others.length ? "together" : "alone";
+    text.textContent = {
+      waiting: "You have joined, and wait to be let in: that happens by itself as soon as one of the others is there. Leave this computer on.",
+      alone: "Send an invite to the person with whom you share space. Their computer keeps your files, and yours keeps theirs; neither can read the other's.",
+      together: here.length ? `${names(here)} ${here.length === 1 ? "is" : "are"} here.` : `${names(known.others)} took part, but is not there now. Copies are made when both computers are on.`,
+    }[now];
+    const next = `${now} ${known.others.length}`;
+    if (next !== state) {
+      if (now === "together") forgetInvite(); // it was used
+      if (now === "waiting") invite.replaceChildren();
+      else if (now === "alone") showInvite(invite);
+      else showInvite(invite, "Invite another person", "");
+      far.hidden = now !== "alone" || known.addresses.some(isPublic);
+      state = next;
+    }
+    return now === "together";
+  } };
+}
+
+function firstFile() {
+  const text = h("p", { role: "status" });
+  const chooser = h("input", { type: "file", hidden: true, "aria-label": "A photo", onchange: () => chooser.files[0] && store(chooser.files[0]) });
+  const choose = button("Choose a photo", () => chooser.click(), { look: "primary", picture: "picture" });
+  const element = part("Store a first photo", text, h("p", {}, choose, chooser));
+  let stored = null;
+
+  async function store(file) {
+    choose.disabled = true;
+    text.textContent = `${file.name} is on its way …`;
+    try {
+      const response = await fetch(fileUrl(`photos/${file.name}`), { method: "PUT", body: file, headers: { "content-type": "application/octet-stream" } });
+      if (!response.ok) throw Object.assign(new Error((await response.json()).title), { hint: "" });
+      stored = `photos/${file.name}`;
+      dispatchEvent(new Event("capsa:changed"));
+      await find();
+    } catch (problem) {
+      text.textContent = "";
+      notifyProblem(problem);
+    }
+    choose.disabled = false;
+  }
+
+  async function find() {
+    const { holders } = await call("GET", `/holders/${stored.split("/").map(encodeURIComponent).join("/")}`);
+    const away = holders.filter((holder) => !holder.here);
+    text.textContent = away.length ? `${stored.slice(7)} is safe at ${names(away)}'s.` : `${stored.slice(7)} lies on this computer. It is copied as soon as somebody else is here.`;
+    element.dataset.safe = away.length > 0;
+    return away.length;
+  }
+
+  return { element, update(known) {
+    if (stored && element.dataset.safe !== "true") find().catch(() => {});
+    if (!stored && !choose.disabled) text.textContent = known.files.length ? "Your first files are stored." : "Or any other file. You see here where it lies.";
+    choose.classList.toggle("primary", !known.files.length);
+    return known.files.length > 0;
+  } };
+}
+
+function words() {
+  const text = h("p", {});
+  const print = button("Show and print", () => printKit().catch(notifyProblem), { picture: "text" });
+  const element = part("Print the recovery words", text, h("p", { class: "actions" }, print, button("Try the way back", () => tryWords(() => dispatchEvent(new Event("capsa:changed"))))));
+  return { element, update(known) {
+    const tried = known.toDo.words_tried !== null;
+    print.classList.toggle("primary", !tried && known.files.length > 0);
+    text.textContent = tried ? "You have them, and tried them. Keep the paper safe."
+      : `If this computer is lost, 24 words bring everything back. Nobody else has them.${known.files.length ? " Do this now: you have files to lose." : " This can wait until you have stored something."}`;
+    return tried;
+  } };
+}
+
+function service(first) {
+  if (!first.toDo.can_start_alone && !first.toDo.starts_alone) return null;
+  const text = h("p", {});
+  const start = button("Start with this computer", async () => {
+    start.disabled = true;
+    try {
+      await call("POST", "/service", { node: first.node });
+      text.textContent = "One moment: it starts anew.";
+    } catch (problem) {
+      notifyProblem(problem);
+      start.disabled = false;
+    }
+  });
+  const element = part("Let it run by itself", text, h("p", {}, start));
+  return { element, update({ toDo }) {
+    start.hidden = toDo.starts_alone;
+    text.textContent = toDo.starts_alone ? "It starts with this computer. You may close the window where you typed the command."
+      : "Until then, it runs only as long as the window is open where you typed the command.";
+    return toDo.starts_alone;
+  } };
+}

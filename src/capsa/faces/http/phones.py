@@ -1,0 +1,142 @@
+"""Let the phones in a house use the page: over TLS, for a while, each by a link that works once."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+import ssl
+from collections.abc import Awaitable, Callable
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct, field
+
+from capsa.api.browsers.address import HttpAddress
+from capsa.api.browsers.certificates import own_certificate
+from capsa.api.browsers.listening import link_of, listen_near
+from capsa.api.homes import Home
+from capsa.api.nodes import own_hosts
+from capsa.api.results import moment
+from capsa.api.runtime import SystemClock
+from capsa.core.ids import format_id
+from capsa.core.quantities import parse_duration
+from capsa.errors import RefusedError, UsageError
+from capsa.faces.http.operations import Call, Operation
+from capsa.faces.http.server import make_context
+
+_log = logging.getLogger(__name__)
+PORT: Final = 4749
+SECONDS_MAX: Final = 24 * 3600
+_LOOPBACK: Final = ("127.0.0.1", "::1")
+
+
+class Door(Struct, frozen=True):
+    """A socket in the local network that listens, its URL, and how its certificate is known."""
+
+    listener: socket.socket
+    url: str
+    tls: ssl.SSLContext
+    fingerprint: str
+
+
+class PhoneLink(Struct, frozen=True):
+    """A link that lets one phone in, within ten minutes; the page can be used `until` then.
+
+    The certificate's SHA-256 `fingerprint` begins so: the phone shows it behind its warning.
+    """
+
+    url: str
+    until: datetime
+    fingerprint: str
+
+    def __repr__(self) -> str:
+        return f"PhoneLink(until={self.until!r})"
+
+
+class Opening(Struct, frozen=True):
+    """For how long phones are let in; `node` is the id of the node that is asked, as a sign that it is meant."""
+
+    node: str
+    time: str = field(default="1h", name="for")
+
+
+def open_door(root: Path) -> Door:
+    """Listen in the local network; `RefusedError` if this computer is in none."""
+    host = own_hosts()[0]
+    if host in _LOOPBACK:
+        raise RefusedError("This computer is in no network that a phone could share.", "Connect it, then try again.")
+    certificate = own_certificate(root, SystemClock())
+    listener, url = listen_near(HttpAddress(host, PORT, tls=True))
+    return Door(listener, url, make_context(str(certificate.path), None), certificate.fingerprint)
+
+
+def check_time(text: str) -> int:
+    """Return for how many seconds phones are let in; `UsageError` if that is too long."""
+    seconds = parse_duration(text)
+    if not 0 < seconds <= SECONDS_MAX:
+        raise UsageError(f"Phones cannot be let in for {text}.", f"Give at most {SECONDS_MAX // 3600}h.")
+    return seconds
+
+
+class Phones:
+    """The door of a running node: opened by its page, and closed by it or when the time is up."""
+
+    def __init__(self, root: Path, tasks: asyncio.TaskGroup, answer: Callable[[Door], Awaitable[None]]) -> None:
+        """`answer` answers at a door until cancelled; `tasks` owns that."""
+        self._root = root
+        self._tasks = tasks
+        self._answer = answer
+        self._opening = asyncio.Lock()
+        self._door: Door | None = None
+        self._serving: asyncio.Task[None] | None = None
+        self._end: asyncio.TimerHandle | None = None
+
+    async def open(self, seconds: int) -> tuple[Door, datetime]:
+        """Open the door for so long from now, whatever was said before."""
+        async with self._opening:
+            if self._door is None:
+                if self._serving is not None:
+                    await asyncio.wait([self._serving])  # what the last phone did may take a moment to end
+                self._door = await asyncio.to_thread(open_door, self._root)
+                self._serving = self._tasks.create_task(self._serve(self._door))
+                await asyncio.sleep(0)  # it has begun, and closes the socket at its end
+            if self._end is not None:
+                self._end.cancel()
+            self._end = asyncio.get_running_loop().call_later(seconds, self.close)
+            return self._door, moment(SystemClock().now() + seconds)
+
+    def close(self) -> None:
+        """Let no phone in any more, and end what they do; a repeat does nothing."""
+        if self._end is not None:
+            self._end.cancel()
+        if self._door is not None and self._serving is not None:
+            self._door = None
+            self._serving.cancel()
+
+    async def _serve(self, door: Door) -> None:
+        try:
+            await self._answer(door)
+        except Exception:  # noqa: BLE001 - the page on this computer goes on
+            _log.exception("phones are no longer let in")
+            self._door = None
+
+
+async def let_in(call: Call) -> PhoneLink:
+    """Open the door, and return a link."""
+    if call.body.node != format_id(Home.open(call.request.app.state.root).node):
+        raise UsageError("This is not the id of this node.", "See 'node' in its status.")
+    door, until = await call.request.app.state.phones.open(check_time(call.body.time))
+    return PhoneLink(link_of(door.url, call.request.app.state.logins.make_code()), until, door.fingerprint)
+
+
+async def shut_out(call: Call) -> None:
+    """Close the door."""
+    call.request.app.state.phones.close()
+
+
+OPERATIONS: Final = (
+    Operation("POST", "/api/v1/phones", "Let phones in the house in.", let_in, takes=Opening, returns=PhoneLink),
+    Operation("DELETE", "/api/v1/phones", "Let phones in no longer.", shut_out),
+)

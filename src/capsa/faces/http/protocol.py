@@ -1,0 +1,103 @@
+"""HTTP on one connection, with bounds that uvicorn lacks: on the size of a request's head, and on its time."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from typing import Any, Final
+
+import msgspec
+from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol, RequestResponseCycle
+
+from capsa.faces.http.problems import Problem
+
+HEAD_MAX: Final = 64 * 1024
+"""Bytes of a request line and its headers. What one read brings, at most 256 KiB, is taken whole."""
+HEAD_SECONDS: Final = 20.0
+"""How long a connection may be open without a request: until a head is complete, or while a refused body comes."""
+UNSENT_MAX: Final = 256 * 1024
+"""Bytes that the system keeps for a reader that is slow; by default some megabytes."""
+_PROBES: Final = (("TCP_KEEPIDLE", 60), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 4))
+"""How a client is noticed that left without a word, such as a phone out of reach: its upload would wait for ever."""
+_RETRY: Final = b"retry-after: 10\r\n"
+
+
+class BoundedProtocol(HttpToolsProtocol):
+    """Ends connections whose requests never begin, or never end their headers."""
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self._connections_max, self.limit_concurrency = self.limit_concurrency, None  # uvicorn says it in plain text
+        self._late: asyncio.TimerHandle | None = None
+        self._in_head = False
+        self._head_size = 0
+
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
+        """Expect a request soon."""
+        super().connection_made(transport)
+        if (line := transport.get_extra_info("socket")) is not None:
+            line.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, UNSENT_MAX)
+            # asyncio does so only where a socket names its protocol. Else each answer's body waits 40 ms for an ACK.
+            line.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            line.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            for name, value in _PROBES:
+                if (option := getattr(socket, name, None)) is not None:
+                    line.setsockopt(socket.IPPROTO_TCP, option, value)
+        if self._connections_max and len(self.connections) > self._connections_max:  # the node needs descriptors, too
+            self._refuse(503, "Too many connections are open.", "Try again in a moment.")
+        else:
+            self._expect_head()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        """Expect no more."""
+        self._expect_nothing()
+        super().connection_lost(exc)
+
+    def data_received(self, data: bytes) -> None:
+        """Parse what came, and see whether it led anywhere."""
+        was_in_head = self._in_head
+        super().data_received(data)
+        if self.transport.is_closing():
+            return
+        if self._is_idle():
+            self._expect_head()
+        if self._in_head:
+            self._head_size = self._head_size + len(data) if was_in_head else 0
+            if self._head_size > HEAD_MAX:
+                self._refuse(431, "This request's address and headers are too long.", "Leave some out.")
+
+    def on_message_begin(self) -> None:
+        """Begin to count."""
+        super().on_message_begin()
+        self._in_head = True
+
+    def on_headers_complete(self) -> None:
+        """Leave the rest to the request's answer."""
+        self._in_head = False
+        self._expect_nothing()
+        super().on_headers_complete()
+
+    def send_400_response(self, msg: str) -> None:
+        """Refuse what is no HTTP."""
+        self._refuse(400, "This is not a valid HTTP request.", "See the API's page in the manual.")
+
+    def _is_idle(self) -> bool:
+        cycle: RequestResponseCycle | None = self.cycle  # None until there is a request
+        return cycle is None or cycle.response_complete
+
+    def _expect_head(self) -> None:
+        if self._late is None:
+            self._late = self.loop.call_later(HEAD_SECONDS, self._refuse, 408, "This request did not come in time.")
+
+    def _expect_nothing(self) -> None:
+        if self._late is not None:
+            self._late.cancel()
+            self._late = None
+
+    def _refuse(self, status: int, title: str, hint: str = "") -> None:
+        """End the connection; say why, unless another answer is under way, or none is awaited."""
+        if not self.transport.is_closing() and self._is_idle() and (self._in_head or status != 408):
+            body = msgspec.json.encode(Problem(title, status, hint, "usage"))
+            head = b"content-type: application/problem+json\r\nconnection: close\r\ncontent-length: %d\r\n%b\r\n"
+            self.transport.write(STATUS_LINE[status] + head % (len(body), _RETRY if status == 503 else b"") + body)
+        self.transport.close()

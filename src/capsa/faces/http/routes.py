@@ -1,0 +1,50 @@
+"""All operations of the API."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starlette.responses import Response
+
+from capsa.faces.http import (
+    beginning,
+    catalog,
+    entering,
+    files,
+    folders,
+    keys,
+    members,
+    monitoring,
+    network,
+    phones,
+    shared,
+    snapshots,
+    together,
+    uploads,
+)
+from capsa.faces.http.openapi import describe_api
+from capsa.faces.http.operations import Call, Operation, as_json
+
+
+async def get_description(call: Call) -> Response:
+    """Describe them."""
+    return as_json(describe_api(OPERATIONS))
+
+
+OPERATIONS: Final = (
+    *files.OPERATIONS,
+    *folders.OPERATIONS,
+    *uploads.OPERATIONS,
+    *together.OPERATIONS,
+    *catalog.OPERATIONS,
+    *shared.OPERATIONS,
+    *snapshots.OPERATIONS,
+    *network.OPERATIONS,
+    *members.OPERATIONS,
+    *keys.OPERATIONS,
+    *entering.OPERATIONS,
+    *monitoring.OPERATIONS,
+    *beginning.OPERATIONS,
+    *phones.OPERATIONS,
+    Operation("GET", "/api/v1/openapi.json", "Describe this API as OpenAPI 3.1.", get_description, open=True),
+)

@@ -1,0 +1,133 @@
+"""Answer HTTP beside a home's node. What that takes is loaded at the first connection: most nodes see none for days."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+import ssl
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from pathlib import Path
+from typing import Final
+
+from capsa.api.browsers.address import parse_http
+from capsa.api.browsers.listening import listen_for_http, tell_address
+from capsa.api.runtime import SystemClock
+from capsa.api.settings import HomeSettings, read_settings
+from capsa.errors import UsageError
+
+_log = logging.getLogger(__name__)
+END_SECONDS: Final = 2
+"""How long requests may go on when the node ends."""
+
+
+class HttpServer:
+    """A page and an API at a socket that listens already."""
+
+    def __init__(
+        self,
+        root: Path,
+        listener: socket.socket,
+        url: str,
+        *,
+        tls: ssl.SSLContext | None = None,
+        codes: Sequence[str] = (),
+        prepare: Callable[[], Awaitable[None]] | None = None,
+    ) -> None:
+        """Prepare it. `tls` encrypts the answers of an `https` address; each of the `codes` lets one browser in.
+
+        `prepare` is waited for before anything is answered.
+        """
+        self._root = root
+        self._listener = listener
+        self.url = url
+        self._tls = tls
+        self._codes = codes
+        self._prepare = prepare
+
+    def close(self) -> None:
+        """Listen no longer; a repeat does nothing."""
+        self._listener.close()
+
+    async def run(self) -> None:
+        """Answer until cancelled. If this fails, the node goes on without it.
+
+        The address stays written down: the next node of the home takes the same port.
+        """
+        try:
+            await asyncio.to_thread(tell_address, self._root, self.url)
+            try:
+                if self._prepare is not None:
+                    await self._prepare()
+                await self._first_connection()
+                await self._serve()
+            finally:
+                self.close()  # else connections would wait for an answer for ever
+        except Exception:  # noqa: BLE001 - the files of others matter more than a page
+            tell_address(self._root, "")
+            _log.exception("the node no longer answers HTTP")
+
+    async def _first_connection(self) -> None:
+        loop, there = asyncio.get_running_loop(), asyncio.Event()
+        loop.add_reader(self._listener, there.set)
+        try:
+            await there.wait()
+        finally:
+            loop.remove_reader(self._listener)
+
+    async def _serve(self) -> None:
+        serving = await asyncio.to_thread(_load)
+        await serving(self._root, self._listener, self._tls, END_SECONDS, self._codes)
+
+
+def http_server(root: Path, settings: HomeSettings, codes: Sequence[str] = ()) -> HttpServer | None:
+    """Listen where a home's settings say, and return what answers there; None if they say `off`."""
+    address = None if settings.http is None else parse_http(settings.http, "http")
+    if address is None and settings.http is not None:
+        tell_address(root, "")
+        return None
+    tls = None
+    if address is not None and address.tls:
+        tls = make_context(*_certificate_of(root, settings))
+    return HttpServer(root, *listen_for_http(root, address), tls=tls, codes=codes)
+
+
+def _certificate_of(root: Path, settings: HomeSettings) -> tuple[str, str | None]:
+    """Return the files of the certificate that the settings name, else of one that the home makes itself."""
+    if settings.tls_certificate is not None:
+        return settings.tls_certificate, settings.tls_key
+    from capsa.api.browsers.certificates import own_certificate  # here, since few nodes need one
+
+    return str(own_certificate(root, SystemClock()).path), None
+
+
+def make_context(certificate: str, key: str | None) -> ssl.SSLContext:
+    """Return what encrypts answers with this certificate; `UsageError` if it cannot be used."""
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    try:
+        context.load_cert_chain(certificate, key)
+    except (OSError, ValueError) as error:
+        raise UsageError(f"The certificate {certificate} cannot be used: {error}.", "See tls_certificate.") from None
+    return context
+
+
+def trust_own(root: Path, url: str) -> ssl.SSLContext | None:
+    """Return what knows a home's node at an `https` URL: by its certificate, which need not name this computer."""
+    if not url.startswith("https:"):
+        return None
+    certificate, _ = _certificate_of(root, read_settings(root))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    try:
+        first, end, _ = Path(certificate).read_text().partition("-----END CERTIFICATE-----")
+        context.load_verify_locations(cadata=first + end)  # those behind it signed other certificates, too
+    except (OSError, ValueError) as error:
+        raise UsageError(f"The certificate {certificate} cannot be used: {error}.", "See tls_certificate.") from None
+    return context
+
+
+def _load() -> Callable[..., Coroutine[None, None, None]]:
+    from capsa.faces.http.serving import serve
+
+    return serve

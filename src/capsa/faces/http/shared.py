@@ -1,0 +1,139 @@
+"""Files that others share: opened by their cap, which no address has in it; and copies of files, under other keys."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from functools import partial
+from typing import Final, cast
+
+from msgspec import Struct
+from starlette.responses import Response
+
+from capsa.api.results import StoredFile
+from capsa.core.caps import looks_like_cap
+from capsa.errors import NotFoundError, SurpriseError, UsageError
+from capsa.faces.http.files import content_headers, send_content
+from capsa.faces.http.operations import Call, Operation
+from capsa.runtime import Entropy
+
+_OPEN_MAX: Final = 100
+_PIECE: Final = 1024 * 1024
+
+
+class OpenCap(Struct, frozen=True):
+    """A cap that another member shared."""
+
+    cap: str
+
+    def __repr__(self) -> str:
+        return "OpenCap()"
+
+
+class SharedFile(Struct, frozen=True):
+    """A file that a cap opened; its content is at `/api/v1/shared/ID` until the node ends."""
+
+    id: str
+    name: str
+    size: int
+    media_type: str
+
+
+class Show(Struct, frozen=True):
+    """With `download`, the browser saves it."""
+
+    download: bool = False
+
+
+class CopyFile(Struct, frozen=True):
+    """A file by key or cap, by default its newest version, and the key to store it under.
+
+    With `only_new`, nothing is stored where that key holds a file.
+    """
+
+    source: str
+    to: str
+    version: str | None = None
+    only_new: bool = False
+
+    def __repr__(self) -> str:
+        return f"CopyFile(to={self.to!r})"
+
+
+class SharedFiles:
+    """The caps that were opened last, by ids that may be seen."""
+
+    def __init__(self, entropy: Entropy) -> None:
+        """Know none."""
+        self._entropy = entropy
+        self._files: dict[str, tuple[SharedFile, str]] = {}
+
+    def add(self, cap: str, name: str, size: int, media_type: str) -> SharedFile:
+        """Remember a cap, and return its file."""
+        while len(self._files) >= _OPEN_MAX:
+            del self._files[next(iter(self._files))]
+        file = SharedFile(self._entropy.take(16).hex(), name, size, media_type)
+        self._files[file.id] = file, cap
+        return file
+
+    def find(self, identifier: str) -> tuple[SharedFile, str]:
+        """Return a file and its cap; `NotFoundError`."""
+        if identifier not in self._files:
+            raise NotFoundError("This shared file is not open any more.", "Paste its text again.")
+        return self._files[identifier]
+
+
+async def open_shared(call: Call) -> SharedFile:
+    """Open a file by its cap."""
+    cap = call.body.cap.strip()
+    if not looks_like_cap(cap):
+        raise UsageError("This is not the text of a shared file.", "It begins with 'capsa-cap:'.")
+    async with await call.client.open(cap) as file:
+        return _shared(call).add(cap, file.name, file.size, file.media_type)
+
+
+async def get_shared(call: Call) -> Response:
+    """Send a file that was opened by its cap, or a part of it."""
+    file, cap = _shared(call).find(str(call.request.path_params["id"]))
+    headers = {**content_headers(file.name, file.media_type, download=call.query.download), "etag": f'"{file.id}"'}
+    return await send_content(call.request, file.size, headers, partial(call.client.open, cap))
+
+
+async def copy(call: Call) -> StoredFile:
+    """Store a file again: an old version as the newest, under another key, or from another member."""
+    body: CopyFile = call.body
+
+    async def pieces() -> AsyncIterator[bytes]:
+        while piece := await file.read(_PIECE):
+            yield piece
+
+    if body.only_new:  # before the file is copied, and again when it is recorded
+        with suppress(NotFoundError):
+            await call.client.look_up(body.to)
+            raise SurpriseError(body.to)
+    modified, version = None, body.version
+    if not looks_like_cap(body.source):
+        found = await call.client.look_up(body.source, version=version)
+        modified, version = found.mtime, found.version  # a newer one may come before it is opened
+    async with await call.client.open(body.source, version=version) as file:
+        expected = (lambda version: version is None) if body.only_new else None
+        return await call.client.write(
+            body.to, pieces(), modified=modified, expected=expected, new_version=True, wait=False
+        )
+
+
+def _shared(call: Call) -> SharedFiles:
+    return cast(SharedFiles, call.request.app.state.shared)
+
+
+OPERATIONS: Final = (
+    Operation("POST", "/api/v1/shared", "Open a shared file.", open_shared, takes=OpenCap, returns=SharedFile),
+    Operation(
+        *("GET", "/api/v1/shared/{id}", "Fetch a shared file, or a part of it.", get_shared),
+        query=Show,
+        gives="*/*",
+        headers=("Range", "If-Range"),
+        also=((206, "The part that was asked for."),),
+    ),
+    Operation("POST", "/api/v1/copies", "Store a file under another key.", copy, takes=CopyFile, returns=StoredFile),
+)

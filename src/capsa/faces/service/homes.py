@@ -1,0 +1,88 @@
+"""The service of a home: its name, what it runs, and whether there is one."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import pwd
+import sys
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Final
+
+import platformdirs
+
+from capsa.api.ending import stop_node, wait_for_node
+from capsa.errors import CapsaError, HomeInUseError, RefusedError
+from capsa.faces.service.managers import Manager, manager_of
+from capsa.faces.service.unit_files import Service
+
+_DIGITS: Final = 8
+
+
+def service_of(root: Path, options: Sequence[str] = (), *, system: bool = False) -> Service:
+    """Return the service that runs the node of a home with these options of `up`; the home may be gone."""
+    # -P: a module in the folder where the service happens to start is not taken for one of ours.
+    command = (sys.executable, "-P", "-m", "capsa", "--home", str(root), "up", *options)
+    name = "capsa" if not system and _is_usual(root) else f"capsa-{_digest(root)}"
+    return Service(name, root, command, _owner(root) if system else "")
+
+
+def installed_service(root: Path, *, system: bool = False) -> Manager | None:
+    """Return the home's service, the user's before the system's; only the latter with `system`."""
+    managers = (manager_of(service_of(root, system=each)) for each in ((True,) if system else (False, True)))
+    return next((manager for manager in managers if manager.file.exists()), None)
+
+
+def can_be_installed(root: Path) -> bool:
+    """Whether this computer runs services for its user."""
+    try:
+        manager_of(service_of(root)).check_runs()
+    except CapsaError:
+        return False
+    return True
+
+
+def may_change(manager: Manager) -> bool:
+    """Whether this user may start and end a service."""
+    return os.access(manager.file.parent, os.W_OK)
+
+
+def check_may_change(*, system: bool) -> None:
+    """Raise `RefusedError` unless this user may install such services."""
+    if system and os.geteuid() != 0:
+        raise RefusedError("Only root can change services of the system.", "Use sudo, and name the home with --home.")
+
+
+async def start_service(root: Path, manager: Manager, on_silent: Callable[[HomeInUseError], None]) -> None:
+    """Start the service of a home, or restart it; a node that was started by hand is ended first, as by `stop_node`."""
+    if not manager.state().running:
+        await stop_node(root, on_silent)
+    manager.start()
+
+
+async def restart_service(root: Path, manager: Manager, on_silent: Callable[[HomeInUseError], None]) -> None:
+    """Restart the service of a home, and wait until its node answers."""
+    await start_service(root, manager, on_silent)
+    await wait_for_node(root, on_silent)
+
+
+def _is_usual(root: Path) -> bool:
+    """Whether it is the home that this user's commands take without being told."""
+    try:
+        return root == platformdirs.user_data_path("capsa")
+    except RuntimeError:  # a user without a home folder
+        return False
+
+
+def _digest(root: Path) -> str:
+    """Return what tells the services of several homes apart; it must be found again when the home is gone."""
+    return hashlib.sha256(os.fsencode(root)).hexdigest()[:_DIGITS]
+
+
+def _owner(root: Path) -> str:
+    """Return the user whose home it is: the files that a node writes must stay theirs."""
+    try:
+        return pwd.getpwuid(root.stat().st_uid).pw_name
+    except (OSError, KeyError):
+        return "root"

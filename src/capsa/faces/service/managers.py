@@ -1,0 +1,258 @@
+"""Service managers: systemd by `systemctl` and `loginctl`, launchd by `launchctl`."""
+
+from __future__ import annotations
+
+import os
+import platform
+import shlex
+import subprocess
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Final, Protocol
+
+from msgspec import Struct
+
+from capsa.errors import CapsaError, RefusedError
+from capsa.faces.service.unit_files import LINGERING, MARK, Service, launchd_plist, systemd_unit
+
+_PRINT: Final = "'capsa service install --print' shows the file for those who install it themselves."
+_LOG_LINES: Final = 5000
+_COMMAND_SECONDS: Final = 120.0
+"""systemd waits up to 90 seconds for a service to end."""
+
+
+class State(Struct, frozen=True):
+    """Whether a service runs, and since when (Unix time, None if that is unknown)."""
+
+    running: bool
+    since: float | None = None
+
+
+class Manager(Protocol):
+    """One service of a service manager."""
+
+    file: Path
+    log: str
+    """How its log is read."""
+
+    def text(self) -> str:
+        """Return the file that describes the service."""
+
+    def check_runs(self) -> None:
+        """Raise `RefusedError` unless the manager runs here."""
+
+    def install(self) -> str:
+        """Write the file and have the service started with the computer, but not now. Return a remark, or nothing.
+
+        Raises `RefusedError` where the manager does not run, or for a file that is not ours.
+        """
+
+    def start(self) -> None:
+        """Start the service, anew if it runs. Raises `CapsaError` if its node is known to have failed."""
+
+    def state(self) -> State:
+        """Ask the manager how the service is."""
+
+    def remove(self) -> str:
+        """End the service and undo what `install` did. Return a remark, or nothing."""
+
+
+def manager_of(service: Service) -> Manager:
+    """Return what runs services on this computer."""
+    return Launchd(service) if platform.system() == "Darwin" else Systemd(service)
+
+
+class Systemd:
+    """A unit of systemd: of the user's, or of the system's."""
+
+    def __init__(self, service: Service, folder: Path | None = None) -> None:
+        self._service = service
+        self._scope = [] if service.user else ["--user"]
+        usual = Path("/etc/systemd/system") if service.user else _config_folder() / "systemd" / "user"
+        self._unit = f"{service.name}.service"
+        self.file = (folder or usual) / self._unit
+        self.log = " ".join(["journalctl", *self._scope, "-u", service.name])
+
+    def text(self) -> str:
+        return systemd_unit(self._service)
+
+    def install(self) -> str:
+        _check_ours(self.file)
+        self.check_runs()
+        self.text()  # which may be refused, before anything is changed
+        lingering, remark = (False, "") if self._service.user else self._linger()
+        _write(self.file, systemd_unit(self._service, lingering=lingering))
+        self._systemctl("daemon-reload")
+        self._systemctl("enable", self._unit)
+        return remark
+
+    def start(self) -> None:
+        try:
+            self._systemctl("restart", self._unit)
+        except RefusedError:
+            raise CapsaError("The service is installed, but its node does not start.", f"See {self.log}.") from None
+
+    def state(self) -> State:
+        said = self._systemctl("show", self._unit, "--property=ActiveState,ActiveEnterTimestamp")
+        facts = dict(line.partition("=")[::2] for line in said.splitlines())
+        running = facts.get("ActiveState") == "active"
+        return State(running, _parse_time(facts.get("ActiveEnterTimestamp", "")) if running else None)
+
+    def remove(self) -> str:
+        _check_ours(self.file)
+        lingering = LINGERING in self.file.read_text("utf-8")
+        self._systemctl("disable", "--now", self._unit)
+        self.file.unlink()
+        self._systemctl("daemon-reload")
+        if not lingering:
+            return ""
+        _run("loginctl", "disable-linger")
+        return "Other services of yours end at logout again, too: 'loginctl enable-linger' changes that."
+
+    def check_runs(self) -> None:
+        """Raise `RefusedError` unless the manager answers."""
+        try:
+            self._systemctl("show", "--property=Version")
+        except RefusedError as error:
+            whose = "" if self._service.user else " for this user"
+            raise RefusedError(f"systemd does not run here{whose}. {error.message}", _PRINT) from None
+
+    def _linger(self) -> tuple[bool, str]:
+        """Let the user's services run while logged out. Return whether that is our doing, and a remark if it failed."""
+        user = str(os.getuid())
+        try:
+            if _run("loginctl", "show-user", user, "--property=Linger").strip() == "Linger=yes":
+                return self.file.exists() and LINGERING in self.file.read_text("utf-8"), ""
+        except CapsaError:
+            pass  # it knows only users who are logged in, or linger
+        try:
+            _run("loginctl", "enable-linger")
+        except CapsaError:
+            return False, f"It runs only while you are logged in. 'sudo loginctl enable-linger {user}' changes that."
+        return True, ""
+
+    def _systemctl(self, *words: str) -> str:
+        return _run("systemctl", *self._scope, *words)
+
+
+class Launchd:
+    """An agent of the user, or a daemon of the system, on macOS."""
+
+    def __init__(self, service: Service, folder: Path | None = None) -> None:
+        self._service = service
+        library = Path("/Library") if service.user else _user_folder() / "Library"
+        self._domain = "system" if service.user else f"gui/{os.getuid()}"
+        self._target = f"{self._domain}/{service.name}"
+        self._log = library / "Logs" / f"{service.name}.log"
+        self.file = (
+            folder or library / ("LaunchDaemons" if service.user else "LaunchAgents")
+        ) / f"{service.name}.plist"
+        self.log = f"tail {shlex.quote(str(self._log))}"
+
+    def text(self) -> str:
+        return launchd_plist(self._service, self._log)
+
+    def install(self) -> str:
+        _check_ours(self.file)
+        text = self.text()
+        self.check_runs()
+        if self._is_loaded():
+            _run("launchctl", "bootout", self._target)
+        _write(self.file, text)
+        return "" if self._service.user else "It runs only while you are logged in. '--system' changes that."
+
+    def check_runs(self) -> None:
+        """Raise `RefusedError` unless the manager answers."""
+        _run("launchctl", "print", self._domain)
+
+    def start(self) -> None:
+        if self._is_loaded():
+            _run("launchctl", "kickstart", "-k", self._target)
+        else:
+            _run("launchctl", "bootstrap", self._domain, str(self.file))
+
+    def state(self) -> State:
+        try:
+            said = _run("launchctl", "print", self._target)
+        except CapsaError:
+            return State(running=False)
+        return State(running="state = running" in said)
+
+    def remove(self) -> str:
+        _check_ours(self.file)
+        if self._is_loaded():
+            _run("launchctl", "bootout", self._target)
+        self.file.unlink()
+        return ""
+
+    def _is_loaded(self) -> bool:
+        try:
+            _run("launchctl", "print", self._target)
+        except CapsaError:
+            return False
+        return True
+
+
+def read_log(manager: Manager) -> str:
+    """Return the last lines of a service's log; `RefusedError` if it cannot be read."""
+    program, *words = shlex.split(manager.log)
+    return _run(program, "-n", str(_LOG_LINES), *words)
+
+
+def _config_folder() -> Path:
+    named = Path(os.environ.get("XDG_CONFIG_HOME", ""))
+    return named if named.is_absolute() else _user_folder() / ".config"
+
+
+def _user_folder() -> Path:
+    try:
+        return Path.home()
+    except RuntimeError:  # a user of a container may have none
+        return Path("/")
+
+
+def _check_ours(file: Path) -> None:
+    """Leave alone what people wrote themselves."""
+    if file.exists() and MARK not in file.read_text("utf-8", "replace"):
+        raise RefusedError(f"{file} was not written by capsa.", "Move it away, then try again.")
+
+
+def _write(file: Path, text: str) -> None:
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(text, "utf-8")
+
+
+def _run(*words: str) -> str:
+    """Run a command of a service manager; return what it printed."""
+    shown = " ".join(words)
+    try:
+        done = subprocess.run(
+            words,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            check=False,
+            timeout=_COMMAND_SECONDS,
+            env={**os.environ, "LC_ALL": "C", "TZ": "UTC"},
+        )
+    except FileNotFoundError:
+        raise RefusedError(f"This computer has no '{words[0]}', so it runs no services for capsa.", _PRINT) from None
+    except subprocess.TimeoutExpired:
+        raise CapsaError(f"'{shown}' took longer than {_COMMAND_SECONDS:g} seconds.", "Try again.") from None
+    if done.returncode:
+        said = _last_line(done.stderr.decode(errors="replace"))
+        raise RefusedError(f"'{shown}' failed{f': {said}' if said else ''}.", _PRINT)
+    return done.stdout.decode(errors="replace")
+
+
+def _last_line(text: str) -> str:
+    lines: Sequence[str] = text.strip().splitlines()
+    return lines[-1].rstrip(".") if lines else ""
+
+
+def _parse_time(text: str) -> float | None:
+    """Read a time such as `Sun 2026-12-20 15:54:00 UTC`."""
+    try:
+        return datetime.strptime(text, "%a %Y-%m-%d %H:%M:%S UTC").replace(tzinfo=UTC).timestamp()
+    except ValueError:
+        return None

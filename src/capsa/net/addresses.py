@@ -1,0 +1,61 @@
+"""Remember the addresses at which nodes answered while sessions are dialled (`capsa.core.addresses` has the rules)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
+
+from capsa.core.addresses import AddressBook
+from capsa.core.ids import NodeId
+from capsa.core.relaying import is_relayed
+from capsa.errors import NotMemberError, RefusedError, UnreachableError
+
+
+class OwnAddressError(RefusedError):
+    """The node at an address has our own device key."""
+
+
+class OtherNodeError(NotMemberError):
+    """Another node answers at an address than the expected one."""
+
+
+def _no_time() -> float:
+    return 0.0
+
+
+class AddressMemory:
+    """The address book of a running node. `now` returns the Unix time; `on_change` is called when to store the book."""
+
+    def __init__(self, now: Callable[[], float] = _no_time, on_change: Callable[[], None] = lambda: None) -> None:
+        self.book = AddressBook()
+        self._now = now
+        self._on_change = on_change
+
+    def last(self, node: NodeId) -> str | None:
+        """Return the address at which a node answered last."""
+        return next(iter(self.book.of(node)), None)
+
+    def former(self, node: NodeId, addresses: Collection[str]) -> list[str]:
+        """Return the addresses at which a node answered, other than these."""
+        return [address for address in self.book.of(node) if address not in addresses]
+
+    def worked(self, node: NodeId, address: str) -> None:
+        """Note that a node answered at an address; not those of relays, which are found anew each time."""
+        if not is_relayed(address):
+            self._note(changed=self.book.worked(node, address, self._now()))
+
+    @contextmanager
+    def trying(self, node: NodeId, address: str, *, online: bool) -> Iterator[None]:
+        """Note how a dial fails. It says nothing of the address if this computer is not `online`: it reaches nobody."""
+        try:
+            yield
+        except (OtherNodeError, OwnAddressError):
+            self._note(changed=self.book.forget(node, address))
+            raise
+        except UnreachableError:
+            self._note(changed=online and self.book.failed(node, address, self._now()))
+            raise
+
+    def _note(self, *, changed: bool) -> None:
+        if changed:
+            self._on_change()

@@ -1,0 +1,134 @@
+"""Dial with the network secret that the other side knows, and have both sides go on with the newest.
+
+A listener answers to any secret that it knows, and hangs up on others. So a dialler begins with the newest one, and
+falls back to older ones. If a session was opened with an old secret though both sides can take a newer one, it serves
+to hand that over, and nothing else; the dialler then begins anew.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from msgspec.structs import replace
+
+from capsa.core.messages import Hello, Message
+from capsa.core.secrets import HAS_NEWER, GetSecrets, Secrets, TakeSecret
+from capsa.errors import LostConnectionError, NotMemberError, ProtocolError
+from capsa.net.base import Transport
+from capsa.net.dialling import connect
+from capsa.net.identity import Authenticator, Standing
+from capsa.net.session import Session
+
+SECRETS_TRIED: Final = 4
+"""Secrets with which an address is dialled at a time; the next dial goes on with the others."""
+_ADDRESSES_MAX: Final = 1024
+
+
+class UnprovenError(LostConnectionError):
+    """What answered at an address hung up before it proved to be a node of this network."""
+
+
+class Rekeying:
+    """Chooses secrets, and hands over new ones. `make` returns a session that begins with a secret."""
+
+    def __init__(self, authenticator: Authenticator, make: Callable[[bytes], Session]) -> None:
+        self._authenticator = authenticator
+        self._make = make
+        self._first: dict[str, bytes] = {}
+        """The secret to begin with at an address, where that is not the newest."""
+
+    async def open(self, transport: Transport, address: str) -> Session:
+        """Dial an address; return the session once the other side has proven who it is.
+
+        Raises `UnprovenError` if it hangs up before, whatever secret is tried. Set a deadline.
+        """
+        order = self._order(address)
+        for secret in order[:SECRETS_TRIED]:
+            session = self._make(secret)
+            session.dialled = True
+            try:
+                await connect(transport, address, session.channel)
+                try:
+                    await session.opened()
+                except LostConnectionError as error:
+                    refusal = error
+                    continue
+            except BaseException:
+                session.abort()
+                raise
+            self._begin_with(address, secret)
+            return session
+        self._begin_with(address, (*order[SECRETS_TRIED:], self._authenticator.secret)[0])
+        raise UnprovenError(refusal.message, refusal.hint) from refusal
+
+    def _order(self, address: str) -> list[bytes]:
+        newest, *others = self._authenticator.secrets
+        first = self._first.get(address)
+        if first not in others:
+            return [newest, *others]
+        at = others.index(first)
+        return [first, newest, *others[at + 1 :], *others[:at]]
+
+    def _begin_with(self, address: str, secret: bytes) -> None:
+        self._first.pop(address, None)
+        if secret != self._authenticator.secret:
+            self._first[address] = secret
+            if len(self._first) > _ADDRESSES_MAX:
+                del self._first[next(iter(self._first))]
+
+    def greet(self, session: Session, theirs: Hello, ours: Hello) -> Hello:
+        """Return the answer to a hello: it tells a member that this session serves for a newer secret alone."""
+        match self._standing(session, theirs):
+            case Standing.CURRENT:
+                return ours
+            case Standing.ENDED:
+                session.retire()
+                raise _too_old()
+        session.outdated, session.hello = True, theirs
+        session.retire()  # it ends once nothing is asked
+        return replace(ours, features=(*ours.features, HAS_NEWER))
+
+    def check(self, session: Session, message: Message) -> None:
+        """Raise `NotMemberError` on a request for which a session is not good."""
+        if session.outdated and not isinstance(message, GetSecrets | TakeSecret):
+            raise NotMemberError("This session was opened with an old secret of the network.", "Begin anew.")
+
+    async def renew(self, session: Session, address: str, theirs: Hello, *, seconds: float, last: bool) -> bool:
+        """Whether a session that we dialled has to begin anew; both sides know a secret for that then.
+
+        Raises `NotMemberError` if no session is possible, as with a member that was revoked since it proved to be one,
+        or if this was the `last` attempt.
+        """
+        standing, has_newer = self._standing(session, theirs), HAS_NEWER in theirs.features
+        if standing is Standing.ENDED:
+            raise _too_old()
+        if standing is Standing.CURRENT and not has_newer:
+            return False
+        session.outdated = True
+        if last:
+            raise NotMemberError(f"The node at {address} takes no newer secret of the network.")
+        self._begin_with(address, self._authenticator.secret)
+        if standing is Standing.OUTDATED:
+            await session.call(TakeSecret(self._authenticator.secret), timeout=seconds)
+        if has_newer:
+            reply = await session.call(GetSecrets(), timeout=seconds)
+            if not isinstance(reply.body, Secrets) or not reply.body.secrets:
+                raise ProtocolError(f"The node at {address} did not tell the network's newest secret.")
+            self._authenticator.hear_secret(session.peer, reply.body.secrets[0])
+            self._begin_with(address, reply.body.secrets[0])
+        return True
+
+    def _standing(self, session: Session, theirs: Hello) -> Standing:
+        if not session.peer.admitted:
+            return Standing.CURRENT  # it serves admission, and proves membership in the next one
+        if not self._authenticator.is_member(session.peer):
+            session.retire()
+            raise NotMemberError("The other side is no longer a member.")
+        return self._authenticator.standing(session.channel.secret, theirs.features)
+
+
+def _too_old() -> NotMemberError:
+    return NotMemberError(
+        "The secret of the network was changed, and one of two nodes cannot take a new one.", "Update capsa there."
+    )

@@ -1,0 +1,53 @@
+"""What the node sees of itself and the others, for the log (`capsa.core.diary`)."""
+
+from __future__ import annotations
+
+from capsa.core.diary import OtherNode, Outlook
+from capsa.core.ids import NodeId
+from capsa.core.membership import NodeState
+from capsa.node.care import Care
+from capsa.node.copying import Copying
+from capsa.node.listing import peer_lines
+from capsa.node.peers import Peers
+from capsa.node.settings import NodeConfig
+from capsa.node.storage import Storage
+
+_OWN = "this home"
+
+
+class Lookout:
+    """Looks at the node's parts; it asks no other node, and reads next to nothing from the disk."""
+
+    def __init__(self, config: NodeConfig, *, storage: Storage, peers: Peers, copying: Copying, care: Care) -> None:
+        self._config = config
+        self._storage = storage
+        self._peers = peers
+        self._copying = copying
+        self._care = care
+
+    async def look(self) -> Outlook:
+        """Return how things are now."""
+        scrub = await self._care.scrubber.progress()
+        finished = 0 if scrub.under_way else scrub.finished
+        failure, members = self._storage.segments.failure, self._peers.members
+        return Outlook(
+            others=tuple(
+                OtherNode(NodeId(line.node), line.name, line.state == NodeState.ALIVE, line.seen_seconds_ago)
+                for line in peer_lines(members, self._config.node)
+                if line.node != self._config.node
+            ),
+            full=await self._storage.is_full(),
+            failure=failure.message if failure else "",
+            scrub_finished=finished,
+            scrub_size=scrub.read,
+            scrub_damaged=scrub.damaged,
+            copied=self._copied(),
+        )
+
+    def _copied(self) -> dict[str, int]:
+        roster = self._peers.members.roster
+        totals = {_OWN: self._copying.replicator.progress.total}
+        for owner, size in self._copying.orphans.sent_for.items():
+            name = roster.name_of(owner) or owner.hex()[:8]
+            totals[name] = totals.get(name, 0) + size
+        return totals

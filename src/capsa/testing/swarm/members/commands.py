@@ -1,0 +1,130 @@
+"""Run commands that change how a home belongs to the network, by the same functions as the command line."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from itertools import count
+from types import SimpleNamespace
+from typing import Any, Final
+
+from capsa.api.absence import announce
+from capsa.api.connection import HomeConnection
+from capsa.api.leaving import leave, undo_leaving
+from capsa.api.rotating import newest_secret, rotate
+from capsa.core.commands import Greet, Greeted
+from capsa.testing.swarm.members.cast import Cast, NewSecret
+from capsa.testing.swarm.members.files import Files
+from capsa.testing.swarm.members.plans import Act
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.world.members import Desk
+from capsa.testing.world.sources import SeededEntropy
+
+_SIZE: Final = 3_000
+_PATIENCE_SECONDS: Final = 60.0
+_ABSENCE: Final = "3w"
+_FOR_EVER: Final = 0.25
+"""How often an absence never ends."""
+
+
+class Commands:
+    """Changes the network's secret, announces absences, and lets computers leave."""
+
+    def __init__(self, cast: Cast, files: Files) -> None:
+        self._cast = cast
+        self._files = files
+        self._numbers = count()
+
+    async def rotate(self, act: Act, chance: random.Random) -> bool:
+        """Give the network a new secret."""
+        cast, home = self._cast, act.home
+        peers = cast.window.peers(home)
+        if not cast.runs(home) or peers is None:
+            return False
+        roster = peers.members.roster
+        devices = map(cast.device, cast.homes)
+        revoked = frozenset(node for node in devices if roster.was_admitted(node) and roster.owner_of(node) is None)
+
+        async def work(connection: HomeConnection) -> None:
+            await rotate(connection)
+            cast.secrets.append(NewSecret(await newest_secret(connection), revoked))
+
+        return await self._run(home, work)
+
+    async def be_away(self, act: Act, chance: random.Random) -> bool:
+        """Announce an absence, and switch the computer off: for a while, or now and then for ever."""
+        cast, home = self._cast, act.home
+
+        async def work(connection: HomeConnection) -> None:
+            await announce(connection, _ABSENCE)
+
+        async with cast.locks[home]:
+            if not cast.runs(home) or not await self._run(home, work):
+                return False
+            if chance.random() < _FOR_EVER and not cast.gone and cast.can_lose([home]):
+                cast.gone.add(home)
+                cast.away_for_ever.add(home)
+            await cast.circle.cut_power(home)
+            if home not in cast.gone:
+                await asyncio.sleep(chance.uniform(10, 60))
+                cast.circle.start(home)
+        return True
+
+    async def leave(self, act: Act, chance: random.Random) -> bool:
+        """Store a file and leave at once; the computer stays in the network if it cannot do so without harm."""
+        cast, home = self._cast, act.home
+        if not cast.runs(home) or cast.leaving or home in cast.revoked:
+            return False
+        await self._files.put(home, _SIZE)
+        cast.leaving.add(home)
+        left = False
+
+        async def work(connection: HomeConnection) -> None:
+            nonlocal left
+            async for departure in leave(connection):
+                left = departure.left
+            if left and (lost := cast.only_on(home)):
+                violated(Invariant.NOTHING_DROPPED, f"{home} left with the last copies of {lost} records")
+
+        await self._run(home, work)
+        if left:
+            cast.revoked.add(home)
+            cast.leaving.discard(home)
+        return left
+
+    async def stay(self) -> None:
+        """Call off what did not end: a computer that was about to leave takes copies for others again."""
+
+        async def work(connection: HomeConnection) -> None:
+            await undo_leaving(connection)
+
+        for home in sorted(self._cast.leaving - self._cast.gone):
+            if not await self._run(home, work):
+                self._cast.revoked.add(home)  # it has left, and the command that told it so was killed
+        self._cast.leaving.clear()
+
+    async def _run(self, home: str, work: Callable[[HomeConnection], Awaitable[None]]) -> bool:
+        """Run a command at a home with its owner's keys; whether it came to its end."""
+        cast = self._cast
+        member, host, number = cast.circle.members[home], cast.host(home), next(self._numbers)
+        done = False
+
+        async def connect(desk: Desk) -> None:
+            nonlocal done
+            place: Any = SimpleNamespace(network=cast.circle.network, owner=member.keys.owner, node=member.device.node)
+            facts = await desk.link.ask(Greet(), Greeted)
+            entropy: Any = SeededEntropy(cast.world.seed, f"command {number}")
+            clock: Any = host.clock
+            workers: Any = host.workers
+            async with asyncio.timeout(_PATIENCE_SECONDS):
+                await work(HomeConnection(place, desk.link, facts, workers, member.keys, clock, entropy, workers))
+            done = True
+
+        async def attempt(desk: Desk) -> None:
+            with suppress(TimeoutError):  # as a user who has waited long enough
+                await connect(desk)
+
+        await cast.circle.attempt(home, attempt)
+        return done

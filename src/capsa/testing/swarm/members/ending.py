@@ -1,0 +1,102 @@
+"""The end of a run: all wires are whole and all machines run that can, and what must hold then is checked."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection
+from typing import Final
+
+from capsa.core.ids import BlockId
+from capsa.testing.swarm.members.cast import Cast
+from capsa.testing.swarm.members.files import Files
+from capsa.testing.swarm.members.judge import Judge
+from capsa.testing.swarm.members.watched import until
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.world.members import PEER_PORT
+
+AGREEING_SECONDS: Final = 180.0
+"""In the world's time: within these all members know the same, and have found each other."""
+REPAIR_SECONDS: Final = 900.0
+TASKS_MAX: Final = 60
+"""Tasks of an idle node with sessions to nine others."""
+_TRYING_SECONDS: Final = 15.0
+_SIZE: Final = 5_000
+_BESIDE_ABSENT: Final = 2
+"""Copies that there are at least besides one on a node that announced to come back."""
+
+
+class Ending:
+    """Heals, lets the revoked try once more, and checks."""
+
+    def __init__(self, cast: Cast, files: Files, judge: Judge) -> None:
+        self._cast = cast
+        self._files = files
+        self._judge = judge
+
+    async def check(self) -> None:
+        """Raise a `ViolationError` if an invariant does not hold."""
+        cast, judge = self._cast, self._judge
+        for host in cast.hosts():
+            host.clock.offset = 0.0
+        await self._agree()
+        await self._let_try()
+        await self._agree()
+        judge.check_published()
+        judge.check_secrets()
+        _, inside = judge.truth()
+        await self._nothing_for({*cast.homes} - {*inside} - cast.gone, inside)
+        await self._replicated(inside)
+        unsure = {home: seen for home, seen in judge.seen_by_all.items() if home not in inside or home in cast.restored}
+        for home in inside:
+            await self._files.check(home, unsure)
+        if (tasks := len(asyncio.all_tasks())) > TASKS_MAX * len(cast.homes):
+            violated(Invariant.BOUNDED, f"{tasks} tasks for {len(cast.homes)} idle nodes")
+
+    async def _agree(self) -> None:
+        if not await until(lambda: not self._judge.disagreement(), within=AGREEING_SECONDS, every=5.0):
+            violated(Invariant.AGREED, self._judge.disagreement())
+
+    async def _let_try(self) -> None:
+        """Let all who are out try with everything they know at each member: some have a valid invite still."""
+        cast = self._cast
+        _, inside = self._judge.truth()
+        addresses = tuple(f"sim://{home}:{PEER_PORT}" for home in inside)
+        for home in sorted({*cast.homes} - {*inside} - cast.gone):
+            await cast.host(home).stop()
+            cast.circle.change(home, bootstrap=addresses)
+            cast.circle.start(home)
+        await asyncio.sleep(_TRYING_SECONDS)
+
+    async def _nothing_for(self, outside: Collection[str], inside: Collection[str]) -> None:
+        """Store files at all members, and check that nobody else gets any of it."""
+        cast = self._cast
+        before = cast.promises.blocks
+        for home in inside:
+            if not await self._files.put(home, _SIZE):
+                violated(Invariant.ALIVE, f"{home} cannot store anything")
+        await asyncio.sleep(_TRYING_SECONDS)
+        new = cast.promises.blocks - before
+        for home in outside:
+            if got := new & cast.platters.records(cast.host(home)):
+                violated(Invariant.REVOKED_OUT, f"{home} is out, and got {len(got)} new blocks")
+
+    async def _replicated(self, inside: Collection[str]) -> None:
+        """Check that what members claim has its copies on members' disks: those of the revoked are replaced."""
+        if not await until(lambda: not self._short(inside), within=REPAIR_SECONDS, every=5.0):
+            violated(Invariant.REPLICATED, self._short(inside))
+
+    def _short(self, inside: Collection[str]) -> str:
+        cast = self._cast
+        homes, owners = {cast.device(home) for home in inside}, {cast.owner(home) for home in inside}
+        devices = {cast.device(home) for home in cast.homes if cast.owner(home) in owners}
+        disks = [cast.platters.records(cast.host(home)) for home in inside]
+        wanted: dict[BlockId, int] = {}
+        for promise in cast.promises.claimed():
+            if promise.home in devices:
+                copies = min(promise.wanted - (promise.home not in homes), len(inside))
+                copies = min(copies, _BESIDE_ABSENT) if cast.away_for_ever else copies
+                wanted |= {block: max(copies, wanted.get(block, 0)) for block in promise.blocks}
+        for block, copies in wanted.items():
+            if (found := sum(block in disk for disk in disks)) < copies:
+                return f"{block.hex()[:8]} is on {found} disks of members, and wanted on {copies}"
+        return ""

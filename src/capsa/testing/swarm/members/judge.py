@@ -1,0 +1,203 @@
+"""Look into all nodes at once, while a plan runs and after it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterable
+from typing import Final
+
+from capsa.core.ids import NodeId, OwnerId
+from capsa.core.membership import NodeState
+from capsa.core.secrets import commit, order_secrets
+from capsa.core.signing import Signed, encode_signed
+from capsa.core.statements import Revocation, digest, read_statement
+from capsa.core.trust import Roster
+from capsa.net.session import Session
+from capsa.node.peers import Peers
+from capsa.testing.swarm.members.cast import Cast
+from capsa.testing.swarm.members.watched import WatchedNode
+from capsa.testing.swarm.violations import Invariant, violated
+
+_LOOK_SECONDS: Final = 2.0
+_ENDING_SECONDS: Final = 5.0
+"""Within which a node ends its sessions with those whose revocation it knows."""
+
+
+class Judge:
+    """Sees what every node knows, and compares it with what the others know."""
+
+    def __init__(self, cast: Cast) -> None:
+        self._cast = cast
+        self._values: dict[bytes, None] = {}
+        self._out_since: dict[tuple[int, NodeId], float] = {}
+        self._newest: dict[tuple[int, NodeId], int] = {}
+        self._nodes: list[WatchedNode] = []
+        self._before: dict[int, tuple[Collection[bytes], Collection[Session]]] = {}
+        """Of each process, when last looked at: the old secrets that it held, and its sessions."""
+        self.were_in = set[str]()
+        """Homes that knew at some time that they are a member's."""
+        self.seen_by_all: dict[str, int] = {}
+        """The newest head of each home that all others had at some time."""
+
+    @property
+    def archive(self) -> list[bytes]:
+        """Return all records, heads and statements that a node ever had."""
+        return list(self._values)
+
+    # --- amid the acts
+
+    async def watch(self) -> None:
+        """Look at all nodes again and again, until cancelled."""
+        while True:
+            await asyncio.sleep(_LOOK_SECONDS)
+            self.look()
+
+    def look(self) -> None:
+        """Check what must hold at each moment."""
+        here = [(home, peers) for home in self._cast.homes if (peers := self._inside(home)) is not None]
+        for home, peers in here:
+            if peers.members.admitted:
+                self.were_in.add(home)
+            self._check_sessions(home, peers.members.roster)
+            self._check_openings(home, peers)
+            self._check_records(home, peers)
+            self._check_outsiders(home, peers.members.roster)
+        self._note_heads(here)
+
+    def _inside(self, home: str) -> Peers | None:
+        """Return what a home's running node knows."""
+        return self._cast.window.peers(home) if self._cast.runs(home) else None
+
+    def _check_sessions(self, home: str, roster: Roster) -> None:
+        """Check that a node has no session, not even a new one, with those whose revocation it knows."""
+        now, node = asyncio.get_running_loop().time(), self._number(home)
+        for device in map(self._cast.device, self._cast.homes):
+            if roster.owner_of(device) is None and roster.was_admitted(device):
+                self._out_since.setdefault((node, device), now)
+            else:
+                self._out_since.pop((node, device), None)
+        watched = self._cast.window.node(home)
+        if watched.let_in_wrongly:
+            violated(Invariant.REVOKED_OUT, f"{home} lets {watched.let_in_wrongly[0]} in, and knows better")
+        for session in watched.sessions():
+            if now - self._out_since.get((node, session.peer.node), now) > _ENDING_SECONDS:
+                violated(Invariant.REVOKED_OUT, f"{home} has a session with {session.remote}, and knows better")
+
+    def _check_openings(self, home: str, peers: Peers) -> None:
+        """Check that no session was opened in full with a secret that its node knew to be old."""
+        node, sessions = self._number(home), frozenset(peers.pool.sessions.values())
+        older, known = self._before.get(node, ((), sessions))
+        now_older = frozenset(peers.secrets.held[1:])
+        if any(session.channel.secret in now_older.intersection(older) for session in sessions.difference(known)):
+            violated(Invariant.NOTHING_OLD, f"{home} has a new session that an old secret opened")
+        self._before[node] = now_older, sessions
+
+    def _number(self, home: str) -> int:
+        """Return the number of a home's present process."""
+        node = self._cast.window.node(home)
+        if node not in self._nodes:
+            self._nodes.append(node)
+        return self._nodes.index(node)
+
+    def _check_records(self, home: str, peers: Peers) -> None:
+        node = self._number(home)
+        for record in peers.members.records():
+            self._values[record.signed] = None
+            key, incarnation = (node, record.node), record.values.incarnation
+            if incarnation < self._newest.get(key, 0):
+                violated(Invariant.NOTHING_OLD, f"{home} went back to an older record of a node")
+            self._newest[key] = incarnation
+        self._values |= dict.fromkeys(map(encode_signed, peers.members.statements()))
+
+    def _check_outsiders(self, home: str, roster: Roster) -> None:
+        unsure = self._cast.restored | self._cast.revoked  # what they admitted may be unknown, or count for nothing
+        for owner, knower in self._cast.outsiders.items():
+            if roster.is_member(owner) and knower not in unsure:
+                violated(Invariant.NO_STRANGER, f"{home} takes one for a member whom {knower} had to refuse")
+
+    def _note_heads(self, here: Iterable[tuple[str, Peers]]) -> None:
+        """Note up to which head all members know each home's."""
+        known: list[tuple[str, dict[NodeId, int]]] = []
+        for home, peers in here:
+            if home in self._cast.revoked or not peers.members.admitted:
+                continue
+            newest: dict[NodeId, int] = {}
+            for head in peers.members._gossip.heads():
+                self._values[head.signed] = None
+                newest[head.device] = max(head.sequence, newest.get(head.device, 0))
+            known.append((home, newest))
+        for home in self._cast.homes:
+            device = self._cast.device(home)
+            sequences = [newest.get(device, 0) for other, newest in known if other != home]
+            self.seen_by_all[home] = max(self.seen_by_all.get(home, 0), min(sequences, default=0))
+
+    # --- healed
+
+    def truth(self) -> tuple[Roster, list[str]]:
+        """Return who the members are by all that members know together, and their homes that run.
+
+        What revoked ones say among themselves reaches nobody, and so does not count.
+        """
+        cast = self._cast
+        everyone = {home: peers for home in cast.homes if (peers := self._inside(home)) is not None}
+        inside = list(everyone)
+        for _ in cast.homes:
+            known: dict[bytes, Signed] = {}
+            for home in inside:
+                known |= {digest(one): one for one in everyone[home].members.statements()}
+            roster = Roster.evaluate(cast.circle.network, known.values())
+            now = [home for home in everyone if home in self.were_in and roster.owner_of(cast.device(home))]
+            if now == inside:
+                break
+            inside = now
+        return roster, inside
+
+    def disagreement(self) -> str:
+        """Return what some members see differently, or do not see; empty if there is nothing."""
+        for home in self._cast.homes:
+            if home not in self._cast.gone and self._inside(home) is None:
+                return f"{home} does not run"
+        roster, inside = self.truth()
+        now = asyncio.get_running_loop().time()
+        nodes = {self._cast.device(home): home for home in inside}
+        known_to_all = {digest(one) for one in roster.statements}
+        _, newest = order_secrets(roster.statements, roster, known_to_all.__contains__).newest
+        for home in inside:
+            peers = self._inside(home)
+            assert peers is not None
+            known = peers.members.roster
+            if known.leader != roster.leader:
+                return f"{home} takes another owner for the leader"
+            if known.members != roster.members or known.nodes != roster.nodes:
+                return f"{home} knows {len(known.members)} owners and {len(known.nodes)} devices, and there are " + (
+                    f"{len(roster.members)} and {len(roster.nodes)}"
+                )
+            alive = {view.node for view in peers.members.table.view(now) if view.state is NodeState.ALIVE}
+            if missing := nodes.keys() - alive - {self._cast.device(home)}:
+                return f"{home} does not find {', '.join(sorted(nodes[node] for node in missing))}"
+            if newest and commit(roster.network, peers.secrets.held[0]) != newest:
+                return f"{home} has not the network's newest secret"
+        return ""
+
+    def check_secrets(self) -> None:
+        """Check that no revoked device has a secret that was made after its revocation."""
+        cast, (_, inside) = self._cast, self.truth()
+        for home in cast.homes:
+            peers = cast.window.peers(home)
+            if home in inside or peers is None:
+                continue
+            for made in cast.secrets:
+                if cast.device(home) in made.revoked and made.secret in peers.secrets.all:
+                    violated(Invariant.REVOKED_OUT, f"{home} is out, and has a newer secret of the network")
+
+    def check_published(self) -> None:
+        """Check that what a command was told to be published is known, and that the founder's word counts."""
+        cast, (roster, inside) = self._cast, self.truth()
+        known = {digest(one) for one in roster.statements}
+        for home, statement in cast.published:
+            if home in inside and home not in cast.restored and digest(statement) not in known:
+                violated(Invariant.AGREED, f"what {home} published is forgotten")
+            body = read_statement(statement)
+            bears = statement.signer == cast.leader and digest(statement) in known
+            if bears and isinstance(body, Revocation) and roster.is_member(OwnerId(body.subject)):
+                violated(Invariant.REVOKED_OUT, f"{home} revoked an owner for the founder, who is a member still")

@@ -1,0 +1,112 @@
+"""Revoke owners and devices as `capsa revoke` does, and check at once what that says of all others.
+
+Who may not revoke somebody says so nevertheless, as a member with another program could: that must have no effect.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from capsa.client.statements import publish, read_roster
+from capsa.core.ids import OwnerId
+from capsa.core.revoking import plan_revocation
+from capsa.core.signing import Signed
+from capsa.core.statements import revoke
+from capsa.core.trust import Roster
+from capsa.errors import CapsaError, NotFoundError, RefusedError
+from capsa.testing.swarm.members.cast import Cast
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.world.members import Desk
+from capsa.testing.world.sources import START
+
+_LATER: Final = 10
+"""Seconds by which a forbidden revocation is newer than it may be."""
+
+
+class Revoking:
+    """Signs and publishes revocations."""
+
+    def __init__(self, cast: Cast) -> None:
+        self._cast = cast
+
+    async def owner(self, home: str, other: str, *, with_invitees: bool = False) -> bool:
+        """Let the owner of one home revoke that of another; whether that was published."""
+        cast = self._cast
+        subject, revoker = cast.owner(other), cast.owner(home)
+        homes = cast.homes_of(subject)
+        if subject == revoker or not cast.runs(home) or not cast.can_lose(homes):
+            return False
+
+        async def work(desk: Desk) -> None:
+            before = await read_roster(desk.link, cast.circle.network)
+            statements = self._sign(home, subject, before, with_invitees=with_invitees)
+            expected = set(before.members)
+            if subject != cast.leader and (revoker == cast.leader or cast.inviters[subject] == {revoker}):
+                cast.revoked.update(homes)
+                expected -= self._invited_by(subject) if with_invitees else {subject}
+            after = _with(before, statements)
+            if before.is_member(revoker) and after.members != expected:
+                _tell(f"{home} revoked {other}", len(after.members - expected), len(expected - after.members))
+            await self._publish(desk, home, statements)
+
+        return not isinstance(await cast.circle.attempt(home, work), CapsaError)
+
+    async def device(self, home: str, other: str) -> bool:
+        """Let the owner of one home revoke the device of another, which may not even be its own."""
+        cast = self._cast
+        device = cast.device(other)
+        if home == other or not cast.runs(home) or not cast.can_lose([other]):
+            return False
+
+        async def work(desk: Desk) -> None:
+            before = await read_roster(desk.link, cast.circle.network)
+            statements = self._sign(home, device, before)
+            expected = set(before.nodes)
+            if cast.owner(other) == cast.owner(home):
+                cast.revoked.add(other)
+                expected -= {device}
+            after = _with(before, statements)
+            if after.members != before.members or after.nodes.keys() != expected:
+                kept, lost = len(after.nodes.keys() - expected), len(expected - after.nodes.keys())
+                _tell(f"{home} revoked the device of {other}", kept, lost)
+            await self._publish(desk, home, statements)
+
+        return not isinstance(await cast.circle.attempt(home, work), CapsaError)
+
+    def _sign(self, home: str, subject: bytes, roster: Roster, *, with_invitees: bool = False) -> tuple[Signed, ...]:
+        now = int(START + asyncio.get_running_loop().time())
+        member = self._cast.circle.members[home]
+        try:
+            return plan_revocation(
+                roster,
+                subject,
+                key=member.keys.signing,
+                device=member.device,
+                now=now,
+                with_invitees=with_invitees,
+            ).statements
+        except (NotFoundError, RefusedError):
+            return (revoke(member.keys.signing, roster.network, subject=subject, created=now + _LATER),)
+
+    async def _publish(self, desk: Desk, home: str, statements: tuple[Signed, ...]) -> None:
+        if statements:
+            await publish(desk.link, statements)
+            self._cast.published += [(home, statement) for statement in statements]
+
+    def _invited_by(self, subject: OwnerId) -> set[OwnerId]:
+        """Return an owner with those who have nobody else to thank for being here."""
+        fallen, inviters = {subject}, self._cast.inviters
+        while more := {owner for owner, by in inviters.items() if by and by <= fallen} - fallen:
+            fallen |= more
+        return fallen
+
+
+def _with(roster: Roster, statements: tuple[Signed, ...]) -> Roster:
+    return Roster.evaluate(roster.network, (*roster.statements, *statements))
+
+
+def _tell(what: str, stay: int, lost: int) -> None:
+    if stay:
+        violated(Invariant.REVOKED_OUT, f"{what}, and {stay} who should be out are in")
+    violated(Invariant.OTHERS_STAY, f"{what}, and {lost} others are out as well")

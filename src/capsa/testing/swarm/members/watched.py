@@ -1,0 +1,84 @@
+"""Nodes into which the judge can look: what each knows, and all sessions that it ever had."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import Any
+
+from capsa.core.envelope import Codec
+from capsa.net.channel import Channel, ChannelOwner
+from capsa.net.session import Handler, Session
+from capsa.node.app import Node
+from capsa.node.peers import Peers
+from capsa.node.settings import NodeConfig
+from capsa.testing.world.members import Member
+
+
+class WatchedNode(Node):
+    """A real node that shows its inside."""
+
+    def __init__(self, config: NodeConfig, **world: Any) -> None:
+        super().__init__(config, **world)
+        self._open: list[Session] = []
+        self.let_in_wrongly = list[str]()
+        """Addresses of nodes that opened a session as members', and were known to be none."""
+
+    @property
+    def peers(self) -> Peers | None:
+        """Return what it knows of others; None before it has begun."""
+        return None if self._lookout is None else self._lookout._peers
+
+    def sessions(self) -> Iterator[Session]:
+        """Yield each open session with a node that this one takes for a member's, also those it counts no more."""
+        self._open = [session for session in self._open if not session.closed]
+        for session in self._open:
+            if session._peer is not None and session.peer.admitted:
+                yield session
+
+    def _make_session(self, channel: Callable[[ChannelOwner], Channel], codec: Codec, handler: Handler) -> Session:
+        session = super()._make_session(channel, codec, handler)
+        self._open.append(session)
+        session._opened.add_done_callback(lambda _: self._check(session))
+        return session
+
+    def _check(self, session: Session) -> None:
+        if session._peer is None or not session.peer.admitted or self.peers is None:
+            return
+        if self.peers.members.roster.owner_of(session.peer.node) is None:
+            self.let_in_wrongly.append(session.remote)
+
+
+class Window:
+    """The newest process of each home."""
+
+    def __init__(self) -> None:
+        self._nodes: dict[str, WatchedNode] = {}
+
+    def watched(self, member: Member) -> Member:
+        """Return the same member, whose node can be looked into."""
+
+        def make_node(config: NodeConfig, **world: Any) -> Node:
+            self._nodes[member.name] = node = WatchedNode(config, **world)
+            return node
+
+        return replace(member, make_node=make_node)
+
+    def node(self, home: str) -> WatchedNode:
+        """Return a home's node, which must have been started once."""
+        return self._nodes[home]
+
+    def peers(self, home: str) -> Peers | None:
+        """Return what a home's node knows of others; None if it never got so far."""
+        return self._nodes[home].peers if home in self._nodes else None
+
+
+async def until(is_so: Callable[[], bool], *, within: float, every: float = 1.0) -> bool:
+    """Wait until something is so, at most `within` seconds of the world's time; whether it is."""
+    give_up = asyncio.get_running_loop().time() + within
+    while not is_so():
+        if asyncio.get_running_loop().time() >= give_up:
+            return False
+        await asyncio.sleep(every)
+    return True

@@ -1,0 +1,257 @@
+"""Carry out the acts of a plan. Each returns whether it could."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections.abc import Awaitable, Callable, Collection
+from itertools import count
+from typing import Final, TypeAlias
+
+from capsa.client.bins.restoring import RestoreRequest
+from capsa.client.puts.jobs import PutOptions
+from capsa.client.snapshots.reading import Snapshot, read_snapshots
+from capsa.core.snapshots.record import State
+from capsa.errors import CapsaError
+from capsa.testing.swarm.contents import content
+from capsa.testing.swarm.snapshots.book import Book
+from capsa.testing.swarm.snapshots.cast import DISK_SIZE, Cast
+from capsa.testing.swarm.snapshots.plans import KEYS, PREFIXES, Act, Does
+from capsa.testing.world.inspection import copy_disk, lose_store
+from capsa.testing.world.members import Desk
+
+_SIZES: Final = (100, 700, 3_000, 9_000)
+_WEEK: Final = 7 * 86400.0
+_AWAY_SECONDS: Final = 70.0
+"""Longer than anything stays in a bin here."""
+_KEPT: Final = 2
+
+_Do: TypeAlias = Callable[[Act, random.Random], Awaitable[bool]]
+
+
+class Acts:
+    """Does what a plan says."""
+
+    def __init__(self, cast: Cast, book: Book) -> None:
+        self._cast = cast
+        self._book = book
+        self._numbers = count(1)
+        self.failure: object = None
+        """What ended the last command that made or forgot snapshots, if it failed."""
+        self._do: dict[Does, _Do] = {
+            Does.PUT: self._put,
+            Does.REMOVE: self._remove,
+            Does.BRING_BACK: self._bring_back,
+            Does.SNAPSHOT: self._snapshot,
+            Does.FORGET: self._forget,
+            Does.FORGET_OLD: self._forget,
+            Does.AWAY: self._away,
+            Does.TAKEN_FOR_GONE: self._taken_for_gone,
+            Does.POWER: self._power,
+            Does.HALVES: self._halves,
+            Does.HEAL: self._heal,
+            Does.CLOCK: self._clock,
+            Does.FULL: self._full,
+            Does.LOST: self._lost,
+            Does.BACK_UP: self._back_up,
+            Does.RESTORE: self._restore,
+        }
+
+    async def do(self, act: Act) -> bool:
+        """Do one thing; whether it could be done."""
+        return await self._do[act.does](act, random.Random(act.chance))
+
+    # --- files
+
+    async def _put(self, act: Act, chance: random.Random) -> bool:
+        book, now = self._book, asyncio.get_running_loop().time
+        keys = chance.sample(KEYS, chance.randint(1, 6))
+        files = {key: book.know(content(chance.randrange(100), chance.choice(_SIZES))) for key in keys}
+
+        async def work(desk: Desk) -> None:
+            puts = {key: book.ledger.begin_put(act.home, key, data, now()) for key, data in files.items()}
+            async for stored in desk.put_each(files, PutOptions(new_version=True, wait=chance.random() < 0.7)):
+                if stored.error is None:
+                    book.ledger.acknowledge(stored.key, puts[stored.key], now(), unchanged=stored.unchanged)
+
+        return not isinstance(await self._cast.run(act.home, work, steps=act.steps), CapsaError)
+
+    async def _remove(self, act: Act, chance: random.Random) -> bool:
+        ledger, keys = self._book.ledger, chance.sample(KEYS, chance.randint(1, 9))
+
+        async def work(desk: Desk) -> None:
+            removals = {key: ledger.begin_removal(act.home, key) for key in keys}
+            async for removed in desk.files.remover.remove(keys):
+                if removed.error is None:
+                    ledger.acknowledge_removal(removals[removed.key], asyncio.get_running_loop().time())
+
+        return not isinstance(await self._cast.run(act.home, work, steps=act.steps), CapsaError)
+
+    async def _bring_back(self, act: Act, chance: random.Random) -> bool:
+        book, now = self._book, asyncio.get_running_loop().time
+
+        async def work(desk: Desk) -> None:
+            views = [view async for view in (await desk.files.catalog.contents()).scan_removed() if not view.versions]
+            wanted = [RestoreRequest(view.removed[0], view.key) for view in views[:5]]
+            puts = {
+                one.key: book.ledger.begin_put(act.home, one.key, book.contents[one.version.digest], now())
+                for one in wanted
+            }
+            for stored in await desk.files.restorer.restore(wanted):
+                if stored.error is None:
+                    book.ledger.acknowledge(stored.key, puts[stored.key], now(), unchanged=stored.unchanged)
+
+        return not isinstance(await self._cast.run(act.home, work, steps=act.steps), CapsaError)
+
+    # --- snapshots
+
+    async def _snapshot(self, act: Act, chance: random.Random) -> bool:
+        return await self.make(act.home, chance.choice(PREFIXES), steps=act.steps)
+
+    async def make(self, home: str, prefix: str = "", *, steps: int = 0) -> bool:
+        """Make a snapshot with a new name; whether it is whole."""
+        cast, book, name = self._cast, self._book, f"s{next(self._numbers)}"
+
+        async def work(desk: Desk) -> None:
+            begun = asyncio.get_running_loop().time()
+            book.begun.add(name)
+            marks = await read_snapshots(desk.link, await desk.files.catalog.contents(), State.RELEASED)
+            if any(mark.device == desk.files.recorder.owner.device for mark in marks):
+                book.released.add(home)  # it claims anew what its snapshots show, and releases what kept that
+            made = await cast.snapshots(home, desk).make(prefix, name)
+            await book.renew(home, desk)
+            book.released.discard(home)
+            await book.note(home, desk, made, begun, sure=home not in cast.restored and not cast.was_apart)
+
+        async with cast.turns[home]:
+            self.failure = await cast.run(home, work, steps=steps)
+        return name in book.shown
+
+    async def _forget(self, act: Act, chance: random.Random) -> bool:
+        def choose(found: list[Snapshot]) -> list[Snapshot]:
+            if act.does is Does.FORGET:
+                return [chance.choice(found)]
+            return [one for one in found if one not in found[-_KEPT:]]
+
+        return await self._forget_some(act.home, choose, steps=act.steps)
+
+    async def _forget_some(
+        self,
+        home: str,
+        choose: Callable[[list[Snapshot]], list[Snapshot]],
+        *,
+        gone: Collection[str] = (),
+        steps: int = 0,
+    ) -> bool:
+        cast, book, done = self._cast, self._book, False
+
+        async def work(desk: Desk) -> None:
+            nonlocal done
+            found = await read_snapshots(desk.link, await desk.files.catalog.contents())
+            chosen = choose(found) if found else []
+            names = {one.name for one in chosen}
+            book.forgotten |= names
+            await cast.snapshots(home, desk, gone).forget(chosen)
+            book.surely_forgotten |= names
+            done = bool(names)
+
+        async with cast.turns[home]:
+            await cast.run(home, work, steps=steps)
+        return done
+
+    async def tidy(self, home: str) -> bool:
+        """Finish what others began to forget, and what makers left; whether the command came to its end."""
+        cast = self._cast
+
+        async def work(desk: Desk) -> bool:
+            await cast.snapshots(home, desk).forget([])
+            return True
+
+        async with cast.turns[home]:
+            self.failure = await cast.run(home, work)
+            return self.failure is True
+
+    # --- machines
+
+    async def _away(self, act: Act, chance: random.Random) -> bool:
+        return await self._rest(act.home, _AWAY_SECONDS)
+
+    async def _taken_for_gone(self, act: Act, chance: random.Random) -> bool:
+        """Let another device forget most snapshots of one that nobody hears, and release what they showed."""
+        cast, others = self._cast, [home for home in self._cast.plan.devices if home != act.home]
+        if not others:
+            return False
+        device = cast.circle.members[act.home].device.node
+        self._book.released.add(act.home)
+        cast.fall_apart([act.home])
+        made = await self.make(act.home)
+        self._book.released.add(act.home)
+        await self._forget_some(
+            chance.choice(others),
+            lambda found: [one for one in found if one.device == device and chance.random() < 0.8],
+            gone=[act.home],
+        )
+        await asyncio.sleep(chance.uniform(0, 20))
+        cast.world.network.heal()
+        return made
+
+    async def _power(self, act: Act, chance: random.Random) -> bool:
+        return await self._rest(act.home, chance.uniform(0, 10))
+
+    async def _rest(self, home: str, seconds: float) -> bool:
+        async with self._cast.locks[home]:
+            await self._cast.circle.cut_power(home)
+            await asyncio.sleep(seconds)
+            self._cast.start(home)
+        return True
+
+    async def _halves(self, act: Act, chance: random.Random) -> bool:
+        self._cast.world.network.heal()
+        self._cast.fall_apart(chance.sample(self._cast.homes, len(self._cast.homes) // 2))
+        return True
+
+    async def _heal(self, act: Act, chance: random.Random) -> bool:
+        self._cast.world.network.heal()
+        return True
+
+    async def _clock(self, act: Act, chance: random.Random) -> bool:
+        """Change one clock at a time: if most were wrong, no node could know."""
+        for host in self._cast.hosts():
+            host.clock.offset = 0.0
+        self._cast.host(act.home).clock.offset = chance.choice((-_WEEK, _WEEK))
+        return True
+
+    async def _full(self, act: Act, chance: random.Random) -> bool:
+        host = self._cast.host(act.home)
+        free, size = host.disk.space()
+        host.disk.capacity = size - free + chance.choice((0, 10_000, 100_000))
+        await asyncio.sleep(chance.uniform(5, 30))
+        host.disk.capacity = DISK_SIZE
+        return True
+
+    async def _lost(self, act: Act, chance: random.Random) -> bool:
+        cast = self._cast
+        async with cast.locks[act.home]:
+            if not cast.can_lose(act.home):
+                return False
+            cast.restored.add(act.home)
+            await cast.circle.cut_power(act.home)
+            lose_store(cast.host(act.home))
+            cast.start(act.home)
+        return True
+
+    async def _back_up(self, act: Act, chance: random.Random) -> bool:
+        self._cast.backups[act.home] = copy_disk(self._cast.world, self._cast.host(act.home).disk)
+        return True
+
+    async def _restore(self, act: Act, chance: random.Random) -> bool:
+        cast, home = self._cast, act.home
+        if home not in cast.backups or not cast.can_lose(home):
+            return False
+        async with cast.locks[home]:
+            cast.restored.add(home)
+            self._book.doubt(home)
+            await cast.circle.cut_power(home)
+            cast.host(home).disk = copy_disk(cast.world, cast.backups[home])
+            cast.start(home)
+        return True

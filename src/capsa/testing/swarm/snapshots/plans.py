@@ -1,0 +1,106 @@
+"""Draw from a seed what an owner's devices do to files and snapshots, and what goes wrong meanwhile.
+
+Acts do not depend on each other: one that cannot be done is left out. So a plan can be shrunk.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from enum import StrEnum
+from itertools import count, islice
+from typing import Final
+from zlib import crc32
+
+from msgspec import Struct
+
+from capsa.testing.world.sources import dice
+
+DEVICES: Final = ("ann", "ann2", "ann3")
+"""Homes of one owner."""
+OTHERS: Final = ("ben", "cat", "dan")
+SECONDS: Final = 120.0
+"""Duration of all acts, before all is healed."""
+PREFIXES: Final = ("", "", "a", "b")
+_KINDS_MIN: Final = 3
+_ACTS: Final = (8, 24)
+_KILLED_ONE_IN: Final = 4
+_STEPS_MAX: Final = 80
+"""A snapshot of some files takes fifty."""
+
+
+def _keys(folder: str, *, ending: bool) -> Iterator[str]:
+    """Yield keys that end a page of a listing, or others: so that small listings have several pages, too."""
+    names = (f"{folder}/kanarie {number}" for number in count())
+    return (name for name in names if (crc32(name.encode()) % 128 == 0) is ending)
+
+
+KEYS: Final = tuple(
+    sorted(key for folder in "abc" for ending in (True, False) for key in islice(_keys(folder, ending=ending), 3))
+)
+
+
+class Does(StrEnum):
+    """A kind of act."""
+
+    PUT = "store files"
+    REMOVE = "remove files"
+    BRING_BACK = "bring files back from the bin"
+    SNAPSHOT = "make a snapshot"
+    FORGET = "forget a snapshot"
+    FORGET_OLD = "forget all but the newest snapshots"
+    AWAY = "a device is off for a month"
+    TAKEN_FOR_GONE = "a device is taken for gone, and comes back"
+    POWER = "power cut"
+    HALVES = "the network falls into halves"
+    HEAL = "the halves meet again"
+    CLOCK = "a clock is a week off"
+    FULL = "disk full"
+    LOST = "a store is lost"
+    BACK_UP = "back up a home"
+    RESTORE = "restore a home from its backup"
+
+
+TROUBLES: Final = tuple(does for does in Does if does not in tuple(Does)[:6])
+
+
+class Act(Struct, frozen=True):
+    """Something that happens `at` seconds after the beginning; `chance` is the seed of the details.
+
+    A command with `steps` is killed as it sends its node that many messages, or as it gets the last answer.
+    """
+
+    at: float
+    does: Does
+    home: str
+    chance: int
+    steps: int = 0
+
+
+class SnapshotsPlan(Struct, frozen=True):
+    """A whole run: `devices` are homes of one owner, `others` those of other members."""
+
+    seed: int
+    devices: tuple[str, ...]
+    others: tuple[str, ...]
+    acts: tuple[Act, ...]
+
+    def has(self, *kinds: Does) -> bool:
+        """Whether all of these kinds of acts are planned."""
+        return set(kinds) <= {act.does for act in self.acts}
+
+
+def draw_snapshots(seed: int) -> SnapshotsPlan:
+    """Return the plan of a seed."""
+    chance = dice(seed, "plan of snapshots")
+    devices = DEVICES[: chance.choice((1, 2, 2, 2, 3))]
+    others = OTHERS[: 3 if len(devices) == 1 else 2]
+    troubles = chance.sample(TROUBLES, chance.randint(0, 4))
+    deeds = [Does.PUT, Does.SNAPSHOT, Does.SNAPSHOT, *chance.sample(tuple(Does)[:6], _KINDS_MIN)]
+    acts = []
+    for _ in range(chance.randint(*_ACTS)):
+        does = chance.choice(troubles if troubles and chance.random() < 0.25 else deeds)
+        anywhere = does in (Does.POWER, Does.FULL, Does.LOST, Does.CLOCK) and chance.random() < 0.5
+        home = chance.choice(others if anywhere else devices)
+        steps = 2 * chance.randint(1, _STEPS_MAX // 2) if chance.randrange(_KILLED_ONE_IN) == 0 else 0
+        acts.append(Act(chance.uniform(0, SECONDS), does, home, chance.randrange(2**32), steps))
+    return SnapshotsPlan(seed, devices, others, tuple(sorted(acts, key=lambda act: act.at)))

@@ -1,0 +1,63 @@
+"""What simulated networks are put through: files amid the troubles of machines, or memberships."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+from typing import Any, Final, Generic, TypeVar
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.testing.swarm.accounts import Account
+from capsa.testing.swarm.life import live
+from capsa.testing.swarm.members.life import live_members
+from capsa.testing.swarm.members.plans import Does, MembersPlan, draw_members
+from capsa.testing.swarm.plans import draw
+from capsa.testing.swarm.reports import format_plan
+from capsa.testing.swarm.shrinking import fewest, shrink
+from capsa.testing.swarm.snapshots.life import live_snapshots
+from capsa.testing.swarm.snapshots.plans import Does as Deed
+from capsa.testing.swarm.snapshots.plans import SnapshotsPlan, draw_snapshots
+from capsa.testing.swarm.sometimes import Sometimes
+
+P = TypeVar("P")
+
+
+class Workload(Struct, Generic[P], frozen=True):
+    """How plans are drawn from seeds, lived, told, and made smaller; `must_happen` in each long campaign."""
+
+    draw: Callable[[int], P]
+    live: Callable[[P], Account]
+    describe: Callable[[P], Iterator[str]]
+    shrink: Callable[[P, Callable[[P], bool]], P]
+    must_happen: Collection[str]
+
+
+def _describe_members(plan: MembersPlan) -> Iterator[str]:
+    yield f"{', '.join(plan.homes)}; {plan.copies} copies besides the home's"
+    for act in plan.acts:
+        yield f"{act.at:8.3f} {act.home:<5} {act.does} ({', '.join(filter(None, (act.other, act.new)))})"
+
+
+def _shrink_members(plan: MembersPlan, fails: Callable[[MembersPlan], bool]) -> MembersPlan:
+    return replace(plan, acts=tuple(fewest(plan.acts, lambda some: fails(replace(plan, acts=tuple(some))))))
+
+
+def _describe_snapshots(plan: SnapshotsPlan) -> Iterator[str]:
+    yield ", ".join(plan.devices)
+    for act in plan.acts:
+        yield f"{act.at:8.3f} {act.home:<5} {act.does}{f', killed at step {act.steps}' * bool(act.steps)}"
+
+
+def _shrink_snapshots(plan: SnapshotsPlan, fails: Callable[[SnapshotsPlan], bool]) -> SnapshotsPlan:
+    return replace(plan, acts=tuple(fewest(plan.acts, lambda some: fails(replace(plan, acts=tuple(some))))))
+
+
+FILES: Final = "files"
+MEMBERS: Final = "members"
+SNAPSHOTS: Final = "snapshots"
+WORKLOADS: Final[Mapping[str, Workload[Any]]] = {
+    FILES: Workload(draw, live, format_plan, shrink, tuple(Sometimes)),
+    MEMBERS: Workload(draw_members, live_members, _describe_members, _shrink_members, tuple(Does)),
+    SNAPSHOTS: Workload(draw_snapshots, live_snapshots, _describe_snapshots, _shrink_snapshots, tuple(Deed)),
+}

@@ -1,0 +1,184 @@
+"""Snapshots when something comes in between: a node that restarts, blocks and pages that are lost, two who forget."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.client.contents import Contents
+from capsa.client.puts.jobs import PutOptions
+from capsa.client.snapshots.claiming import Claimed, Claimer, Wish
+from capsa.client.snapshots.reading import Snapshot, open_snapshot, read_snapshots
+from capsa.client.snapshots.thinning import find_shown_only_by
+from capsa.core.catalog.reading import KeyRange
+from capsa.core.claiming import BatchClaims, ClaimBlocks, ClaimsOfBatch, TellBlocks
+from capsa.core.commands import PublishHead
+from capsa.core.ids import BlockId, ClaimId
+from capsa.core.snapshots.listing import UNCLAIMED
+from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
+from tests.client.snapshots.test_making import Archive, archive
+from tests.node.network import job_of, noise, write
+
+
+async def test_a_head_that_a_node_published_as_it_went_away_is_not_published_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with archive(tmp_path) as (_, home):
+        await home.put("one", "one")
+        link, heads = home.client.link, list[bytes]()
+        ask = link.ask_on
+
+        async def ask_once(session: Any, message: Any, reply: Any) -> Any:
+            answer = await ask(session, message, reply)
+            if isinstance(message, PublishHead):
+                heads.append(message.head)
+                if len(heads) <= 2:
+                    raise LostConnectionError("The node restarted.")
+            return answer
+
+        monkeypatch.setattr(link, "ask_on", ask_once)
+        made = await home.desk.make()
+        [found] = await read_snapshots(link, await home.client.files.catalog.contents())
+        assert found.record == made.record and not found.others
+        assert (await link.ask(TellBlocks((ClaimId(found.entry.claim),)), ClaimBlocks)).blocks == (1,)
+
+
+async def claim_nothing(_: Claimer, wishes: Sequence[Wish]) -> Claimed:
+    """Stand for a claimer when no other node answers."""
+    return Claimed(len(wishes), frozenset(wish.claim for wish in wishes))
+
+
+async def test_what_could_not_be_claimed_is_claimed_by_the_next_snapshot(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with archive(tmp_path) as (_, home):
+        await home.put("one", "one")
+
+        async def claims() -> list[bytes]:
+            [made] = await read_snapshots(home.client.link, await home.client.files.catalog.contents())
+            views = [view async for view in open_snapshot(home.client.link, made).scan()]
+            return [view.versions[0].claim for view in views]
+
+        with monkeypatch.context() as away:
+            away.setattr(Claimer, "claim", claim_nothing)
+            first = await home.desk.make()
+        assert first.record.lacking == 1 and await claims() == [UNCLAIMED]
+        second = await home.desk.make()
+        await home.desk.forget([first])
+        assert second.record.lacking == 0 and UNCLAIMED not in await claims()
+        await home.remove("one")
+        assert await home.read(second, "one") == noise(30_000, "one")
+
+
+async def test_taking_a_file_out_of_a_snapshot_loses_no_other(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async with archive(tmp_path) as (_, home):
+        await home.put("one", "one")
+        await home.put("two", "two")
+        made = await home.desk.make()
+        await home.remove("one")
+        with monkeypatch.context() as away:
+            away.setattr(Claimer, "claim", claim_nothing)
+            with pytest.raises(UnreachableError, match="it stays as it is"):
+                await home.desk.take_out([KeyRange.only("two")], [made])
+        assert await read_snapshots(home.client.link, await home.client.files.catalog.contents()) == [made]
+        await home.desk.take_out([KeyRange.only("two")], [made])
+        [now] = await read_snapshots(home.client.link, await home.client.files.catalog.contents())
+        assert await home.keys(now) == ["one"] and await home.read(now, "one") == noise(30_000, "one")
+
+
+async def test_a_lost_page_of_the_snapshot_before_has_all_claimed_anew(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with archive(tmp_path) as (_, home):
+        await home.put("one", "one")
+        first = await home.desk.make()
+        link = home.client.link
+        fetch = link.fetch
+
+        async def fetch_others(block: BlockId, **how: Any) -> memoryview:
+            if first.record.listing is not None and block == first.record.listing.id:
+                raise NotFoundError("No node has it.")
+            return await fetch(block, **how)
+
+        monkeypatch.setattr(link, "fetch", fetch_others)
+        await home.put("two", "two")
+        second = await home.desk.make()
+        assert await home.keys(second) == ["one", "two"] and second.record.files == 2
+        assert len((await link.ask(BatchClaims(second.record.batch), ClaimsOfBatch)).claims) == 3
+
+
+async def test_a_snapshot_that_was_forgotten_does_not_come_back_when_it_is_forgotten_again(tmp_path: Path) -> None:
+    async with archive(tmp_path) as (_, home):
+        await home.put("one", "one")
+        first, second = await home.desk.make(), await home.desk.make()
+        await home.desk.forget([first])
+        await home.desk.forget([first, second])
+        contents = await home.client.files.catalog.contents()
+        assert not [view async for view in contents.scan_all(".capsa-snapshots/") if view.snapshots]
+
+
+async def put_version(home: Archive, folder: Path, content: bytes) -> Snapshot:
+    """Make a snapshot that shows a new version of a file."""
+    job = job_of(write(folder / "source", content), "a")
+    [stored] = [one async for one in home.client.files.put([job], PutOptions(new_version=True))]
+    assert stored.error is None
+    return await home.desk.make()
+
+
+async def test_a_snapshot_with_a_lost_page_can_be_forgotten_and_what_it_may_show_stays(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with archive(tmp_path, "ann") as (_, home):
+        first, second, third = [await put_version(home, tmp_path, text) for text in (b"1", b"22", b"333")]
+        link = home.client.link
+        fetch = link.fetch
+
+        async def fetch_others(block: BlockId, **how: Any) -> memoryview:
+            if first.record.listing is not None and block == first.record.listing.id:
+                raise NotFoundError("No node has it.")
+            return await fetch(block, **how)
+
+        monkeypatch.setattr(link, "fetch", fetch_others)
+        contents = Contents(link, (await home.client.files.catalog.contents()).roots)  # nothing is cached
+        assert await find_shown_only_by(link, contents, [first], [second, third]) == []
+        assert await find_shown_only_by(link, contents, [second], [first, third]) == []
+        assert [one.size for one in await find_shown_only_by(link, contents, [first, second], [third])] == [2]
+
+
+async def test_a_clock_that_jumped_hides_no_snapshot_that_shows_a_version(tmp_path: Path) -> None:
+    async with archive(tmp_path, "ann") as (_, home):
+        first, second = await put_version(home, tmp_path, b"1"), await put_version(home, tmp_path, b"22")
+        third, fourth = await home.desk.make(), await put_version(home, tmp_path, b"333")
+        ahead = replace(second, record=replace(second.record, created=2 * second.created))
+        contents = await home.client.files.catalog.contents()
+        assert await find_shown_only_by(home.client.link, contents, [third], [first, ahead, fourth]) == []
+        assert len(await find_shown_only_by(home.client.link, contents, [ahead, third], [first, fourth])) == 1
+
+
+async def test_the_other_snapshots_are_read_if_the_file_of_one_is_lost(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with archive(tmp_path, "ann") as (_, home):
+        first, second = await home.desk.make(), await home.desk.make()
+        link = home.client.link
+
+        async def lose(block: BlockId, **_: Any) -> memoryview:
+            assert block == first.entry.root
+            raise NotFoundError("No node has it.")
+
+        fetch_several = link.fetch_several
+
+        async def fetch_others(blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
+            return await fetch_several([block for block in blocks if block != first.entry.root])
+
+        contents = await home.client.files.catalog.contents()
+        assert await read_snapshots(link, contents) == [first, second]  # which caches the catalog's pages
+        monkeypatch.setattr(link, "fetch", lose)
+        monkeypatch.setattr(link, "fetch_several", fetch_others)
+        assert await read_snapshots(link, contents, without_lost=True) == [second]
+        with pytest.raises(NotFoundError):  # what is forgotten must not take along what this one shows
+            await read_snapshots(link, contents)

@@ -1,0 +1,90 @@
+"""Listings: what was written comes back, and a change rewrites little."""
+
+from __future__ import annotations
+
+import itertools
+import random
+
+import pytest
+
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.pages import Leaf, PageRef, Place, fetch
+from capsa.core.ids import ClaimId
+from capsa.core.snapshots.listing import ListingWriter, pages_of
+from tests.core.catalog.samples import SECRET, Shelf, version
+
+
+class Listings:
+    """Writes listings one after the other, as snapshots do: what lies in unchanged leaves is not read."""
+
+    def __init__(self) -> None:
+        self.shelf = Shelf()
+        self.claims = (ClaimId(number.to_bytes(16, "big")) for number in itertools.count())
+        self.written = 0
+
+    def write(self, entries: list[VersionEntry], before: PageRef | None = None) -> PageRef | None:
+        leaves, known = self.shelf.drive(pages_of(before))
+        writer = ListingWriter(SECRET, lambda: next(self.claims), known)
+        ahead = list(entries)
+        for leaf in leaves:
+            items = self.items_of(leaf)
+            if writer.at_cut and ahead[: len(items)] == items:
+                writer.take_over(leaf.child)
+                del ahead[: len(items)]
+                continue
+            while ahead and (leaf.below is None or ahead[0].key < leaf.below[0]):
+                writer.add(ahead.pop(0))
+        for entry in ahead:
+            writer.add(entry)
+        root = writer.finish()
+        pages = writer.take_pages()
+        self.written = len(pages)
+        for page in pages:
+            self.shelf.blocks[page.id] = page.block
+        return root
+
+    def items_of(self, leaf: Place) -> list[VersionEntry]:
+        page = self.shelf.drive(fetch(leaf))
+        assert isinstance(page, Leaf)
+        return list(page.items)  # type: ignore[arg-type]
+
+    def read(self, root: PageRef | None) -> list[VersionEntry]:
+        leaves, _ = self.shelf.drive(pages_of(root))
+        return [entry for leaf in leaves for entry in self.items_of(leaf)]
+
+
+@pytest.mark.parametrize("count", [0, 1, 2, 127, 500, 5_000])
+def test_what_is_written_comes_back(count: int) -> None:
+    entries, listings = [version(f"folder/{number:06}") for number in range(count)], Listings()
+    assert listings.read(listings.write(entries)) == entries
+
+
+def test_a_listing_depends_on_its_versions_alone_and_a_change_rewrites_little() -> None:
+    chance, listings = random.Random(22), Listings()
+    entries = {f"{chance.randrange(10**6):06}": 1 for _ in range(4_000)}
+    root = listings.write(_versions(entries))
+    whole = listings.written
+    for night in range(2, 6):
+        for key in chance.sample(sorted(entries), 5):
+            del entries[key]
+        for _ in range(5):
+            entries[f"{chance.randrange(10**6):06}"] = night
+        root = listings.write(_versions(entries), root)
+        assert listings.written < whole / 2
+        assert listings.read(root) == _versions(entries)
+        anew = listings.write(_versions(entries))
+        assert root is not None and anew is not None
+        assert {leaf.child.page.id for leaf in listings.shelf.drive(pages_of(root))[0]} == {
+            leaf.child.page.id for leaf in listings.shelf.drive(pages_of(anew))[0]
+        }
+
+
+def test_no_page_is_too_large_whatever_the_keys() -> None:
+    listings = Listings()
+    entries = [version(f"{number:04}" + "k" * 1020) for number in range(1500)]
+    root = listings.write(entries)
+    assert listings.read(root) == entries
+
+
+def _versions(entries: dict[str, int]) -> list[VersionEntry]:
+    return [version(key, sequence) for key, sequence in sorted(entries.items())]

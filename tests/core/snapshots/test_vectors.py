@@ -1,0 +1,50 @@
+"""What snapshots are written as must never change: their records, and where the pages of their listings end."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from capsa.core.catalog.pages import PageRef
+from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.snapshots.listing import pages_of
+from capsa.core.snapshots.record import SnapshotRecord, State
+from capsa.errors import FormatError
+from tests.core.catalog.samples import version
+from tests.core.snapshots.test_listing import Listings
+
+VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[2] / "vectors" / "snapshots.json").read_text())
+
+
+def record() -> SnapshotRecord:
+    listing = PageRef(BlockId(b"\x03" * 32), b"\x04" * 32, ClaimId(b"\x05" * 16))
+    facts = (1, State.WHOLE, NodeId(b"\x01" * 32), 7, 1_797_000_000, "before the move", "photos/2024")
+    return SnapshotRecord(*facts, b"\x02" * 8, listing, 1_000, 10**9, 1)
+
+
+def test_a_record_is_written_and_read_as_ever() -> None:
+    assert record().encode().hex() == VECTORS["record"]
+    assert SnapshotRecord.parse(bytes.fromhex(VECTORS["record"])) == record()
+
+
+def test_a_record_of_a_later_capsa_is_read_as_far_as_it_is_understood() -> None:
+    longer = [*msgspec.msgpack.decode(record().encode()), "more"]
+    assert SnapshotRecord.parse(msgspec.msgpack.encode(longer)) == record()
+
+
+@pytest.mark.parametrize("vector", VECTORS["fails"], ids=lambda vector: vector["why"])
+def test_what_is_no_record_is_refused(vector: dict[str, str]) -> None:
+    with pytest.raises(FormatError):
+        SnapshotRecord.parse(bytes.fromhex(vector["record"]))
+
+
+def test_pages_end_where_they_ever_did() -> None:
+    listings = Listings()
+    root = listings.write([version(f"folder/{number:06}") for number in range(VECTORS["files"])])
+    leaves, pages = listings.shelf.drive(pages_of(root))
+    assert [leaf.child.key for leaf in leaves] == VECTORS["leaves"]
+    assert root is not None and root.id.hex() == VECTORS["root"] and len(pages) == VECTORS["pages"]

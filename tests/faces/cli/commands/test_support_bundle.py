@@ -1,0 +1,87 @@
+"""A bundle for a person who helps: useful, and with nothing secret in it."""
+
+from __future__ import annotations
+
+import json
+import zipfile
+from base64 import b32encode, b64encode, urlsafe_b64encode
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from capsa.api.browsers.listening import read_token
+from capsa.api.homes import Home
+from capsa.core.ids import from_base32
+from capsa.core.keystore import OpenKeystore
+from capsa.faces.cli.support.secrets import has_secret, secrets_of
+from tests.faces.cli.inprocess import Capsa
+
+PEOPLE = ("Zebulon", "Quimby's barn")
+FILES = ("tax return Hausverkauf 2025.pdf", "Hausverkauf", "letters/to-Mathilda.txt", "Mathilda")
+PASSPHRASE = "vexing zephyrs quack"
+
+
+def forms(secret: bytes) -> Iterator[bytes]:
+    """A secret as people and programs write it."""
+    yield secret
+    yield secret.hex().encode()
+    for encode in (b32encode, b64encode, urlsafe_b64encode):
+        yield encode(secret).rstrip(b"=")
+
+
+def test_no_secret_and_no_name_is_in_any_file(capsa: Capsa, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    [made] = capsa("init", "--no-passphrase", "--name", PEOPLE[0], "--copies", "0")[1]
+    home, log, bundle = Home.open(capsa.home), tmp_path / "node.log", tmp_path / "bundle.zip"
+    for name in FILES:
+        (tmp_path / "file").write_text(name)
+        assert capsa("put", str(tmp_path / "file"), "--as", name)[0] == 0
+    caps = [capsa("share", name)[1][0]["cap"] for name in FILES]
+    invite, card = capsa("invite")[1][0]["invite"], capsa("card")[1][0]["card"]
+    monkeypatch.setenv("CAPSA_PASSPHRASE", PASSPHRASE)
+    keystore = home.keystore()
+    assert isinstance(keystore, OpenKeystore)
+    device = from_base32((home.root / "keys" / "device").read_text())
+    secrets = [home.secret(), device, keystore.entropy, read_token(home.root).encode(), PASSPHRASE.encode()]
+    secrets += [text.encode() for text in (made["phrase"], *caps, invite, card, *PEOPLE, *FILES)]
+
+    planted = [form.decode("latin-1") for secret in secrets for form in forms(secret)]
+    lines = [
+        f"2026-12-20 18:00:00,000 WARNING capsa.node: cannot read {text}: No space left on device." for text in planted
+    ]
+    lines += [
+        json.dumps({"level": "info", "message": f"lost {text}", "fields": {"a": text, text: 1}}) for text in planted
+    ]
+    log.write_text("\n".join([*lines, *planted]), encoding="utf-8")
+    (home.root / "capsa.toml").write_text(
+        f'log_file = "{log}"\nzone = "{PEOPLE[1]}"\npeers = ["tcp://zebulons-laptop.example.net:4747"]\n'
+        'on_problem = ["curl", "--user", "ann:letters", "-d", "+491701234567"]\n'
+        '[[keep]]\nfolder = "/photos"\nkey = "letters"\nexclude = ["letters"]\n'
+    )
+
+    code, [told] = capsa("support-bundle", "-o", str(bundle))
+    assert (code, told["left_out"]) == (0, [])
+    with zipfile.ZipFile(bundle) as archive:
+        files = {name: archive.read(name) for name in archive.namelist()}
+    assert [each["name"] for each in told["files"]] == list(files)
+    for name, data in files.items():
+        text = data.lower()
+        found = [form for secret in secrets for form in forms(secret) if form.lower() in text]
+        assert not found, name
+        assert not any(part in text for part in (b"zebulon", b"quimby", b"hausverkauf", b"mathilda", b"example.net")), (
+            name
+        )
+        assert str(tmp_path).lower().encode() not in text, name
+    assert not any(word in files["settings.json"] for word in (b"curl", b"letters", b"photos", b"4917"))
+    assert b"No space left on device" in files["log.txt"]
+    assert json.loads(files["doctor.json"]) and json.loads(files["status.json"])["status"]["admitted"]
+    assert all(name in files["README.txt"].decode() for name in files if name != "README.txt")
+    assert capsa("support-bundle", "-o", str(bundle))[0] == 7  # it is there
+
+
+def test_a_secret_that_slipped_through_is_seen_in_each_of_its_forms(alone: Capsa) -> None:
+    home = Home.open(alone.home)
+    secrets = secrets_of(home)
+    for form in forms(home.secret()):
+        assert has_secret(b"the log says " + form.lower() + b".", secrets)
+    assert not has_secret(b"the log says nothing", secrets)

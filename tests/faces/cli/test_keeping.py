@@ -1,0 +1,97 @@
+"""Folders that are stored whenever they change: by `put --watch`, and by a node that `capsa.toml` tells to."""
+
+from __future__ import annotations
+
+import json
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+import capsa
+from capsa.api.keeping.records import KeptRecords, write_records, write_troubles
+from capsa.core.alarms import Problem, Trouble
+from capsa.core.keeping import FolderHistory
+from capsa.faces.cli.demo.processes import NodeProcess, command
+from tests.faces.cli.inprocess import run_well
+from tests.faces.cli.networks import until
+
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture
+def home(tmp_path: Path) -> Path:
+    home = tmp_path / "ann"
+    capsa.create_home(home, name="Ann", copies=0)
+    return home
+
+
+@pytest.fixture
+def photos(tmp_path: Path) -> Path:
+    photos = tmp_path / "photos"
+    photos.mkdir()
+    (photos / "sea").write_text("the sea")
+    return photos
+
+
+def keys(home: Path) -> list[str]:
+    return [line["key"] for line in run_well(home, "ls").documents]
+
+
+def test_a_watched_folder_is_stored_until_ctrl_c(home: Path, photos: Path) -> None:
+    with (
+        NodeProcess.started(home, "--listen", "none", "--http", "off"),
+        subprocess.Popen(command(home, "put", "--watch", str(photos)), stdout=subprocess.PIPE) as watching,
+    ):
+        until(lambda: keys(home) == ["photos/sea"])
+        (photos / "hill").write_text("a hill")
+        (photos / "sea").unlink()
+        until(lambda: keys(home) == ["photos/hill", "photos/sea"])
+        watching.send_signal(signal.SIGINT)
+        out, _ = watching.communicate()
+    assert watching.returncode == 0
+    assert out.count(b"photos/sea") == 1
+
+
+def test_a_watched_folder_waits_while_the_keys_are_locked(tmp_path: Path, photos: Path) -> None:
+    home, secret, said = tmp_path / "ann", tmp_path / "secret", tmp_path / "said"
+    capsa.create_home(home, name="Ann", copies=0, passphrase="correct horse")
+    secret.write_text("correct horse")
+    secret.chmod(0o600)
+    given = ("--passphrase-file", str(secret))
+    with NodeProcess.started(home, "--listen", "none", "--http", "off"), said.open("wb") as log:
+        run_well(home, "unlock", *given)
+        with subprocess.Popen(command(home, "put", "--watch", str(photos)), stdout=log, stderr=log) as watching:
+            until(lambda: "photos/sea" in said.read_text())
+            run_well(home, "lock")
+            (photos / "hill").write_text("a hill")
+            until(lambda: "locked" in said.read_text())
+            watching.send_signal(signal.SIGINT)
+        assert [line["key"] for line in run_well(home, "ls", *given).documents] == ["photos/sea"]
+
+
+def test_a_running_node_keeps_the_folders_that_its_settings_name(home: Path, photos: Path) -> None:
+    (home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{photos}"\nwatch = true\n')
+    with NodeProcess.started(home, "--listen", "none", "--http", "off"):
+        until(lambda: keys(home) == ["photos/sea"])
+        (photos / "hill").write_text("a hill")
+        until(lambda: keys(home) == ["photos/hill", "photos/sea"])
+        [kept] = run_well(home, "status").last["kept"]
+        assert (kept["key"], kept["problem"], kept["failed"]) == ("photos", None, 0)
+        assert kept["last"] < kept["due"]
+
+
+def test_an_owner_is_told_of_a_folder_that_was_not_stored_for_long(home: Path, tmp_path: Path) -> None:
+    told = tmp_path / "told"
+    (home / "capsa.toml").write_text(
+        f'on_problem = ["sh", "-c", "cat > {told}.new; mv {told}.new {told}"]\n[[keep]]\nfolder = "{tmp_path}/stick"\n'
+    )
+    now = time.time()
+    history = FolderHistory(1.0, now - 9 * 86400, 7, problem="the stick is not there", folder=f"{tmp_path}/stick")
+    write_records(home, KeptRecords({"stick": history}))
+    write_troubles(home, {Problem.BACKUP: Trouble(now - 8 * 86400, "Overdue.", now, ran_s=1e5)})
+    with NodeProcess.started(home, "--listen", "none", "--http", "off"):
+        until(told.exists)
+    assert "stick not backed up since" in json.loads(told.read_text())["message"]

@@ -1,0 +1,44 @@
+"""`capsa web` where no home is yet, and where its node does not run."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+import capsa
+from capsa.api.homes import Home
+from tests.faces.http.websites import website
+
+STEPS = "/api/v1/first-steps"
+
+
+def test_a_browser_makes_a_home_and_stays_logged_in_to_its_node(tmp_path: Path) -> None:
+    with website(tmp_path / "ann") as site:
+        assert site.ask("POST", f"{STEPS}/home", {"name": "Ann"})[0] == 401
+        assert site.log_in() == 200
+        assert site.ask("POST", f"{STEPS}/home", {"name": "Ann", "homes": 0})[0] == 400
+        assert not Home.exists(tmp_path / "ann")
+        assert site.ask("POST", f"{STEPS}/home", {"name": "Ann", "homes": 1}) == (201, {"admitted": True})
+        assert site.ask("GET", "/api/v1/status")[1]["running"]
+        assert site.ask("PUT", "/api/v1/files/note", "hello")[0] == 201
+        assert site.ask("GET", "/api/v1/health")[1]["safety"] == "risk"  # not lost
+    with website(tmp_path / "ann") as again:
+        assert again.log_in() == 200
+        assert again.ask("GET", "/api/v1/files/note")[0] == 200
+
+
+@pytest.mark.full
+def test_an_invite_is_tried_and_joins_and_a_passphrase_need_not_be_typed_twice(tmp_path: Path) -> None:
+    capsa.create_home(tmp_path / "ann", name="Ann", copies=1)
+    with website(tmp_path / "ann") as ann, website(tmp_path / "ben") as ben:
+        ann.log_in()
+        ben.log_in()
+        invite = ann.ask("POST", "/api/v1/invites", {})[1]["invite"]
+        status, facts = ben.ask("POST", f"{STEPS}/invite", {"invite": f"Hello Ben, here it is: {invite}"})
+        assert (status, facts["founder"], facts["reached"]) == (200, "Ann", True)
+        assert ben.ask("POST", f"{STEPS}/invite", {"invite": invite[:-9]})[0] == 400
+        made = ben.ask("POST", f"{STEPS}/home", {"name": "Ben", "invite": invite, "passphrase": "correct horse"})
+        assert made == (201, {"admitted": True})
+        assert ben.event()["event"] == "ready"
+        assert ben.ask("PUT", "/api/v1/files/note", "hello")[1]["copies"]["durable"] == 2

@@ -1,0 +1,147 @@
+"""Bugs in who is a member, and in what that is worth."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from capsa.testing.swarm.members.plans import Does, MembersPlan
+from capsa.testing.swarm.violations import Invariant
+from capsa.testing.swarm.workloads import MEMBERS as WORKLOAD
+from tests.mutants.mutant import Edit, Mutant, mutant
+
+
+def _a_leak(plan: MembersPlan) -> bool:
+    return plan.has(Does.LEAK)
+
+
+def _a_replay(plan: MembersPlan) -> bool:
+    return plan.has(Does.REPLAY)
+
+
+def _a_new_secret(plan: MembersPlan) -> bool:
+    """Somebody comes later who does not know it."""
+    changes = [act.at for act in plan.acts if act.does is Does.ROTATE]
+    return any(act.at > changes[0] for act in plan.acts if changes and act.does in (Does.INVITE, Does.DEVICE))
+
+
+MEMBERS: Final[tuple[Mutant, ...]] = (
+    mutant(
+        "a revocation keeps everything",
+        {Invariant.REVOKED_OUT},
+        Edit(
+            "core/ledger.py",
+            """
+        bearing = self.revocations.get((self.leader, owner)) or self.revocations.get((inviter, owner))
+        return None if bearing is None else frozenset(bearing.body.keeps)
+""",
+            """
+        return None
+""",
+        ),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a revocation takes along whom the revoked had invited",
+        {Invariant.OTHERS_STAY},
+        Edit(
+            "core/revoking.py",
+            """
+    works = set(roster.works_of(subject))
+""",
+            """
+    works = set[bytes]()
+""",
+        ),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "sessions with revoked nodes go on",
+        {Invariant.REVOKED_OUT},
+        Edit(
+            "node/gossip.py",
+            """
+            if self._members.roster.owner_of(node) is None:
+""",
+            """
+            if self._members.roster.owner_of(node) is None and not session.peer.admitted:
+""",
+        ),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "whoever shows an old proof of membership is let in",
+        {Invariant.REVOKED_OUT},
+        Edit(
+            "node/identity.py",
+            """
+            owner = None if roster.keeps_out(claimed, statements) else roster.supposing(statements).owner_of(node)
+""",
+            """
+            owner = claimed
+""",
+        ),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "an invite admits any number of owners",
+        {Invariant.NO_STRANGER},
+        Edit(
+            "core/joining.py",
+            """
+    if roster.users_of(invite.subject) - {owner}:
+""",
+            """
+    if roster.users_of(invite.subject) - {owner} and roster.owner_of(admitter) is None:
+""",
+        ),
+        needs=_a_leak,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "an older record replaces a newer one",
+        {Invariant.NOTHING_OLD},
+        Edit(
+            "core/gossip.py",
+            """
+        if not self._lists(record) or (present and present.values.incarnation >= record.values.incarnation):
+""",
+            """
+        if not self._lists(record) or (present and present.values.incarnation == record.values.incarnation):
+""",
+        ),
+        needs=_a_replay,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "copies on revoked nodes count",
+        {Invariant.REPLICATED},
+        Edit(
+            "node/attendance.py",
+            """
+                member=roster.owner_of(view.node) is not None,
+                alive=view.state is NodeState.ALIVE or not (view.known or absent_s),
+                absent_s=absent_s,
+""",
+            """
+                member=True,
+                alive=view.state is NodeState.ALIVE or not (view.known or absent_s),
+                absent_s=absent_s if roster.owner_of(view.node) else 0.0,
+""",
+        ),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "an old secret of the network opens full sessions",
+        {Invariant.NOTHING_OLD},
+        Edit(
+            "node/secrets.py",
+            """
+        if SECRETS in features:
+            return Standing.OUTDATED
+""",
+            "\n",
+        ),
+        needs=_a_new_secret,
+        workload=WORKLOAD,
+    ),
+)

@@ -1,0 +1,94 @@
+"""Bugs in what keeps the data that snapshots show."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from capsa.testing.swarm.snapshots.plans import TROUBLES, Does, SnapshotsPlan
+from capsa.testing.swarm.violations import Invariant
+from capsa.testing.swarm.workloads import SNAPSHOTS as WORKLOAD
+from tests.mutants.mutant import Edit, Mutant, mutant
+
+_CLAIMING: Final = range(38, 51)
+"""Messages after which a maker has claimed something, and not recorded it."""
+
+
+def _forgets(plan: SnapshotsPlan) -> bool:
+    return plan.has(Does.FORGET) or plan.has(Does.FORGET_OLD)
+
+
+def _removes(plan: SnapshotsPlan) -> bool:
+    return plan.has(Does.REMOVE)
+
+
+def _forgets_for_others(plan: SnapshotsPlan) -> bool:
+    return plan.has(Does.TAKEN_FOR_GONE) and len(plan.devices) > 1
+
+
+def _kills_makers(plan: SnapshotsPlan) -> bool:
+    return any(act.does is Does.SNAPSHOT and act.steps in _CLAIMING for act in plan.acts) and not any(
+        act.does in TROUBLES for act in plan.acts
+    )
+
+
+SNAPSHOTS: Final[tuple[Mutant, ...]] = (
+    mutant(
+        "a forgotten snapshot releases what its neighbours show",
+        {Invariant.SNAPSHOTS_KEPT},
+        Edit(
+            "client/snapshots/forgetting.py",
+            """
+    return [one for one in found if one is not None]
+""",
+            """
+    return []
+""",
+        ),
+        needs=_forgets,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a snapshot is whole before its files are claimed",
+        {Invariant.SNAPSHOTS_KEPT},
+        Edit(
+            "client/snapshots/making.py",
+            """
+            claimed = await self._claimer.claim(wishes)
+""",
+            """
+            claimed = await self._claimer.claim(())
+""",
+        ),
+        needs=_removes,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a device that was taken for gone claims nothing anew",
+        {Invariant.SNAPSHOTS_KEPT},
+        Edit(
+            "client/snapshots/making.py",
+            """
+            await self._claim_anew(found)
+""",
+            "\n",
+        ),
+        needs=_forgets_for_others,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "what a maker that died has claimed stays claimed",
+        {Invariant.REPLICATED},
+        Edit(
+            "client/snapshots/forgetting.py",
+            """
+            await self._release_batch(snapshot)
+            return True
+""",
+            """
+            return True
+""",
+        ),
+        needs=_kills_makers,
+        workload=WORKLOAD,
+    ),
+)

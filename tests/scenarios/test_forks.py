@@ -1,0 +1,224 @@
+"""Two copies of one home add to its list of files: all that either stored is listed, by every device of the owner."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+import pytest
+
+from capsa.client.folding import TakenOver
+from capsa.client.recording import CatalogTransaction
+from capsa.core.chains import ChainTold, TellChain
+from capsa.core.commands import Heads, HeadsReply
+from capsa.core.ids import NodeId
+from capsa.core.inquiries import Peers, PeersReply, Status, StatusReply
+from capsa.errors import NoSpaceError
+from capsa.testing.world.disk import SimDisk
+from capsa.testing.world.inspection import copy_disk
+from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.world import World, simulate
+from tests.scenarios.test_devices import agree, listed, only, settle_again
+from tests.scenarios.test_removal import remove
+
+NAMES = ["ann", "ben", "cat"]
+OTHERS = ["ben", "cat", "desk"]
+
+
+async def chain_of(circle: Circle, name: str) -> NodeId:
+    """The device whose heads a home signs."""
+    return NodeId((await circle.run(name, lambda desk: desk.link.ask(TellChain(), ChainTold))).device)
+
+
+async def put_by(circle: Circle, name: str, key: str) -> NodeId:
+    """The home that stored a file, as its list names it."""
+
+    async def work(desk: Desk) -> NodeId:
+        return (await (await desk.files.catalog.contents()).look_up(key)).versions[0].dot.device
+
+    return await circle.run(name, work)
+
+
+async def forks_known(circle: Circle, *names: str) -> list[int]:
+    return [(await circle.run(name, lambda desk: desk.link.ask(Status(), StatusReply))).forks for name in names]
+
+
+async def begin(world: World) -> tuple[Circle, SimDisk]:
+    """Ann, with a second device, and a copy of her home."""
+    circle = Circle(world, NAMES, copies=1)
+    await circle.gather()
+    await circle.put("ann", {"common": b"common", "ended": b"ended"})
+    await settle_again(circle, "desk", of="ann", via="ben")
+    await circle.host("ann").stop()
+    return circle, copy_disk(world, circle.host("ann").disk)
+
+
+async def signs(circle: Circle, disk: SimDisk) -> NodeId:
+    """The device whose heads a copy of Ann's home signs."""
+    circle.host("ann").disk = disk
+    circle.start("ann")
+    chain = await chain_of(circle, "ann")
+    await circle.host("ann").stop()
+    return chain
+
+
+async def use(
+    circle: Circle, world: World, disk: SimDisk, files: dict[str, bytes], *, alone: bool, removes: str = ""
+) -> SimDisk:
+    """Store files one by one from a copy of Ann's home, which is stopped then; its disk."""
+    if alone:
+        world.network.partition(["ann"], OTHERS)
+    circle.host("ann").disk = disk
+    circle.start("ann")
+    if not alone:
+        await circle.met("ann", *OTHERS)
+    for key, content in files.items():
+        await circle.put("ann", {key: content})
+    if removes:
+        await circle.run("ann", lambda desk: remove(desk, removes))
+    await circle.host("ann").stop()
+    world.network.heal()
+    return circle.host("ann").disk
+
+
+@pytest.mark.parametrize(
+    ("there", "alone"), [(1, 1), *(pytest.param(*each, marks=pytest.mark.full) for each in ((4, 1), (1, 4), (5, 5)))]
+)
+def test_an_old_backup_that_was_used_while_nobody_was_reached_loses_nothing(there: int, alone: int) -> None:
+    async def main(world: World) -> None:
+        circle, backup = await begin(world)
+        files = {"common": b"common", "ended": b"ended"}
+        first = {f"there/{number}": b"there %d" % number for number in range(there)}
+        second = {f"alone/{number}": b"alone %d" % number for number in range(alone)}
+        await use(circle, world, circle.host("ann").disk, first, alone=False)
+        disk = await use(circle, world, backup, second, alone=True)
+        files |= first | second | {"after": b"after"}
+        await use(circle, world, disk, {"after": b"after"}, alone=False)
+        circle.start("ann")
+        await circle.met("ann", *OTHERS)
+        assert await agree(circle, "ann", "desk") == only(files)
+        await circle.put("ann", {"again": b"again"})
+        await asyncio.sleep(10)
+        assert await forks_known(circle, "ann", *OTHERS) == [0] * 4
+        chain = await chain_of(circle, "ann")
+        assert chain != circle.members["ann"].device.node
+        peers = (await circle.run("ben", lambda desk: desk.link.ask(Peers(), PeersReply))).nodes
+        assert len(peers) == 4 and chain not in {line.node for line in peers}
+        assert await agree(circle, "ann", "desk") == only(files | {"again": b"again"})
+        assert await put_by(circle, "ann", "again") == circle.members["ann"].device.node, "it is a file of this home"
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(2))
+def test_what_both_copies_stored_under_one_name_stays_and_what_either_removed_is_gone(seed: int) -> None:
+    async def main(world: World) -> None:
+        circle, second = await begin(world)
+        first = await use(circle, world, circle.host("ann").disk, {"same": b"one", "one": b"1"}, alone=False)
+        second = await use(circle, world, second, {"same": b"two", "two": b"2"}, alone=True, removes="ended")
+        second = await use(circle, world, second, {"two again": b"2"}, alone=False)
+        second_chain = await signs(circle, second)
+        first = await use(circle, world, first, {"one again": b"1"}, alone=False)
+        assert await signs(circle, first) != second_chain
+        circle.start("ann")
+        await circle.met("ann", *OTHERS)
+        listing = await agree(circle, "ann", "desk")
+        assert sorted(listing.pop("same")) == [b"one", b"two"]
+        single = {"common": b"common", "one": b"1", "two": b"2", "one again": b"1", "two again": b"2"}
+        assert listing == only(single)
+        # Each of the two is a version of its own, and can be removed alone.
+        await circle.run("ann", lambda desk: remove(desk, "same"))
+        assert (await agree(circle, "ann", "desk")).keys() == single.keys()
+
+    simulate(main, seed)
+
+
+@pytest.mark.full
+def test_the_new_chain_may_fork_again() -> None:
+    async def main(world: World) -> None:
+        circle, backup = await begin(world)
+        await use(circle, world, circle.host("ann").disk, {"a": b"a"}, alone=False)
+        disk = await use(circle, world, backup, {"b": b"b"}, alone=True)
+        disk = await use(circle, world, disk, {"c": b"c", "d": b"d"}, alone=False)
+        backup, chain = copy_disk(world, disk), await signs(circle, disk)
+        await use(circle, world, disk, {"e": b"e", "f": b"f"}, alone=False)
+        disk = await use(circle, world, backup, {"g": b"g"}, alone=True)
+        disk = await use(circle, world, disk, {"h": b"h", "i": b"i"}, alone=False)
+        assert await signs(circle, disk) not in (chain, circle.members["ann"].device.node)
+        circle.start("ann")
+        await circle.met("ann", *OTHERS)
+        files = {"common": b"common", "ended": b"ended"} | {key: key.encode() for key in "abcdefghi"}
+        assert await agree(circle, "ann", "desk") == only(files)
+        assert await forks_known(circle, "ann", *OTHERS) == [0] * 4
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(8))
+def test_a_power_cut_at_any_moment_leaves_the_rest_to_the_next_command(seed: int) -> None:
+    async def main(world: World) -> None:
+        circle, backup = await begin(world)
+        files = {"common": b"common", "ended": b"ended", "a": b"a", "b": b"b"}
+        await use(circle, world, circle.host("ann").disk, {"a": b"a"}, alone=False)
+        circle.host("ann").disk = await use(circle, world, backup, {"b": b"b"}, alone=True)
+        for number in range(4):
+            circle.start("ann")
+            await circle.met("ann", "ben")
+
+            async def put(desk: Desk, key: str = f"try {number}") -> None:
+                await desk.put({key: b"try"})
+
+            circle.command("ann", put, failed=lambda error: None)
+            await asyncio.sleep(world.chance.random() * 0.3)
+            await circle.cut_power("ann")
+        circle.start("ann")
+        await circle.met("ann", *OTHERS)
+        files |= {f"try {number}": b"try" for number in range(4)}
+        await circle.put("ann", {key: content for key, content in files.items() if key.startswith("try")})
+        assert await agree(circle, "ann", "desk") == only(files)
+        await circle.put("ann", {"last": b"last"})
+        assert await forks_known(circle, "ann", *OTHERS) == [0] * 4
+
+    simulate(main, seed)
+
+
+@pytest.mark.full
+def test_another_device_keeps_what_both_stored_though_neither_copy_runs_again() -> None:
+    async def main(world: World) -> None:
+        circle, backup = await begin(world)
+        await use(circle, world, circle.host("ann").disk, {"one": b"1"}, alone=False)
+        disk = await use(circle, world, backup, {"two": b"2"}, alone=True)
+        await use(circle, world, disk, {}, alone=False)
+        files = only({"common": b"common", "ended": b"ended", "one": b"1", "two": b"2"})
+        assert await forks_known(circle, *OTHERS) == [1] * 3
+        assert await listed(circle, "desk") == files
+        await circle.put("desk", {"three": b"3"})
+        heads = (await circle.run("desk", lambda desk: desk.link.ask(Heads(), HeadsReply))).heads
+        assert len(heads) == 2, "its own catalog has what the newest of the two lacks"
+        assert await listed(circle, "desk") == files | only({"three": b"3"})
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_where_the_disk_is_too_full_to_join_both_copies_files_can_be_removed(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def merge(transaction: CatalogTransaction, shares: Sequence[TakenOver]) -> None:
+        raise NoSpaceError("The disk is full.")
+
+    async def main(world: World) -> None:
+        circle, backup = await begin(world)
+        await use(circle, world, circle.host("ann").disk, {"there": b"there"}, alone=False)
+        disk = await use(circle, world, backup, {"alone": b"alone"}, alone=True)
+        with monkeypatch.context() as patch:
+            patch.setattr(CatalogTransaction, "merge", merge)
+            await use(circle, world, disk, {}, alone=False, removes="ended")
+        circle.start("ann")
+        await circle.met("ann", *OTHERS)
+        files = {"common": b"common", "there": b"there", "alone": b"alone"}
+        assert await agree(circle, "ann", "desk") == only(files)
+        await circle.put("ann", {"after": b"after"})
+        assert await agree(circle, "ann", "desk") == only(files | {"after": b"after"})
+
+    simulate(main, 0)

@@ -1,0 +1,58 @@
+"""More nodes than ping each other: they probe, hand news to a few, and close idle sessions. All else is as usual."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.client.statements import publish
+from capsa.core.inquiries import Peers, PeersReply
+from capsa.core.statements import revoke
+from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.sources import START
+from capsa.testing.world.world import World, simulate
+from tests.scenarios.test_departures import QUICK
+
+pytestmark = pytest.mark.full
+
+NAMES = [f"n{number}" for number in range(42)]
+
+
+async def agree(circle: Circle, names: list[str]) -> None:
+    """Wait until each of these nodes counts all of them as alive, and nobody else."""
+    here = {bytes(circle.members[name].device.node) for name in names}
+
+    async def see(desk: Desk) -> None:
+        while True:
+            told = await desk.link.ask(Peers(), PeersReply)
+            if {line.node for line in told.nodes if line.state == "alive"} == here:
+                return
+            await asyncio.sleep(2)
+
+    async with asyncio.timeout(120), asyncio.TaskGroup() as group:
+        for name in names:
+            group.create_task(circle.run(name, see))
+
+
+def test_forty_nodes_store_files_and_agree_on_a_revocation() -> None:
+    async def main(world: World) -> None:
+        circle, here = Circle(world, NAMES, copies=2), list(NAMES)
+        for name in NAMES:
+            circle.change(name, timing=replace(QUICK, tick=1.0))
+        circle.start()
+        await agree(circle, here)
+        await asyncio.sleep(30)  # idle sessions end
+
+        files = {f"folder/{number}": world.chance.randbytes(size) for number, size in enumerate([10, 600, 9_000])}
+        stored = await circle.put("n7", files)
+        assert {(one.error, one.durable) for one in stored.values()} == {(None, 3)}
+
+        founder, out = circle.members["n0"].keys.signing, circle.members["n9"].keys.owner
+        statement = revoke(founder, circle.network, subject=out, created=int(START))
+        await circle.run("n0", lambda desk: publish(desk.link, [statement]))
+        here.remove("n9")
+        await agree(circle, here)
+
+    simulate(main, 1)

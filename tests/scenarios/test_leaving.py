@@ -1,0 +1,143 @@
+"""A node that leaves its network: no file has fewer copies at any moment, and whoever was interrupted goes on."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from capsa.client.statements import read_roster
+from capsa.core.leaving import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
+from capsa.core.signing import encode_signed
+from capsa.core.statements import revoke
+from capsa.errors import CapsaError
+from capsa.testing.world.sources import START
+from capsa.testing.world.world import World, simulate
+from tests.scenarios.test_departures import NAMES, REPAIRED_SECONDS, Members
+from tests.scenarios.test_retained_copies import held, put_and_release
+
+
+async def ask(
+    members: Members, step: LeaveStep = LeaveStep.ASK, revocation: bytes = b"", *, name: str = "ben"
+) -> LeaveReply:
+    return await members.circle.run(name, lambda desk: desk.link.ask(Leave(step, revocation), LeaveReply))
+
+
+async def ready(members: Members, name: str) -> None:
+    """Wait until a node that leaves could go."""
+    async with asyncio.timeout(REPAIRED_SECONDS):
+        while judge_readiness(await ask(members, name=name)) is not Readiness.READY:  # noqa: ASYNC110 (nodes tell nobody)
+            await asyncio.sleep(1)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("crash", [False, True], ids=["in peace", "with a crash"])
+def test_who_leaves_takes_no_copy_along(crash: bool) -> None:
+    async def main(world: World) -> None:
+        members = Members(world, NAMES[:6], copies=2)
+        await members.circle.gather()
+        await members.put("ann")
+        await members.put("ben", "own")
+        told = await ask(members, LeaveStep.BEGIN)
+        assert told.leaving and judge_readiness(told) is Readiness.MOVING
+        if crash:
+            await asyncio.sleep(1.0)
+            await members.circle.cut_power("ben")
+            members.circle.start("ben")
+            await members.circle.met()
+        async with asyncio.timeout(REPAIRED_SECONDS):
+            while judge_readiness(told := await ask(members)) is not Readiness.READY:
+                assert min(members.counts().values()) >= 3
+                await asyncio.sleep(1)
+        assert told.leaving
+        ben, network = members.circle.members["ben"], members.circle.network
+        statement = revoke(ben.keys.signing, network, subject=ben.device.node, created=int(START))
+        told = await ask(members, LeaveStep.END, encode_signed(statement))
+        assert told.left and told.told
+        refused = await members.circle.attempt("ben", lambda desk: desk.put({"late": b"late"}))
+        assert isinstance(refused, CapsaError) and "left" in refused.message
+        await members.leave("ben")
+        roster = await members.circle.run("cat", lambda desk: read_roster(desk.link, network))
+        assert roster.owner_of(ben.device.node) is None and roster.is_member(ben.keys.owner)
+        assert min(members.counts().values()) >= 2  # Ben's own files had one copy more at his home
+        await members.repaired()
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_where_others_take_nothing_it_is_said_and_can_be_undone() -> None:
+    async def main(world: World) -> None:
+        members = Members(world, NAMES[:3], copies=2)
+        await members.circle.gather()
+        await members.put("ann")
+        await ask(members, LeaveStep.BEGIN)
+        async with asyncio.timeout(REPAIRED_SECONDS):
+            while (told := await ask(members)).moving:  # noqa: ASYNC110 (nodes tell nobody)
+                await asyncio.sleep(1)
+        assert judge_readiness(told) is Readiness.STUCK
+        assert not (await ask(members, LeaveStep.UNDO)).leaving
+        await members.put("ann", "second")
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_what_is_retained_after_its_release_is_not_lost_with_those_who_leave() -> None:
+    """The home is gone, and its only other holder leaves before anybody repairs that."""
+
+    async def main(world: World) -> None:
+        members = Members(world, NAMES[:5], copies=1, repair_after=100_000.0)
+        await members.circle.gather()
+        film = await put_and_release(members)
+        await members.leave("ann")
+        for name in NAMES[1:3]:
+            await ask(members, LeaveStep.BEGIN, name=name)
+        for name in NAMES[1:3]:
+            await ready(members, name)
+            await members.leave(name)
+        assert film <= held(members, "dan") | held(members, "eve")
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_of_an_owners_computers_the_last_to_leave_takes_nothing_of_a_lost_one_along() -> None:
+    async def main(world: World) -> None:
+        members = Members(world, NAMES[:2], copies=1, repair_after=100_000.0)
+        circle = members.circle
+        circle.change("ben", capacity=0)
+        await circle.gather()
+        circle.add(circle.another("laptop", of="ann", via="ben"))
+        circle.change("laptop", timing=circle.members["ann"].config.timing)
+        circle.start("laptop")
+        members.here.append("laptop")
+        await circle.met()
+        stored = await circle.put("ann", {"film": world.chance.randbytes(60_000)})
+        assert stored["film"].durable == 2
+        await members.leave("ann")
+        await ask(members, LeaveStep.BEGIN, name="laptop")
+        async with asyncio.timeout(REPAIRED_SECONDS):
+            while (told := await ask(members, name="laptop")).moving:  # noqa: ASYNC110 (nodes tell nobody)
+                await asyncio.sleep(1)
+        assert judge_readiness(told) is Readiness.STUCK
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_nobody_leaves_while_the_only_other_copy_of_its_files_is_on_a_node_that_does_not_answer() -> None:
+    async def main(world: World) -> None:
+        members = Members(world, NAMES[:3], copies=1, repair_after=100_000.0)
+        await members.circle.gather()
+        await members.put("ann")
+        await ask(members, LeaveStep.BEGIN, name="ann")
+        await ready(members, "ann")
+        await members.circle.cut_power("cat")
+        await asyncio.sleep(60.0)
+        assert judge_readiness(await ask(members, name="ann")) is Readiness.ALONE
+        members.circle.start("cat")
+        await members.circle.met()
+        await ready(members, "ann")
+
+    simulate(main, 0)

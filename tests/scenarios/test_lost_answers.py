@@ -1,0 +1,49 @@
+"""The member that admits a newcomer disappears before it has answered."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from capsa.core.gossip import Learned
+from capsa.core.messages import Admit, Admitted
+from capsa.net.identity import Peer
+from capsa.node.admission import Admissions
+from capsa.testing.world.members import PEER_PORT, Circle
+from capsa.testing.world.world import World, simulate
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("comes_back", [True, False])
+def test_newcomer_learns_that_it_was_admitted(comes_back: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It hears so from the same member if that comes back, else from another whose address it is given."""
+    admit = Admissions.admit
+
+    async def main(world: World) -> None:
+        circle = Circle(world, ["ann", "ben", "cat"], copies=1)
+        await circle.gather()
+        vanished = asyncio.Event()
+
+        async def admit_and_vanish(self: Admissions, peer: Peer, message: Admit) -> tuple[Admitted, Learned]:
+            answer = await admit(self, peer, message)
+            if not vanished.is_set():
+                vanished.set()
+                circle.host("ben").power_off()
+            return answer
+
+        monkeypatch.setattr(Admissions, "admit", admit_and_vanish)
+        circle.add(circle.newcomer("dan", circle.invite(), via="ben"))
+        circle.start("dan")
+        await vanished.wait()
+        await circle.host("ben").ended()
+        if comes_back:
+            circle.start("ben")
+            await circle.met()
+            return
+        await circle.host("dan").stop()
+        circle.change("dan", bootstrap=(f"sim://ben:{PEER_PORT}", f"sim://cat:{PEER_PORT}"))
+        circle.start("dan")
+        await circle.met("ann", "cat", "dan")
+
+    simulate(main, 1)

@@ -1,0 +1,62 @@
+"""Devices whose views follow folders: each takes out only what it stored from its own."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from capsa.api.mirroring import Mirror
+from capsa.api.put_run import PutRun
+from capsa.api.sources import PutSources
+from capsa.client.puts.borders import Borders
+from capsa.client.puts.exclusions import Exclusions
+from capsa.client.puts.jobs import PutOptions, uncounted
+from capsa.core.mirroring import MirrorLimit
+from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.world import World, simulate
+from tests.scenarios.test_devices import agree, settle_again
+
+
+async def mirror(circle: Circle, name: str, folder: Path) -> list[str]:
+    """Store a folder of a device under `shared`, and take out what is no longer there; the keys that went."""
+
+    async def work(desk: Desk) -> list[str]:
+        sources = PutSources([str(folder)], "shared", Exclusions((), [str(folder)]), Borders())
+        run = PutRun(sources, PutOptions(new_version=True))
+        async for _ in run.put(desk.files, uncounted):
+            pass
+        removals = Mirror(desk.files, sources, MirrorLimit(), run.origins.unstored).carry_out(no_snapshot)
+        return [removed.key async for removed in removals]
+
+    return await circle.run(name, work)
+
+
+async def no_snapshot() -> None:
+    """In place of a snapshot."""
+
+
+@pytest.mark.full
+def test_two_devices_mirror_different_folders_into_one_prefix(tmp_path: Path) -> None:
+    folders = {"ann": tmp_path / "ann", "desk": tmp_path / "desk"}
+    for name, folder in folders.items():
+        folder.mkdir()
+        for file in (name, "both", f"{name} too"):
+            (folder / file).write_text("both" if file == "both" else name)
+
+    async def main(world: World) -> None:
+        circle = Circle(world, ["ann", "ben", "cat"], copies=2)
+        await circle.gather()
+        await settle_again(circle, "desk", of="ann", via="ben")
+        assert await mirror(circle, "ann", folders["ann"]) == []
+        await agree(circle, "ann", "desk")
+        assert await mirror(circle, "desk", folders["desk"]) == []
+        for name, folder in folders.items():
+            (folder / f"{name} too").unlink()
+        (folders["desk"] / "both").unlink()  # it was stored by the other
+        await agree(circle, "ann", "desk")
+        assert await mirror(circle, "desk", folders["desk"]) == ["shared/desk too"]
+        assert await mirror(circle, "ann", folders["ann"]) == ["shared/ann too"]
+        assert list(await agree(circle, "ann", "desk")) == ["shared/ann", "shared/both", "shared/desk"]
+
+    simulate(main, 0)
