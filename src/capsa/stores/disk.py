@@ -12,6 +12,7 @@ import shutil
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Final, Protocol
 
@@ -21,6 +22,7 @@ from capsa.core.ids import Buffer
 from capsa.errors import DiskError
 from capsa.stores import macos
 from capsa.stores.ownership import create_file, make_folder
+from capsa.stores.uncached import UncachedReader
 from capsa.stores.writing import sync_file, sync_folder, write_at
 
 OVERSTRAINED: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ESTALE})
@@ -134,7 +136,8 @@ class Disk(Protocol):
 class SystemFile:
     """A `DiskFile` of the operating system (POSIX)."""
 
-    def __init__(self, descriptor: int, *, writable: bool = True) -> None:
+    def __init__(self, descriptor: int, *, writable: bool = True, uncached: UncachedReader | None = None) -> None:
+        self._uncached = uncached or UncachedReader()
         self._descriptor = descriptor
         self._writable = writable
 
@@ -147,7 +150,7 @@ class SystemFile:
         write_at(self._descriptor, offset, buffers)
 
     def read(self, offset: int, size: int) -> bytes:
-        data = os.pread(self._descriptor, size, offset)
+        data = self._uncached.read(self._descriptor, offset, size)
         while len(data) < size and (more := os.pread(self._descriptor, size - len(data), offset + len(data))):
             data += more
         return data
@@ -188,17 +191,18 @@ class SystemDisk:
 
     def __init__(self, root: Path) -> None:
         self._root = root
+        self._file = partial(SystemFile, uncached=UncachedReader())
 
     def open(self, name: str, *, create: bool = False) -> SystemFile:
         path, flags = self._root / name, os.O_CLOEXEC | os.O_NONBLOCK  # whatever has the name, opening returns
         if create:
-            return SystemFile(create_file(path, flags | os.O_RDWR))
+            return self._file(create_file(path, flags | os.O_RDWR))
         try:
-            return SystemFile(os.open(path, flags | os.O_RDWR))
+            return self._file(os.open(path, flags | os.O_RDWR))
         except OSError as error:
             if error.errno not in (errno.EROFS, errno.EACCES, errno.EPERM):
                 raise
-            return SystemFile(os.open(path, flags | os.O_RDONLY), writable=False)
+            return self._file(os.open(path, flags | os.O_RDONLY), writable=False)
 
     def names(self, folder: str) -> list[str]:
         path = self._root / folder

@@ -54,9 +54,11 @@ class Reader:
         """Those that can be read, as `BlockStore.get_several` says."""
 
         def read() -> Iterator[tuple[BlockId, bytes]]:
+            places = self.index.places(blocks)
             for block in blocks:
-                with suppress(CapsaError):
-                    yield block, self.block(block)
+                if (place := places.get(block)) is not None:
+                    with suppress(CapsaError, OSError):
+                        yield block, _read(self.file(place.segment), place, 0, place.length)
 
         return first_of(read(), size_max)
 
