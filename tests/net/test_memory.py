@@ -8,10 +8,11 @@ import weakref
 
 import pytest
 
-from capsa.net.memory import KEPT_MAX, SIZE_MAX, BulkMemory
+from capsa.net.memory import KEPT_SIZE_MAX, SIZE_MAX, BulkMemory
 from tests.net.line import Side, join, settle
 
 MIB = 1024 * 1024
+KEPT_MAX = KEPT_SIZE_MAX // MIB
 
 
 def test_what_somebody_still_looks_at_is_not_lent_again() -> None:
@@ -36,6 +37,14 @@ def test_memory_has_the_size_that_was_asked_for() -> None:
     memory = BulkMemory()
     for size in (1, MIB, MIB - 77, MIB + 77, SIZE_MAX, SIZE_MAX + 1):
         assert len(memory.take(size)) == size
+
+
+def test_small_buffers_make_room_when_messages_grow() -> None:
+    memory = BulkMemory()
+    lent = [memory.take(MIB) for _ in range(KEPT_MAX)]
+    lent.clear()
+    memory.take(3 * MIB)[:4] = b"kept"
+    assert bytes(memory.take(3 * MIB)[:4]) == b"kept"
 
 
 def test_more_than_is_kept_is_still_lent() -> None:
