@@ -2,49 +2,23 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks.ground import files_of
 from benchmarks.peers import over_http
-from benchmarks.peers.daemons import Daemons, daemons, free_ports
+from benchmarks.peers.daemons import daemons, free_ports
+from benchmarks.peers.http_store import HttpStore
 from benchmarks.peers.peer import COPIES, Facts, Peer
 from benchmarks.peers.tools import Tools
-from benchmarks.processes import Cpu, Finished
 
 _VERSION = "4.48"
 _REPLICATION = f"{COPIES - 1:03}"
 """So many more copies on other servers of the same rack."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Cluster:
-    daemons: Daemons
-    filer: str
-
-    @property
-    def cpu(self) -> Cpu:
-        return self.daemons.cpu
-
-    def put(self, source: Path) -> Finished:
-        return over_http.put({path: f"{self.filer}/{path.name}?fsync=true" for path in files_of(source)})
-
-    def get(self, put: Finished, target: Path) -> Finished:
-        return self._get(put, target)
-
-    def get_range(self, put: Finished, start: int, stop: int, target: Path) -> Finished:
-        return self._get(put, target, start, stop)
-
-    def _get(self, put: Finished, target: Path, *part: int) -> Finished:
-        names = {path: json.loads(answer)["name"] for path, answer in over_http.places(put, target).items()}
-        return over_http.get({path: f"{self.filer}/{name}" for path, name in names.items()}, *part)
-
-
 @contextmanager
-def _run(tools: Tools, folder: Path) -> Iterator[_Cluster]:
+def _run(tools: Tools, folder: Path) -> Iterator[HttpStore]:
     with daemons(folder) as running:
 
         def start(name: str, command: str, *options: str) -> tuple[str, str]:
@@ -64,7 +38,7 @@ def _run(tools: Tools, folder: Path) -> Iterator[_Cluster]:
         store = (f"-defaultStoreDir={folder / 'filer'}", f"-localSocket={folder / 'filer.sock'}")
         filer, _ = start("filer", "filer", f"-master={known}", *store)
         running.wait(lambda: over_http.ask(f"{filer}/") is not None)
-        yield _Cluster(running, filer)
+        yield HttpStore(running, lambda name: f"{filer}/{name}?fsync=true", lambda name, _: f"{filer}/{name}")
 
 
 SEAWEEDFS = Peer(

@@ -4,50 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from urllib.parse import quote
 
-from benchmarks.ground import files_of
 from benchmarks.peers import over_http
-from benchmarks.peers.daemons import Daemons, daemons, free_ports
+from benchmarks.peers.daemons import daemons, free_ports
+from benchmarks.peers.http_store import HttpStore
 from benchmarks.peers.peer import COPIES, Facts, Peer
 from benchmarks.peers.tools import Tools
-from benchmarks.processes import Cpu, Finished
 
 _VERSION = "1.20.0"
 _SHARES = ("--shares-needed=1", f"--shares-happy={COPIES}", f"--shares-total={COPIES}")
 _WEB = "--webport=tcp:0:interface=127.0.0.1"
 
 
-@dataclass(frozen=True, slots=True)
-class _Grid:
-    daemons: Daemons
-    putting: str
-    fetching: str
-    """Where those two nodes take requests; URLs that end with a slash."""
-
-    @property
-    def cpu(self) -> Cpu:
-        return self.daemons.cpu
-
-    def put(self, source: Path) -> Finished:
-        return over_http.put(dict.fromkeys(files_of(source), f"{self.putting}uri"))
-
-    def get(self, put: Finished, target: Path) -> Finished:
-        return self._get(put, target)
-
-    def get_range(self, put: Finished, start: int, stop: int, target: Path) -> Finished:
-        return self._get(put, target, start, stop)
-
-    def _get(self, put: Finished, target: Path, *part: int) -> Finished:
-        caps = over_http.places(put, target)
-        return over_http.get({path: f"{self.fetching}uri/{quote(cap, safe='')}" for path, cap in caps.items()}, *part)
-
-
 @contextmanager
-def _run(tools: Tools, folder: Path) -> Iterator[_Grid]:
+def _run(tools: Tools, folder: Path) -> Iterator[HttpStore]:
     with daemons(folder) as running:
 
         def start(name: str) -> Path:
@@ -70,7 +43,8 @@ def _run(tools: Tools, folder: Path) -> Iterator[_Grid]:
             running.wait((node / "node.url").exists)
             urls.append((node / "node.url").read_text().strip())
             running.wait(partial(_sees_all, urls[-1]))
-        yield _Grid(running, *urls)
+        putting, fetching = urls
+        yield HttpStore(running, lambda _: f"{putting}uri", lambda _, cap: f"{fetching}uri/{quote(cap, safe='')}")
 
 
 def _listening(port: int) -> tuple[str, str]:
