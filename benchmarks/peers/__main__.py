@@ -1,4 +1,4 @@
-"""capsa, Tahoe-LAFS, Kubo and SeaweedFS do the same work, one after the other, beside what the machine itself does.
+"""capsa and other systems do the same work, one after the other, beside what the machine itself does.
 
     python -m benchmarks.peers [--only NAME …] [--repeat N] [--size 1GiB] [--files 1000] [--json] [--folder DIR]
         [--tools DIR]
@@ -44,7 +44,7 @@ def _options(arguments: Sequence[str]) -> argparse.Namespace:
     parser.add_argument("--json", action="store_true", help="print a JSON document instead of a table")
     parser.add_argument("--folder", type=Path, default=Path("/var/tmp"), help="on the disk to measure (/var/tmp)")
     parser.add_argument(
-        "--tools", type=Path, help="where the others are installed, and stay (a folder that is removed)"
+        "--tools", type=Path, help="where the others are found or installed, and stay (a folder that is removed)"
     )
     return parser.parse_args(arguments)
 

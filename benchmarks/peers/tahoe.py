@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -12,32 +13,34 @@ from benchmarks.peers import over_http
 from benchmarks.peers.daemons import daemons, free_ports
 from benchmarks.peers.http_store import HttpStore
 from benchmarks.peers.peer import COPIES, Facts, Peer
-from benchmarks.peers.tools import Tools
+from benchmarks.peers.tools import Package, Program, from_pypi
+from benchmarks.processes import FailedError
 
-_VERSION = "1.20.0"
 _SHARES = ("--shares-needed=1", f"--shares-happy={COPIES}", f"--shares-total={COPIES}")
 _WEB = "--webport=tcp:0:interface=127.0.0.1"
 
 
 @contextmanager
-def _run(tools: Tools, folder: Path) -> Iterator[HttpStore]:
+def _run(tahoe: Program, folder: Path) -> Iterator[HttpStore]:
+    if [name for _, name in socket.if_nameindex()] != ["lo"]:
+        raise FailedError("Its log port always listens on all interfaces. Run it in `unshare --net`: see the README.")
     with daemons(folder) as running:
 
         def start(name: str) -> Path:
-            running.start(name, (tools.program("tahoe"), "run", "--allow-stdin-close", folder / name))
+            running.start(name, (tahoe.path, "run", "--allow-stdin-close", folder / name))
             return folder / name
 
         introducer_port, *ports = free_ports(1 + COPIES)
-        tools.run("tahoe", "create-introducer", *_listening(introducer_port), folder / "introducer")
+        tahoe.run("create-introducer", *_listening(introducer_port), folder / "introducer")
         furl = start("introducer") / "private" / "introducer.furl"
         running.wait(furl.exists)
         known = f"--introducer={furl.read_text().strip()}"
         servers = []
         for number, port in enumerate(ports, 1):
             options = (known, _WEB, *_SHARES, *_listening(port))
-            tools.run("tahoe", "create-node", *options, folder / f"server{number}")
+            tahoe.run("create-node", *options, folder / f"server{number}")
             servers.append(start(f"server{number}"))
-        tools.run("tahoe", "create-client", known, _WEB, *_SHARES, folder / "client")
+        tahoe.run("create-client", known, _WEB, *_SHARES, folder / "client")
         urls = []
         for node in (servers[0], start("client")):
             running.wait((node / "node.url").exists)
@@ -61,7 +64,6 @@ def _sees_all(url: str) -> bool:
 TAHOE = Peer(
     facts=Facts(
         name="Tahoe-LAFS",
-        version=_VERSION,
         copies=COPIES,
         encrypted=True,
         synced="no",
@@ -70,6 +72,6 @@ TAHOE = Peer(
             " fetches; over HTTP"
         ),
     ),
-    requirement=f"tahoe-lafs=={_VERSION}",
+    obtain=Package("tahoe-lafs", "1.20.0", "tahoe", from_pypi).obtain,
     run=_run,
 )
