@@ -20,8 +20,10 @@ from pathlib import Path
 from benchmarks import ground
 from benchmarks.peers.capsa import CAPSA
 from benchmarks.peers.comparison import compare
+from benchmarks.peers.garage import GARAGE
 from benchmarks.peers.kubo import KUBO
 from benchmarks.peers.seaweedfs import SEAWEEDFS
+from benchmarks.peers.syncthing import SYNCTHING
 from benchmarks.peers.table import document, markdown
 from benchmarks.peers.tahoe import TAHOE
 from benchmarks.peers.workload import Workload
@@ -29,7 +31,7 @@ from benchmarks.processes import telling_failures
 from benchmarks.telling import load, tell
 from capsa.core.quantities import parse_size
 
-PEERS = {peer.facts.name.lower(): peer for peer in (CAPSA, TAHOE, KUBO, SEAWEEDFS)}
+PEERS = {peer.facts.name.lower(): peer for peer in (CAPSA, TAHOE, KUBO, SEAWEEDFS, GARAGE, SYNCTHING)}
 _SMALL_SIZE = 16 * 1024
 _SIZES_OF_ROOM = 12
 _ROOM_OF_TOOLS = 10**9

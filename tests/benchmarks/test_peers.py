@@ -5,15 +5,18 @@ from __future__ import annotations
 import os
 import shutil
 import socket
+import time
+import tomllib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
+from xml.etree import ElementTree
 
 import pytest
 
 from benchmarks import ground
-from benchmarks.peers import kubo
+from benchmarks.peers import garage, kubo, syncthing
 from benchmarks.peers.comparison import compare
 from benchmarks.peers.deadline import deadline
 from benchmarks.peers.peer import Facts, NotOfferedError, Peer
@@ -71,6 +74,28 @@ def test_a_kubo_node_meets_nobody_by_itself() -> None:
     assert changed["Routing"] == {"Type": "none"}
     assert changed["Plugins"]["Plugins"]["telemetry"]["Disabled"]
     assert changed["Identity"] == settings["Identity"]
+
+
+def test_a_syncthing_device_stays_on_loopback() -> None:
+    devices = [syncthing.Device(Path("/a&b"), "A", 1, 2), syncthing.Device(Path("/c"), "C", 3, 4)]
+    holder, fetcher = (ElementTree.fromstring(syncthing.configuration(one, devices, "51")) for one in devices)
+    assert [one.text for one in holder.iter("address")] == ["tcp://127.0.0.1:1", "tcp://127.0.0.1:3", "127.0.0.1:2"]
+    assert holder.findtext("options/listenAddress") == "tcp://127.0.0.1:1"
+    for name in ("globalAnnounce", "localAnnounce", "relays", "nat", "crashReporting"):
+        assert holder.findtext(f"options/{name}Enabled") == "false"
+    assert [one.findtext("folder/paused") for one in (holder, fetcher)] == ["false", "true"]
+
+
+def test_a_garage_node_stays_on_loopback() -> None:
+    settings = tomllib.loads(garage.configuration(Path("/node"), "00", 1, 2, 3))
+    assert settings["rpc_bind_addr"] == settings["rpc_public_addr"] == "127.0.0.1:1"
+    assert [settings[api]["api_bind_addr"] for api in ("s3_api", "admin")] == ["127.0.0.1:2", "127.0.0.1:3"]
+
+
+def test_a_url_is_signed_as_in_the_s3_manual() -> None:
+    key = ("AKIAIOSFODNN7EXAMPLE", "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY")
+    url = garage.presigned("GET", "examplebucket.s3.amazonaws.com", "/test.txt", key, time.gmtime(1369353600))
+    assert url.endswith("=aeeed9bbccd4d02ee5c0109b86d86835f995330da4c265957d157751f604d404")
 
 
 def test_tahoe_does_not_start_beside_a_real_network(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
