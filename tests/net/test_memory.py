@@ -39,12 +39,16 @@ def test_memory_has_the_size_that_was_asked_for() -> None:
         assert len(memory.take(size)) == size
 
 
-def test_small_buffers_make_room_when_messages_grow() -> None:
+@pytest.mark.parametrize(("before", "size"), [(MIB, 3 * MIB), (3 * MIB, MIB)])
+def test_buffers_make_room_when_messages_have_another_size(before: int, size: int) -> None:
     memory = BulkMemory()
-    lent = [memory.take(MIB) for _ in range(KEPT_MAX)]
+    lent = [memory.take(before) for _ in range(KEPT_MAX)]
     lent.clear()
-    memory.take(3 * MIB)[:4] = b"kept"
-    assert bytes(memory.take(3 * MIB)[:4]) == b"kept"
+    lent += [memory.take(size) for _ in range(KEPT_SIZE_MAX // size)]
+    while lent:
+        lent.pop()[:4] = b"kept"
+    lent += [memory.take(size) for _ in range(KEPT_SIZE_MAX // size)]
+    assert {bytes(view[:4]) for view in lent} == {b"kept"}
 
 
 def test_more_than_is_kept_is_still_lent() -> None:

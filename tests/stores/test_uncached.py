@@ -27,6 +27,6 @@ def test_any_range_is_read_and_the_file_is_written_as_before(
         file.write(0, [CONTENT])
         for offset in (0, 1, 4095, 4096, 2 * MIB + 70, len(CONTENT), len(CONTENT) + 9):
             for size in (0, 100, MIB + 17, 2 * MIB, 4 * MIB):
-                assert file.read(offset, size) == CONTENT[offset : offset + size], (offset, size)
+                assert file.read_once(offset, size) == CONTENT[offset : offset + size], (offset, size)
         file.write(3, [b"odd"])
-        assert file.read(3, MIB) == b"odd" + CONTENT[6 : MIB + 3]
+        assert file.read_once(3, MIB) == b"odd" + CONTENT[6 : MIB + 3]

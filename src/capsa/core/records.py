@@ -41,7 +41,7 @@ class NoiseSealer:
         self._seal = AESGCM(key).encrypt_into
         self.count = 0
         self.used = 0
-        """How much of `RECORDS_MAX`."""
+        """What the records so far count towards `RECORDS_MAX`."""
         self.length_size = LENGTH_SIZE
 
     def seal_into(self, out: memoryview, plaintext: memoryview) -> int:
@@ -74,7 +74,7 @@ class NoiseOpener:
         self._open = AESGCM(key).decrypt_into
         self.count = 0
         self.used = 0
-        """How much of `RECORDS_MAX`."""
+        """What the records so far count towards `RECORDS_MAX`."""
 
     def open_into(self, out: memoryview, body: memoryview) -> None:
         """Open a record's body into `out`, which is exactly `TAG_SIZE` shorter; `ProtocolError` on a wrong tag.

@@ -29,16 +29,16 @@ class BulkMemory:
         """Return memory of `size` bytes, which may hold old data."""
         if not SIZE_MIN <= size <= SIZE_MAX:
             return memoryview(bytearray(size))
-        too_small: list[int] = []
+        misfits: list[int] = []
         for index in range(len(self._kept)):
             if sys.getrefcount(self._kept[index]) <= _FREE_REFERENCES:
-                if len(self._kept[index]) >= size:
+                if size <= len(self._kept[index]) < 2 * size:
                     return memoryview(self._kept[index])[:size]
-                too_small.append(index)
+                misfits.append(index)
         buffer = bytearray(-(-size // _ROUNDING) * _ROUNDING)
         room = KEPT_SIZE_MAX - sum(map(len, self._kept))
-        while room < len(buffer) and too_small:  # messages grow when a line turns out to be fast
-            room += len(self._kept.pop(too_small.pop()))
+        while room < len(buffer) and misfits:  # puts and gets, slow lines and fast ones, have different sizes
+            room += len(self._kept.pop(misfits.pop()))
         if room >= len(buffer):
             self._kept.append(buffer)
         return memoryview(buffer)[:size]

@@ -46,6 +46,7 @@ class Putting:
         self._claims = storage.state.claims
         self._attendance = peers.attendance
         self._gossiper = peers.gossiper
+        self._uplink = copying.uplink
         self._arrivals = copying.arrivals
         self._replicator = copying.replicator
         self._releases = copying.releases
@@ -102,7 +103,8 @@ class Putting:
         return c.Kept(new, self._batch()), ()
 
     def _batch(self) -> int:
-        return batch_at(self._rate.at(self._now()), self._config.batch_rate)
+        """Return how many blocks to send together. Holders have no room to pass on two full batches at once."""
+        return 1 if self._uplink.passes_on else batch_at(self._rate.at(self._now()), self._config.batch_rate)
 
     async def _commit(self, session: Session, message: c.Commit, payload: memoryview) -> Answer:
         part = ClaimPart.parse(message.part, self._config.network)

@@ -10,6 +10,7 @@ import errno
 import os
 import shutil
 import sys
+from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
@@ -29,6 +30,7 @@ OVERSTRAINED: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno
 """Errors of a machine that is short of something, or lost sight of the disk: they say nothing about what lies there."""
 OVERSTRAINED_HINT: Final = "Close other programs on this computer, or raise its limit of open files ('ulimit -n')."
 _STALE_HINT: Final = "Move the store back to where it was, or restart the node where it is now."
+_LATELY: Final = 16
 _BUSY_MS: Final = 5000
 _CACHE_KIB: Final = 4096
 _PAGES_BEFORE_CHECKPOINT: Final = 1000
@@ -64,6 +66,10 @@ class ReadableFile(Protocol):
 
 class DiskFile(ReadableFile, Protocol):
     """An open file; used by one lane only."""
+
+    def read_once(self, offset: int, size: int) -> bytes:
+        """As `read`, for synced bytes that are seldom read again soon."""
+        ...
 
     def write(self, offset: int, buffers: Sequence[Buffer]) -> None:
         """Write the buffers, one after the other, from `offset` on. An error leaves any part of them written."""
@@ -140,6 +146,7 @@ class SystemFile:
         self._uncached = uncached or UncachedReader()
         self._descriptor = descriptor
         self._writable = writable
+        self._read_lately: deque[int] = deque(maxlen=_LATELY)
 
     def _check_writable(self) -> None:
         if not self._writable:
@@ -150,10 +157,17 @@ class SystemFile:
         write_at(self._descriptor, offset, buffers)
 
     def read(self, offset: int, size: int) -> bytes:
-        data = self._uncached.read(self._descriptor, offset, size)
+        data = os.pread(self._descriptor, size, offset)
         while len(data) < size and (more := os.pread(self._descriptor, size - len(data), offset + len(data))):
             data += more
         return data
+
+    def read_once(self, offset: int, size: int) -> bytes:
+        if offset in self._read_lately:  # so it is worth caching after all
+            return self.read(offset, size)
+        self._read_lately.append(offset)
+        data = self._uncached.read(self._descriptor, offset, size)
+        return data if len(data) == size else self.read(offset, size)
 
     def size(self) -> int:
         return os.fstat(self._descriptor).st_size

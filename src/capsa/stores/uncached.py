@@ -6,6 +6,7 @@ and has its neighbours read ahead, which other holders are asked for: that costs
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import mmap
 import os
@@ -24,20 +25,22 @@ class UncachedReader:
 
     def __init__(self) -> None:
         self._spare: deque[memoryview] = deque()
+        self._works = bool(_DIRECT)
 
     def read(self, descriptor: int, offset: int, size: int) -> bytes:
         """Return the first of `size` bytes from `offset`: usually all, but none where this does not pay or work.
 
-        Raises nothing: reading the rest as usual shows whether the disk fails. No other thread may use the descriptor.
+        Raises nothing: reading as usual shows whether the disk fails. No other thread may use the descriptor.
         """
         before = offset % _ALIGNMENT
         aligned = -(-(before + size) // _ALIGNMENT) * _ALIGNMENT
-        if not _DIRECT or size < LARGE or aligned > _BUFFER_SIZE:
+        if not self._works or size < LARGE or aligned > _BUFFER_SIZE:
             return b""
         try:
             buffer = self._take()
             count = _read_direct(descriptor, buffer[:aligned], offset - before)
-        except OSError:
+        except OSError as error:
+            self._works = error.errno != errno.EINVAL  # as file systems without direct reads answer
             return b""
         data = bytes(buffer[before : min(count, before + size)])
         self._spare.append(buffer)

@@ -163,10 +163,10 @@ class Reader:
     ) -> None:
         window: deque[tuple[BlockRef, int, asyncio.Task[memoryview]]] = deque()
 
-        async def take_first() -> None:
+        async def take_next() -> None:
             """Wait for the first block, and open it in one job with those behind it that have come."""
             came: list[tuple[BlockRef, memoryview, slice]] = []
-            while window and len(came) < _OPENED_TOGETHER and (not came or window[0][2].done()):
+            while window and len(came) < sink.together and (not came or window[0][2].done()):
                 entry, offset, task = window.popleft()
                 low, high = max(start - offset, 0), min(stop - offset, entry.length)
                 came.append((entry, await task, slice(low, high)))
@@ -178,9 +178,9 @@ class Reader:
                 fetching = self._blocks.fetch(entry.id, entry.length)
                 window.append((entry, offset, group.create_task(fetching)))
                 if len(window) == WINDOW:
-                    await take_first()
+                    await take_next()
         while window:
-            await take_first()
+            await take_next()
 
     async def _chunks(self, root: Root, start: int, stop: int) -> AsyncGenerator[tuple[BlockRef, int], None]:
         """Yield the chunks that overlap a range, in order, and where each begins."""
@@ -232,6 +232,8 @@ class _Sink:
     """Opens chunks and writes them out. Its methods run on the lane, one after the other."""
 
     def __init__(self, out: Writable, root: Root, digest: blake3 | None) -> None:
+        self.together = _OPENED_TOGETHER if isinstance(out, PartFile) else 1
+        """Blocks in one job, which cannot be cancelled: a pipe may take long for each."""
         self._out = out
         self._root = root
         self._digest = digest

@@ -17,10 +17,12 @@ from capsa.client.puts.journal import Journal, Opening
 from capsa.client.puts.sealer import Block, Chunk, FileSealer, SealedFile, SealOptions, seal_small
 from capsa.client.puts.sources import Source
 from capsa.client.puts.upload import BUFFERS, Buffers, Signer, Upload, keep_small
+from capsa.core.batching import MEASURED_SECONDS, batch_at
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import ClaimItem
 from capsa.core.names import last_part
 from capsa.core.pages import Shape
+from capsa.core.rates import RecentRate
 from capsa.core.sealing import sealed_size
 from capsa.errors import CapsaError, NoSpaceError, leading
 from capsa.runtime import Clock, Lane, Workers
@@ -107,7 +109,7 @@ class Sender:
         self._journal = journal
         self._shape = shape
         self._buffers = Buffers(BUFFERS, sealed_size(shape.chunk_size))
-        self._batch = 1
+        self._per_message = 1
         """Blocks in a message at the end of the last file: the next one begins with as many."""
 
     async def send(
@@ -211,9 +213,9 @@ class Sender:
                 retain_until=task.keeping.retain_until,
                 wait=options.wait,
                 ask_first=task.opening.job.repeatable,
-                batch=self._batch,
+                per_message=self._per_message,
             ) as upload:
-                await self._send_chunks(sealer, upload, progress)
+                await self._send_chunks(sealer, upload, progress, stream=not task.opening.job.repeatable)
                 while opened.source.growing and await self._sealing(sealer.prove):
                     pass
                 file = await self._sealing(sealer.finish)
@@ -221,28 +223,36 @@ class Sender:
                 item = upload.last_item()
         finally:
             opened.source.close()
-        self._batch = upload.batch
+        self._per_message = upload.per_message
         return Draft(
             *(task.opening.job.key, task.keeping, replace(file, pages=()), item),
             *(upload.blocks, upload.new_bytes, upload.durable, upload.parts),
         )
 
-    async def _send_chunks(self, sealer: FileSealer, upload: Upload, progress: Progress) -> None:
-        """Encrypt and send each batch of chunks while the next one is read, so that two cores share the work."""
+    async def _send_chunks(self, sealer: FileSealer, upload: Upload, progress: Progress, *, stream: bool) -> None:
+        """Encrypt and send each batch of chunks while the next one is read, so that two cores share the work.
+
+        The chunks of a slow `stream` do not wait for each other.
+        """
+        rate, now = RecentRate(MEASURED_SECONDS), asyncio.get_running_loop().time
+
+        def together() -> int:
+            return min(upload.per_message, batch_at(rate.at(now()))) if stream else upload.per_message
 
         async def send(chunks: Sequence[Chunk]) -> None:
             buffers = await self._buffers.take(len(chunks))
             try:
                 blocks, pages = await self._workers.run(Lane.CIPHER, sealer.seal, chunks, buffers)
             except BaseException:
-                self._buffers.give(buffers, unused=False)
+                self._buffers.give(buffers, reusable=False)
                 raise
             upload.add(blocks, partial(self._buffers.give, buffers))
             upload.add_pages(pages)
             progress(sum(chunk.length for chunk in chunks))
 
         sending: asyncio.Task[None] | None = None
-        while not sealer.ended and (chunks := await self._sealing(sealer.read, upload.batch)):
+        while not sealer.ended and (chunks := await self._sealing(sealer.read, together())):
+            rate.note(sum(chunk.length for chunk in chunks), now())
             if sending is not None:
                 await sending
             sending = upload.start(send(chunks))

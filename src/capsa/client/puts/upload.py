@@ -25,6 +25,7 @@ from capsa.net.rpc import RequestLimiter
 
 BUFFERS = 6 * BATCH_MAX
 """Chunks under way, of all files together."""
+_IDLE_BUFFERS = 3 * BATCH_MAX
 
 
 class Buffers:
@@ -35,17 +36,22 @@ class Buffers:
         self._size = size
         self._room = RequestLimiter(count, count)
         self._free: list[bytearray] = []
+        self._lent = 0
 
     async def take(self, count: int) -> list[bytearray]:
         """Return so many buffers, once all of them are free; `give` must follow."""
         await self._room.enter(count)
+        self._lent += count
         return [self._free.pop() if self._free else bytearray(self._size) for _ in range(count)]
 
-    def give(self, buffers: Sequence[bytearray], unused: bool) -> None:
-        """Give back what one `take` returned. Unless they are surely `unused` now, they are replaced."""
-        if unused:
+    def give(self, buffers: Sequence[bytearray], reusable: bool) -> None:
+        """Give back what one `take` returned. Those that may still be in use are not `reusable`."""
+        if reusable:
             self._free += buffers
         self._room.leave(len(buffers))
+        self._lent -= len(buffers)
+        if not self._lent:  # the source is the slower one, and may pause for long
+            del self._free[_IDLE_BUFFERS:]
 
 
 class Signer:
@@ -107,7 +113,7 @@ class Upload:
         wait: bool = True,
         ask_first: bool = False,
         part_blocks: int = PART_BLOCKS_MAX,
-        batch: int = 1,
+        per_message: int = 1,
     ) -> None:
         self._link = link
         self._signer = signer
@@ -123,7 +129,7 @@ class Upload:
         self._ask_first = ask_first
         self._seems_stored = True
         """Whether the home probably has the next block, too, so that asking is cheaper than sending."""
-        self.batch = batch
+        self.per_message = per_message
         """How many blocks the home wants in one message, as it said last."""
         self.parts = 0
         """Parts signed so far."""
@@ -148,8 +154,8 @@ class Upload:
         """Run something that adds blocks as a task of this context: it is cancelled as soon as anything fails."""
         return self._tasks.create_task(adding)
 
-    def add(self, blocks: Sequence[Block], ended: Callable[[bool], None] = lambda sent: None) -> None:
-        """Send blocks together. However that ends, `ended` is called, with whether the home has them."""
+    def add(self, blocks: Sequence[Block], ended: Callable[[bool], None] = lambda reusable: None) -> None:
+        """Send blocks together. However that ends, `ended` is called, with whether their memory is reusable."""
         sending = self._tasks.create_task(self._send(blocks))
         sending.add_done_callback(lambda task: ended(not task.cancelled() and task.exception() is None))
         for block in blocks:
@@ -180,7 +186,7 @@ class Upload:
             wanted = await self._link.ask(Offer(self._claim, tuple(block.id for block in blocks)), Wanted)
             blocks = [blocks[index] for index in wanted.indexes]
             self._learn(blocks, wanted.batch)
-        for batch in _in_messages(blocks, self.batch):
+        for batch in _in_messages(blocks, self.per_message):
             ids, sizes, payload = pack(batch)
             kept = await self._link.ask(Keep(self._claim, self._copies, ids, sizes, self._wait), Kept, payload)
             self.new_bytes += sum(sizes[index] for index in kept.new)
@@ -188,7 +194,7 @@ class Upload:
 
     def _learn(self, new: Sized, batch: int) -> None:
         self._seems_stored = not len(new)
-        self.batch = max(1, min(batch, BATCH_MAX))
+        self.per_message = max(1, min(batch, BATCH_MAX))
 
     async def _claim_part(self, item: ClaimItem, sends: Sequence[asyncio.Task[None]]) -> None:
         number = self.parts

@@ -28,7 +28,7 @@ _UNSENT_MAX: Final = 256 * 1024
 _UNSENT_SLOW: Final = 32 * 1024
 """The same while the line is slow."""
 _UNSENT_FAST: Final = 2 * 1024 * 1024
-"""The same once writes are large, as on a fast line: asyncio copies what the kernel does not take at once."""
+"""The same while writes are large, as on a fast line: asyncio copies what the kernel does not take at once."""
 _SLOW_SECONDS: Final = 0.25
 """A line is slow if the longer queue would take more than this to leave, at the rate at which the last write did."""
 _WHERE_KNOWN: Final = (
@@ -84,13 +84,15 @@ class TcpConnection(StreamConnection):
         self._loop = asyncio.get_running_loop()
         self._paused_at = 0.0
         self._waiting = 0
-        self._large = False
+        self._fast_until = 0.0
         self._unsent_max = _UNSENT_MAX
 
     def write(self, data: memoryview) -> bool:
-        self._large = len(data) > 2 * _UNSENT_MAX
-        if self._large:
+        if len(data) > 2 * _UNSENT_MAX:
+            self._fast_until = self._loop.time() + _SLOW_SECONDS
             self._limit_unsent(_UNSENT_FAST)
+        elif self._unsent_max == _UNSENT_FAST and self._loop.time() > self._fast_until:
+            self._limit_unsent(_UNSENT_MAX)
         return super().write(data)
 
     def pause_writing(self) -> None:
@@ -101,7 +103,7 @@ class TcpConnection(StreamConnection):
         took = self._loop.time() - self._paused_at
         if took * _UNSENT_MAX > _SLOW_SECONDS * self._waiting:
             self._limit_unsent(_UNSENT_SLOW)
-        elif not self._large:
+        elif self._unsent_max == _UNSENT_SLOW:
             self._limit_unsent(_UNSENT_MAX)
         super().resume_writing()
 
