@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from capsa.testing.swarm.campaign import run_seeds
-from capsa.testing.swarm.members.plans import Does, draw_members
+from capsa.testing.swarm.members.plans import Act, Does, MembersPlan, draw_members
 from capsa.testing.swarm.reports import format_account
 from capsa.testing.swarm.workloads import MEMBERS, WORKLOADS
 from tests.variants import few
@@ -29,6 +29,13 @@ def test_plan_shrinks_to_acts_that_fail() -> None:
 @pytest.mark.parametrize("seed", few([3, 20, 12]))
 def test_every_invariant_holds(seed: int) -> None:
     account = WORKLOADS[MEMBERS].live(draw_members(seed))
+    assert not account.invariant, account.found
+
+
+@pytest.mark.full
+def test_a_node_that_dies_before_it_ends_its_announced_absence_is_not_replaced() -> None:
+    acts = Act(10.0, Does.AWAY, "ann", "ann", "", 0), Act(15.0, Does.GONE, "ann", "ben", "", 0)
+    account = WORKLOADS[MEMBERS].live(MembersPlan(1, 2, ("ann", "ben", "cat", "dan"), acts))
     assert not account.invariant, account.found
 
 

@@ -50,8 +50,6 @@ class Cast:
         """Homes whose owner or device was revoked by somebody who may do so."""
         self.leaving = set[str]()
         """Homes whose owners have them leave the network just now."""
-        self.away_for_ever = set[str]()
-        """Homes that are gone, and had announced that they come back."""
         self.secrets = list[NewSecret]()
         self.restored = set[str]()
         """Homes that were taken back to an earlier state."""

@@ -65,7 +65,6 @@ class Commands:
                 return False
             if chance.random() < _FOR_EVER and not cast.gone and cast.can_lose([home]):
                 cast.gone.add(home)
-                cast.away_for_ever.add(home)
             await cast.circle.cut_power(home)
             if home not in cast.gone:
                 await asyncio.sleep(chance.uniform(10, 60))

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from typing import Final
 
 from capsa.core.ids import BlockId
+from capsa.core.statements import AwayRecord
 from capsa.testing.swarm.members.cast import Cast
 from capsa.testing.swarm.members.files import Files
 from capsa.testing.swarm.members.judge import Judge
@@ -90,13 +91,23 @@ class Ending:
         homes, owners = {cast.device(home) for home in inside}, {cast.owner(home) for home in inside}
         devices = {cast.device(home) for home in cast.homes if cast.owner(home) in owners}
         disks = [cast.platters.records(cast.host(home)) for home in inside]
+        absent = self._is_any_awaited(inside)
         wanted: dict[BlockId, int] = {}
         for promise in cast.promises.claimed():
             if promise.home in devices:
                 copies = min(promise.wanted - (promise.home not in homes), len(inside))
-                copies = min(copies, _BESIDE_ABSENT) if cast.away_for_ever else copies
+                copies = min(copies, _BESIDE_ABSENT) if absent else copies
                 wanted |= {block: max(copies, wanted.get(block, 0)) for block in promise.blocks}
         for block, copies in wanted.items():
             if (found := sum(block in disk for disk in disks)) < copies:
                 return f"{block.hex()[:8]} is on {found} disks of members, and wanted on {copies}"
         return ""
+
+    def _is_any_awaited(self, inside: Collection[str]) -> bool:
+        """Whether the last that members heard of a machine that is gone is that it will come back.
+
+        It may have been back in between, too briefly to say so, or cut off from them.
+        """
+        cast = self._cast
+        views = [peers.members for home in inside if (peers := cast.window.peers(home)) is not None]
+        return any(isinstance(view.record(cast.device(home)), AwayRecord) for view in views for home in cast.gone)
