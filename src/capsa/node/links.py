@@ -36,6 +36,8 @@ class Links:
         self._relayed = relayed
         self._distrusted: dict[NodeId, float] = {}
         self._reachable: tuple[float, set[NodeId]] = (float("-inf"), set())
+        self._records: object = None
+        """The records from which `_reachable` was made."""
 
     async def session(self, node: NodeId) -> Session:
         """The session with a node, dialled if need be.
@@ -64,8 +66,8 @@ class Links:
 
     def reachable(self) -> set[NodeId]:
         """Nodes that are not gone, and have a session or may answer a dial; looked at anew when something changed."""
-        now = asyncio.get_running_loop().time()
-        if now - self._reachable[0] > _LOOK_AGAIN_SECONDS:
+        now, records = asyncio.get_running_loop().time(), self._members.records_by_node()
+        if records is not self._records or now - self._reachable[0] > _LOOK_AGAIN_SECONDS:
             open_now = set(self._pool.sessions)
             listed = (view for view in self._members.table.view(now) if view.record is not None)
             found = {
@@ -74,7 +76,7 @@ class Links:
                 if view.state is not NodeState.GONE
                 and (view.node in open_now or (view.record and view.record.addresses))
             }
-            self._reachable = (now, found)
+            self._reachable, self._records = (now, found), records
         return self._reachable[1]
 
     def changed(self) -> None:

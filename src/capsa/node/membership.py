@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from blake3 import blake3
 
@@ -134,7 +134,7 @@ class Members:
 
     def others(self) -> list[NodeId]:
         """All other nodes that have a record."""
-        return [node for node in self._records() if node != self._config.node]
+        return [node for node in self.records_by_node() if node != self._config.node]
 
     def records(self) -> list[Record]:
         """The newest record of each member's node, this one's too, by id."""
@@ -142,7 +142,7 @@ class Members:
 
     def record(self, node: NodeId) -> NodeRecord | None:
         """What a node says of itself."""
-        record = self._records().get(node)
+        record = self.records_by_node().get(node)
         return record.values if record else None
 
     def away_until(self, node: NodeId) -> int:
@@ -232,7 +232,7 @@ class Members:
         if absent:  # those who are away still hold what they have
             absent = {node for node in absent if not self.away_until(node)}
         if self._orders is None or self._orders[0] != absent:
-            present = (record for node, record in self._records().items() if node not in absent)
+            present = (record for node, record in self.records_by_node().items() if node not in absent)
             self._orders = (absent, Orders(as_candidate(record) for record in present))
         return self._orders[1]
 
@@ -360,7 +360,8 @@ class Members:
             del self._owed[:count]
         return learned
 
-    def _records(self) -> dict[NodeId, Record]:
+    def records_by_node(self) -> Mapping[NodeId, Record]:
+        """Return `records` by node: the same object until something is learnt."""
         if self._listed is None:
             self._listed = {record.node: record for record in self._gossip.records()}
         return self._listed
