@@ -13,6 +13,8 @@ from pathlib import Path
 import pytest
 
 from capsa.testing.swarm.campaign import run_seeds
+from capsa.testing.swarm.life import live
+from capsa.testing.swarm.plans import draw
 from capsa.testing.swarm.reports import format_account
 
 LIVES = 10
@@ -29,6 +31,12 @@ def test_every_invariant_holds_in_fresh_lives(part: int, fresh_seed: int) -> Non
         f"{format_account(account)}\n  PYTHONPATH=src .venv/bin/python -m capsa.testing.world --replay {account.seed}"
         for account in failed
     )
+
+
+@pytest.mark.full
+def test_a_lost_write_is_made_up_for_when_another_holder_is_gone() -> None:
+    account = live(draw(772000047))
+    assert not account.invariant, account.found
 
 
 @pytest.mark.full

@@ -27,6 +27,8 @@ async def check_repair(cluster: Cluster, reached: Reached) -> None:
     left = [name for name in cluster.homes if name != cluster.plan.leaves]
     takers = [name for name in left if name not in cluster.plan.bare]
     for name in left:
+        if name in cluster.unsure:  # scrubbing bypasses a real cache, but the simulated one would hide lost writes
+            cluster.host(name).disk.drop_caches()
         cluster.circle.change(name, timing=_AFTER)
         cluster.start(name)
     await cluster.circle.met(*left)
