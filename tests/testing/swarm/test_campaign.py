@@ -34,8 +34,9 @@ def test_every_invariant_holds_in_fresh_lives(part: int, fresh_seed: int) -> Non
 
 
 @pytest.mark.full
-def test_a_lost_write_is_made_up_for_when_another_holder_is_gone() -> None:
-    account = live(draw(772000047))
+@pytest.mark.parametrize("seed", [772000047, 773000407], ids=["a copy is left", "none is left"])
+def test_every_invariant_holds_when_a_write_is_lost_and_another_holder_is_gone(seed: int) -> None:
+    account = live(draw(seed))
     assert not account.invariant, account.found
 
 
