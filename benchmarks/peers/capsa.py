@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -11,7 +10,7 @@ from typing import Final
 
 from benchmarks.network import Network, network
 from benchmarks.peers.peer import COPIES, Facts, Peer
-from benchmarks.peers.tools import Program
+from benchmarks.peers.tools import Tools
 from benchmarks.processes import Cpu, Finished
 from capsa import __version__
 
@@ -44,7 +43,7 @@ class _Nodes:
 
 
 @contextmanager
-def _run(python: Program, folder: Path) -> Iterator[_Nodes]:
+def _run(tools: Tools, folder: Path) -> Iterator[_Nodes]:
     with network(folder) as nodes:
         yield _Nodes(nodes)
         nodes.check_fetcher_keeps_nothing(_PAGES_MAX)
@@ -53,6 +52,7 @@ def _run(python: Program, folder: Path) -> Iterator[_Nodes]:
 CAPSA = Peer(
     facts=Facts(
         name="capsa",
+        version=__version__,
         copies=COPIES,
         encrypted=True,
         synced="yes",
@@ -61,6 +61,6 @@ CAPSA = Peer(
             " owner, which keeps nothing, fetches; by its commands"
         ),
     ),
-    obtain=lambda _: Program(Path(sys.executable), __version__),
+    requirement="",
     run=_run,
 )

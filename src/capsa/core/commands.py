@@ -54,10 +54,9 @@ Secrets = Annotated[tuple[Annotated[bytes, Meta(max_length=48)], ...], Meta(max_
 
 
 class Greet(Message, frozen=True, array_like=True):
-    """Ask the node which home it is. The reply is `Greeted`. `large`, in both: its sender takes large frames."""
+    """Ask the node which home it is. The reply is `Greeted`."""
 
     code = 100
-    large: bool = False
 
 
 class Greeted(Message, frozen=True, array_like=True):
@@ -79,7 +78,6 @@ class Greeted(Message, frozen=True, array_like=True):
     refusal: Text = ""
     serving: bool = False
     version: Text = ""
-    large: bool = False
 
 
 class Keep(Message, frozen=True, array_like=True):
@@ -99,14 +97,10 @@ class Keep(Message, frozen=True, array_like=True):
 
 
 class Kept(Message, frozen=True, array_like=True):
-    """Which blocks were new at home. All are durable there, and were sent to the chosen nodes that could be reached.
-
-    `batch` is how many blocks of a large file to send together from now on.
-    """
+    """Which blocks were new at home. All are durable there, and were sent to the chosen nodes that could be reached."""
 
     code = 103
     new: Indexes
-    batch: Count = 1
 
 
 class Offer(Message, frozen=True, array_like=True):
@@ -118,11 +112,10 @@ class Offer(Message, frozen=True, array_like=True):
 
 
 class Wanted(Message, frozen=True, array_like=True):
-    """The blocks that are not at home, or that no claim keeps there; `batch` as in `Kept`."""
+    """The blocks that are not at home, or that no claim keeps there."""
 
     code = 153
     indexes: Indexes
-    batch: Count = 1
 
 
 class Commit(Message, frozen=True, array_like=True):
