@@ -18,6 +18,8 @@ class Unit(StrEnum):
     """CPU seconds of all nodes and commands for 10⁹ bytes of plaintext: less is better."""
     CPU_EACH = "CPU-ms each"
     """The same for a file, or for a command that is over at once."""
+    STEPS = "x the steps"
+    """CPU seconds as a multiple of what `benchmarks.steps` takes in the same minute."""
     KERNEL_PER_GB = "kernel CPU-s/GB"
     MB_PER_SECOND = "MB/s"
     FILES_PER_SECOND = "files/s"

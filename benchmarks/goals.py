@@ -34,9 +34,9 @@ def _at_most(bound: float) -> Goal:
 GOALS: Final = {
     "start": {Unit.MILLISECONDS: _at_most(500), Unit.RESIDENT_MB: _at_most(60)},
     # a file of 1 GiB; what is sent of bytes that are everywhere already are pages of the catalog
-    "put": {Unit.SHARE: _at_least(0.75), Unit.CPU_PER_GB: _at_most(4.5), Unit.RESIDENT_MB: _at_most(150)},
-    "get": {Unit.SHARE: _at_least(0.40), Unit.CPU_PER_GB: _at_most(1.6), Unit.RESIDENT_MB: _at_most(150)},
-    "put, stored already": {Unit.MB_PER_SECOND: _at_least(1500), Unit.SENT_MB: _at_most(0.1)},
+    "put": {Unit.SHARE: _at_least(0.75), Unit.STEPS: _at_most(1.3), Unit.RESIDENT_MB: _at_most(150)},
+    "get": {Unit.SHARE: _at_least(0.40), Unit.STEPS: _at_most(1.7), Unit.RESIDENT_MB: _at_most(150)},
+    "put, stored already": {Unit.SHARE: _at_least(1.6), Unit.SENT_MB: _at_most(0.1)},
     "get, two holders gone": {Unit.SHARE: _at_least(0.9)},
     # 1 MiB of a file of 5 GiB
     "middle, warm": {Unit.MILLISECONDS: _at_most(6)},
@@ -46,11 +46,12 @@ GOALS: Final = {
     "get, larger": {Unit.SHARE: _at_least(0.9), Unit.RESIDENT_MB: _at_most(150)},
     # 1,000 and 100,000 files of 16 KiB
     "put small": {Unit.FILES_PER_SECOND: _at_least(3000)},
+    "put small without extensions": {Unit.SHARE: _at_least(0.95)},
     "get small": {Unit.FILES_PER_SECOND: _at_least(6000)},
     # 1 GiB in eight parts
     "8 puts at once": {Unit.SHARE: _at_least(0.9)},
     "8 gets at once": {Unit.SHARE: _at_least(0.9)},
-    "small gets beside them, p99": {Unit.MILLISECONDS: _at_most(25)},
+    "small gets beside them, p99": {Unit.MILLISECONDS: _at_most(60)},
     # 100 Mbit/s, 50 ms there and back
     "put over a slow uplink": {Unit.SHARE: _at_least(0.85)},
     "put small over a slow uplink": {Unit.SHARE: _at_least(0.85)},

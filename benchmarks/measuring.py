@@ -28,6 +28,11 @@ class Measured:
             Unit.RESIDENT_MB: self.peak_bytes / 1e6,
         }
 
+    def beside_steps(self, size: int, steps: float) -> dict[Unit, float]:
+        """The same, where the steps that nobody can leave out take so many CPU seconds for 10⁹ bytes."""
+        figures = self.of_bytes(size)
+        return {Unit.STEPS: figures[Unit.CPU_PER_GB] / steps, **figures}
+
     def of_files(self, files: int) -> dict[Unit, float]:
         """Its figures, if it was about so many small files."""
         return {

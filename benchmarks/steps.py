@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from threading import Thread
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from blake3 import blake3
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -33,11 +33,20 @@ _PIECES_A_SYNC: Final = 8
 _TAG_SIZE: Final = 16
 _NONCE: Final = bytes(12)
 
-Step: TypeAlias = tuple[str, Callable[[int], object], int, int]
-"""Its name, what does it to the piece of a number, and how often a put and a get do it."""
+
+class Times(NamedTuple):
+    """A figure for each kind of work; `again` is a put of bytes that are stored already."""
+
+    put: float
+    get: float
+    again: float = 0
 
 
-def _steps(folder: Path, stack: ExitStack) -> Iterator[Step]:
+Step: TypeAlias = tuple[str, Callable[[int], object], Times]
+"""Its name, what does it to the piece of a number, and how often each byte takes it."""
+
+
+def _steps(folder: Path, pieces: int, stack: ExitStack) -> Iterator[Step]:
     plain, sealed = memoryview(bytearray(os.urandom(_PIECE))), memoryview(bytearray(_PIECE + _TAG_SIZE))
     cipher = AESGCM(os.urandom(32))
     grown = stack.enter_context((folder / "grown").open("wb", buffering=0))
@@ -48,17 +57,25 @@ def _steps(folder: Path, stack: ExitStack) -> Iterator[Step]:
             os.fdatasync(grown.fileno())
             os.posix_fadvise(grown.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # as stores do
 
-    yield "write to the disk, synced", write, 1 + HOLDERS, 1
-    ground.make_file(folder / "cached", _PIECES * _PIECE)
+    yield "write to the disk, synced", write, Times(1 + HOLDERS, 1)
+    ground.make_file(folder / "cached", pieces * _PIECE)
     cached = stack.enter_context((folder / "cached").open("rb", buffering=0))
-    yield "read from the page cache", lambda number: os.preadv(cached.fileno(), [plain], number * _PIECE), 1, 1
-    yield "hash (BLAKE3)", lambda number: blake3(plain).digest(), 3 + 1 + HOLDERS, 3
-    yield "seal (AES-256-GCM)", lambda number: cipher.encrypt_into(_NONCE, plain, None, sealed), 1 + HOLDERS, 1
-    yield "open what is sealed", lambda number: cipher.decrypt_into(_NONCE, sealed, None, plain), HOLDERS, 2
+    yield (
+        "read from the page cache",
+        lambda number: os.preadv(cached.fileno(), [plain], number * _PIECE),
+        Times(1, 1, 1),
+    )
+    yield "hash (BLAKE3)", lambda number: blake3(plain).digest(), Times(3 + 1 + HOLDERS, 3, 3)
+    yield (
+        "seal (AES-256-GCM)",
+        lambda number: cipher.encrypt_into(_NONCE, plain, None, sealed),
+        Times(1 + HOLDERS, 1, 1),
+    )
+    yield "open what is sealed", lambda number: cipher.decrypt_into(_NONCE, sealed, None, plain), Times(HOLDERS, 2)
     with socket.create_server(("127.0.0.1", 0)) as server:
         tcp = socket.create_connection(server.getsockname()), server.accept()[0]
-    yield "send and receive over TCP", _sending(*tcp, plain, stack), HOLDERS, 1
-    yield "the same over a Unix socket", _sending(*socket.socketpair(), plain, stack), 1, 1
+    yield "send and receive over TCP", _sending(*tcp, plain, stack), Times(HOLDERS, 1)
+    yield "the same over a Unix socket", _sending(*socket.socketpair(), plain, stack), Times(1, 1)
 
 
 def _sending(
@@ -77,27 +94,38 @@ def _sending(
     return lambda number: sender.sendall(piece)
 
 
-def _cpu_ms(do: Callable[[int], object]) -> float:
+def _cpu_ms(do: Callable[[int], object], pieces: int) -> float:
     """For one piece: the median of some rounds, after one that counts for nothing."""
     rounds = []
     for _ in range(1 + _ROUNDS):
         began = time.process_time()
-        for number in range(_PIECES):
+        for number in range(pieces):
             do(number)
-        rounds.append((time.process_time() - began) * 1000 / _PIECES)
+        rounds.append((time.process_time() - began) * 1000 / pieces)
     return statistics.median(rounds[1:])
 
 
-def _print(folder: Path) -> None:
-    ms_a_gb = 1e9 / _PIECE
-    put = get = 0.0
-    with ExitStack() as stack:
-        print("| step | CPU-ms/MiB | in a put | in a get |\n|---|---|---|---|")
-        for name, do, in_put, in_get in _steps(folder, stack):
-            cost = _cpu_ms(do)
-            put, get = put + cost * in_put, get + cost * in_get
-            print(f"| {name} | {cost:.2f} | {in_put} | {in_get} |", flush=True)
-    print(f"| all of them, CPU-s/GB | | {put * ms_a_gb / 1000:.1f} | {get * ms_a_gb / 1000:.1f} |")
+def floor(folder: Path, size: int) -> Times:
+    """Return the CPU seconds that the steps take for 10⁹ bytes now, measured with about `size` bytes, or fewer."""
+    return _sums(_measure(folder, max(1, min(_PIECES, size // _PIECE // (1 + _ROUNDS)))))
+
+
+def _measure(folder: Path, pieces: int) -> list[tuple[str, float, Times]]:
+    with tempfile.TemporaryDirectory(prefix="capsa-bench-", dir=folder) as room, ExitStack() as stack:
+        return [(name, _cpu_ms(do, pieces), times) for name, do, times in _steps(Path(room), pieces, stack)]
+
+
+def _sums(costs: Sequence[tuple[str, float, Times]]) -> Times:
+    each = ([cost * count * 1e6 / _PIECE for count in times] for _, cost, times in costs)
+    return Times(*map(sum, zip(*each, strict=True)))
+
+
+def _print(costs: Sequence[tuple[str, float, Times]]) -> None:
+    print("| step | CPU-ms/MiB | in a put | in a get | stored already |\n|---|---|---|---|---|")
+    for name, cost, times in costs:
+        print(f"| {name} | {cost:.2f} | {times.put} | {times.get} | {times.again} |")
+    sums = _sums(costs)
+    print(f"| all of them, CPU-s/GB | | {sums.put:.1f} | {sums.get:.1f} | {sums.again:.1f} |")
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -107,8 +135,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     options = parser.parse_args(arguments)
     with telling_failures():
         ground.check(options.folder, _PIECE * _PIECES * (2 + _ROUNDS))
-        with tempfile.TemporaryDirectory(prefix="capsa-bench-", dir=options.folder) as folder:
-            _print(Path(folder))
+        _print(_measure(options.folder, _PIECES))
 
 
 if __name__ == "__main__":

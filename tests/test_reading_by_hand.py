@@ -15,11 +15,11 @@ from capsa.client.puts.sources import StreamSource
 from capsa.core.caps import Cap, format_cap
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.pages import Shape
-from capsa.core.sealing import sealed_size
 from capsa.stores.disk import SystemDisk
 from capsa.stores.segments import SegmentStore
 from capsa.testing.store_cast import TestClock
 from capsa.testing.world.sources import SeededEntropy
+from tests.client.puts.sealing import sealed_blocks
 from tests.stores.rigs import InlineWorkers
 
 PAGE = Path(__file__).parents[1] / "docs" / "reading-by-hand.md"
@@ -30,11 +30,7 @@ SHAPE = Shape(chunk_size=1024, fanout=4, inline_max=100)
 def seal(content: bytes) -> tuple[Cap, list[tuple[BlockId, bytes]]]:
     """All blocks of a file called sea.bin, and its cap."""
     sealer = FileSealer(StreamSource(io.BytesIO(content)), SealOptions(bytes(range(32)), "sea.bin", 0, SHAPE))
-    blocks: list[tuple[BlockId, bytes]] = []
-    buffer = memoryview(bytearray(sealed_size(SHAPE.chunk_size)))
-    while (sealed := sealer.next_chunk(buffer)) is not None:
-        chunk, _, pages = sealed
-        blocks += [(chunk.id, bytes(chunk.data)), *((page.id, page.block) for page in pages)]
+    blocks = list(sealed_blocks(sealer))
     file = sealer.finish()
     blocks += [(page.id, page.block) for page in file.pages]
     return file.cap, blocks

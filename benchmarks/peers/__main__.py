@@ -1,4 +1,4 @@
-"""capsa, Tahoe-LAFS, Kubo and SeaweedFS do the same work, one after the other, beside what the machine itself does.
+"""capsa and other systems do the same work, one after the other, beside what the machine itself does.
 
     python -m benchmarks.peers [--only NAME …] [--repeat N] [--size 1GiB] [--files 1000] [--json] [--folder DIR]
         [--tools DIR]
@@ -20,8 +20,10 @@ from pathlib import Path
 from benchmarks import ground
 from benchmarks.peers.capsa import CAPSA
 from benchmarks.peers.comparison import compare
+from benchmarks.peers.garage import GARAGE
 from benchmarks.peers.kubo import KUBO
 from benchmarks.peers.seaweedfs import SEAWEEDFS
+from benchmarks.peers.syncthing import SYNCTHING
 from benchmarks.peers.table import document, markdown
 from benchmarks.peers.tahoe import TAHOE
 from benchmarks.peers.workload import Workload
@@ -29,7 +31,7 @@ from benchmarks.processes import telling_failures
 from benchmarks.telling import load, tell
 from capsa.core.quantities import parse_size
 
-PEERS = {peer.facts.name.lower(): peer for peer in (CAPSA, TAHOE, KUBO, SEAWEEDFS)}
+PEERS = {peer.facts.name.lower(): peer for peer in (CAPSA, TAHOE, KUBO, SEAWEEDFS, GARAGE, SYNCTHING)}
 _SMALL_SIZE = 16 * 1024
 _SIZES_OF_ROOM = 12
 _ROOM_OF_TOOLS = 10**9
@@ -44,7 +46,7 @@ def _options(arguments: Sequence[str]) -> argparse.Namespace:
     parser.add_argument("--json", action="store_true", help="print a JSON document instead of a table")
     parser.add_argument("--folder", type=Path, default=Path("/var/tmp"), help="on the disk to measure (/var/tmp)")
     parser.add_argument(
-        "--tools", type=Path, help="where the others are installed, and stay (a folder that is removed)"
+        "--tools", type=Path, help="where the others are found or installed, and stay (a folder that is removed)"
     )
     return parser.parse_args(arguments)
 

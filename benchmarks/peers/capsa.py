@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -10,7 +11,7 @@ from typing import Final
 
 from benchmarks.network import Network, network
 from benchmarks.peers.peer import COPIES, Facts, Peer
-from benchmarks.peers.tools import Tools
+from benchmarks.peers.tools import Program
 from benchmarks.processes import Cpu, Finished
 from capsa import __version__
 
@@ -43,7 +44,7 @@ class _Nodes:
 
 
 @contextmanager
-def _run(tools: Tools, folder: Path) -> Iterator[_Nodes]:
+def _run(python: Program, folder: Path) -> Iterator[_Nodes]:
     with network(folder) as nodes:
         yield _Nodes(nodes)
         nodes.check_fetcher_keeps_nothing(_PAGES_MAX)
@@ -52,7 +53,6 @@ def _run(tools: Tools, folder: Path) -> Iterator[_Nodes]:
 CAPSA = Peer(
     facts=Facts(
         name="capsa",
-        version=__version__,
         copies=COPIES,
         encrypted=True,
         synced="yes",
@@ -61,6 +61,6 @@ CAPSA = Peer(
             " owner, which keeps nothing, fetches; by its commands"
         ),
     ),
-    requirement="",
+    obtain=lambda _: Program(Path(sys.executable), __version__),
     run=_run,
 )

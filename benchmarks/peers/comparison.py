@@ -11,40 +11,42 @@ from benchmarks import ground, references
 from benchmarks.peers.deadline import deadline
 from benchmarks.peers.peer import COPIES, Facts, Peer
 from benchmarks.peers.table import Row
-from benchmarks.peers.tools import Tools
+from benchmarks.peers.tools import Program
 from benchmarks.peers.workload import Measured, Workload
 from benchmarks.processes import FailedError, Finished
 from capsa.errors import CapsaError
 
 _INSTALL_SECONDS = 900.0
 _START_SECONDS = 180.0
-_COPY = Facts(f"{COPIES} x copy + fsync", "", COPIES, False, "yes", "copied from the page cache, one after the other")
-_SOCKET = Facts("socket -> file + fsync", "", 1, False, "yes", "sent over loopback by one process, written by another")
+_COPY = Facts(f"{COPIES} x copy + fsync", COPIES, False, "yes", "copied from the page cache, one after the other")
+_SOCKET = Facts("socket -> file + fsync", 1, False, "yes", "sent over loopback by one process, written by another")
 
 
 def compare(peers: Sequence[Peer], runs: int, workload: Workload, folder: Path, tools: Path) -> list[Row]:
     """A row for each system and reference. What goes wrong with a system ends up in its row, and ends its runs."""
     copy, socket = Row(_COPY), Row(_SOCKET)
-    rows = [(peer, Row(peer.facts), Tools(tools / peer.facts.name)) for peer in peers]
-    for peer, row, programs in rows:
-        if peer.requirement:
-            with _noted(row, "install"), deadline("Its installation", _INSTALL_SECONDS):
-                programs.install(peer.requirement)
+    rows = [Row(peer.facts) for peer in peers]
+    installed = []
+    for peer, row in zip(peers, rows, strict=True):
+        with _noted(row, "find or install"), deadline("Its installation", _INSTALL_SECONDS):
+            program = peer.obtain(tools / peer.facts.name)
+            row.version = program.version
+            installed.append((peer, row, program))
     for number in range(1, runs + 1):
         _measure_references(copy, socket, workload.large, folder / "references")
-        for peer, row, programs in rows:
+        for peer, row, program in installed:
             if not row.failed:
                 with _noted(row, f"run {number} of {runs}"):
-                    row.runs.append(_measure(peer, programs, workload, folder / peer.facts.name))
-    return [*(row for _, row, _ in rows), copy, socket]
+                    row.runs.append(_measure(peer, program, workload, folder / peer.facts.name))
+    return [*rows, copy, socket]
 
 
-def _measure(peer: Peer, programs: Tools, workload: Workload, folder: Path) -> Mapping[str, Measured]:
+def _measure(peer: Peer, program: Program, workload: Workload, folder: Path) -> Mapping[str, Measured]:
     """One run of a system, from an empty folder."""
     with ground.room(folder) as room, ExitStack() as stack:
         (home := room / "system").mkdir()
         with deadline("Its start", _START_SECONDS):
-            running = stack.enter_context(peer.run(programs, home))
+            running = stack.enter_context(peer.run(program, home))
         return workload.measure(running, room)
 
 

@@ -2,45 +2,46 @@
 
 from __future__ import annotations
 
-import os
 import socket
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from itertools import cycle, islice
 from pathlib import Path
 
+from benchmarks.peers.tools import clean_environment
 from benchmarks.processes import Cpu, FailedError
 
 _LOOK_SECONDS = 0.1
 _SAID_MAX = 4096
+_PORTS = cycle(range(20000, 30000))
+"""Below the ephemeral ports, which a connection could take before the daemon listens."""
 
 
 class Daemons:
-    """Those that run; what each says on stderr goes to a file of its name in the folder."""
+    """Those that run; what each says goes to a file of its name in the folder."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
         self._running: dict[str, subprocess.Popen[bytes]] = {}
 
-    def start(self, name: str, words: Sequence[str | Path], *, talks: bool = False) -> subprocess.Popen[bytes]:
-        """Start one, with the folder for its home; one that `talks` does so by its stdin and stdout."""
-        pipe = subprocess.PIPE if talks else subprocess.DEVNULL
+    def start(self, name: str, words: Sequence[str | Path]) -> None:
+        """Start one, with the folder for its home."""
         with self._log(name).open("wb") as log:
             try:
                 # A session of its own: Ctrl-C at the terminal is for the benchmark, which then ends it.
                 process = subprocess.Popen(
                     words,
-                    stdin=pipe,
-                    stdout=pipe,
+                    stdin=subprocess.DEVNULL,
+                    stdout=log,
                     stderr=log,
-                    env={**os.environ, "HOME": str(self._folder)},
+                    env={**clean_environment(), "HOME": str(self._folder)},
                     start_new_session=True,
                 )
             except OSError as error:
                 raise FailedError(f"{name} cannot be started: {error.strerror}.") from None
         self._running[name] = process
-        return process
 
     @property
     def cpu(self) -> Cpu:
@@ -85,10 +86,13 @@ def daemons(folder: Path) -> Iterator[Daemons]:
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports of loopback that nobody listens on just now."""
-    servers = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+    """Return unused ports of loopback, other ones with each call."""
+    return list(islice(filter(_is_free, _PORTS), count))
+
+
+def _is_free(port: int) -> bool:
     try:
-        return [server.getsockname()[1] for server in servers]
-    finally:
-        for server in servers:
-            server.close()
+        socket.create_server(("127.0.0.1", port)).close()
+    except OSError:
+        return False
+    return True

@@ -36,17 +36,11 @@ def get(urls: Mapping[Path, str], *part: int) -> Finished:
     return _run(urls, "get", *map(str, part))
 
 
-def places(done: Finished, target: Path) -> dict[Path, str]:
-    """What was answered to each file that a `put` sent, by where to fetch it to: `target`, or its name in there."""
-    answers = done.lines[-1]["answers"].items()
-    return {target / Path(path).name if target.is_dir() else target: answer for path, answer in answers}
-
-
-def ask(url: str) -> Any:
+def ask(url: str, headers: Mapping[str, str] | None = None, method: str = "GET", body: str | None = None) -> Any:
     """The JSON document at a URL; None as long as there is none."""
     connection = _connection(url)
     try:
-        connection.request("GET", _target(url), headers={"Accept": "application/json"})
+        connection.request(method, _target(url), body, {"Accept": "application/json", **(headers or {})})
         return json.loads(connection.getresponse().read(_ANSWER_MAX))
     except (OSError, HTTPException, ValueError):
         return None

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
-from benchmarks.peers.tools import Tools
+from benchmarks.peers.tools import Program
 from benchmarks.processes import Cpu, Finished
 
 COPIES = 4
@@ -40,7 +40,6 @@ class Facts:
     """What figures have to be read beside: `synced` says what of a put is on the disk when it returns."""
 
     name: str
-    version: str
     copies: int
     encrypted: bool
     synced: str
@@ -49,9 +48,10 @@ class Facts:
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """A system, and what pip installs of it, if anything."""
+    """A system."""
 
     facts: Facts
-    requirement: str
-    run: Callable[[Tools, Path], AbstractContextManager[Running]]
-    """Runs it in an empty folder, with its own programs."""
+    obtain: Callable[[Path], Program]
+    """Finds its program, or installs it into a folder."""
+    run: Callable[[Program, Path], AbstractContextManager[Running]]
+    """Runs it in an empty folder."""

@@ -40,6 +40,7 @@ class Row:
     facts: Facts
     runs: list[Mapping[str, Measured]] = field(default_factory=list)
     failed: str = ""
+    version: str = ""
 
     def median(self, step: str, figure: str) -> float | None:
         """A figure of a step; None if it was not measured."""
@@ -66,13 +67,13 @@ def document(row: Row) -> dict[str, Any]:
         }
         for step in steps
     }
-    return {**asdict(row.facts), "failed": row.failed or None, "measured": measured}
+    return {**asdict(row.facts), "version": row.version, "failed": row.failed or None, "measured": measured}
 
 
 def _cells(row: Row) -> list[str]:
     facts = row.facts
     cells = [
-        f"{facts.name} {facts.version}".strip(),
+        f"{facts.name} {row.version}".strip(),
         str(facts.copies),
         "yes" if facts.encrypted else "no",
         facts.synced,

@@ -2,75 +2,52 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from urllib.parse import quote
 
-from benchmarks.ground import files_of
 from benchmarks.peers import over_http
-from benchmarks.peers.daemons import Daemons, daemons, free_ports
+from benchmarks.peers.daemons import daemons, free_ports
+from benchmarks.peers.http_store import HttpStore
 from benchmarks.peers.peer import COPIES, Facts, Peer
-from benchmarks.peers.tools import Tools
-from benchmarks.processes import Cpu, Finished
+from benchmarks.peers.tools import Package, Program, from_pypi
+from benchmarks.processes import FailedError
 
-_VERSION = "1.20.0"
 _SHARES = ("--shares-needed=1", f"--shares-happy={COPIES}", f"--shares-total={COPIES}")
 _WEB = "--webport=tcp:0:interface=127.0.0.1"
 
 
-@dataclass(frozen=True, slots=True)
-class _Grid:
-    daemons: Daemons
-    putting: str
-    fetching: str
-    """Where those two nodes take requests; URLs that end with a slash."""
-
-    @property
-    def cpu(self) -> Cpu:
-        return self.daemons.cpu
-
-    def put(self, source: Path) -> Finished:
-        return over_http.put(dict.fromkeys(files_of(source), f"{self.putting}uri"))
-
-    def get(self, put: Finished, target: Path) -> Finished:
-        return self._get(put, target)
-
-    def get_range(self, put: Finished, start: int, stop: int, target: Path) -> Finished:
-        return self._get(put, target, start, stop)
-
-    def _get(self, put: Finished, target: Path, *part: int) -> Finished:
-        caps = over_http.places(put, target)
-        return over_http.get({path: f"{self.fetching}uri/{quote(cap, safe='')}" for path, cap in caps.items()}, *part)
-
-
 @contextmanager
-def _run(tools: Tools, folder: Path) -> Iterator[_Grid]:
+def _run(tahoe: Program, folder: Path) -> Iterator[HttpStore]:
+    if [name for _, name in socket.if_nameindex()] != ["lo"]:
+        raise FailedError("Its log port always listens on all interfaces. Run it in `unshare --net`: see the README.")
     with daemons(folder) as running:
 
         def start(name: str) -> Path:
-            running.start(name, (tools.program("tahoe"), "run", "--allow-stdin-close", folder / name))
+            running.start(name, (tahoe.path, "run", "--allow-stdin-close", folder / name))
             return folder / name
 
         introducer_port, *ports = free_ports(1 + COPIES)
-        tools.run("tahoe", "create-introducer", *_listening(introducer_port), folder / "introducer")
+        tahoe.run("create-introducer", *_listening(introducer_port), folder / "introducer")
         furl = start("introducer") / "private" / "introducer.furl"
         running.wait(furl.exists)
         known = f"--introducer={furl.read_text().strip()}"
         servers = []
         for number, port in enumerate(ports, 1):
             options = (known, _WEB, *_SHARES, *_listening(port))
-            tools.run("tahoe", "create-node", *options, folder / f"server{number}")
+            tahoe.run("create-node", *options, folder / f"server{number}")
             servers.append(start(f"server{number}"))
-        tools.run("tahoe", "create-client", known, _WEB, *_SHARES, folder / "client")
+        tahoe.run("create-client", known, _WEB, *_SHARES, folder / "client")
         urls = []
         for node in (servers[0], start("client")):
             running.wait((node / "node.url").exists)
             urls.append((node / "node.url").read_text().strip())
             running.wait(partial(_sees_all, urls[-1]))
-        yield _Grid(running, *urls)
+        putting, fetching = urls
+        yield HttpStore(running, lambda _: f"{putting}uri", lambda _, cap: f"{fetching}uri/{quote(cap, safe='')}")
 
 
 def _listening(port: int) -> tuple[str, str]:
@@ -87,7 +64,6 @@ def _sees_all(url: str) -> bool:
 TAHOE = Peer(
     facts=Facts(
         name="Tahoe-LAFS",
-        version=_VERSION,
         copies=COPIES,
         encrypted=True,
         synced="no",
@@ -96,6 +72,6 @@ TAHOE = Peer(
             " fetches; over HTTP"
         ),
     ),
-    requirement=f"tahoe-lafs=={_VERSION}",
+    obtain=Package("tahoe-lafs", "1.20.0", "tahoe", from_pypi).obtain,
     run=_run,
 )

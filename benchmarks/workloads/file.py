@@ -7,7 +7,7 @@ import statistics
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from benchmarks import ground, references
+from benchmarks import ground, references, steps
 from benchmarks.figures import Line, Unit
 from benchmarks.measuring import Measured, measured
 from benchmarks.network import HOLDERS, Network, check_durable, network
@@ -31,20 +31,21 @@ def measure(folder: Path, size: int) -> Iterator[Line]:
 
         copies = [_copies(folder, source)]
         putting, cap = put(net, source)
+        floor = steps.floor(folder, size)
         copies.append(_copies(folder, source))
         yield _reference(f"{HOLDERS + 1} x copy + fsync", size, copies)
-        yield Line("put", amount, {Unit.SHARE: _share(putting, copies), **putting.of_bytes(size)})
+        yield Line("put", amount, {Unit.SHARE: _share(putting, copies), **putting.beside_steps(size, floor.put)})
 
         sockets = [_socket(folder, source)]
         getting = get(net, cap, digest, folder / "got")
         sockets.append(_socket(folder, source))
         yield _reference("socket -> file + fsync", size, sockets)
-        yield Line("get", amount, {Unit.SHARE: _share(getting, sockets), **getting.of_bytes(size)})
+        yield Line("get", amount, {Unit.SHARE: _share(getting, sockets), **getting.beside_steps(size, floor.get)})
 
         # What begins anywhere lies in two blocks; what begins where a block does lies in one.
         yield _middle("middle, warm", net, cap, source, max(0, size - _RANGE_SIZE) // 2)
         yield _middle("middle, warm, one block", net, cap, source, size // 2 // _RANGE_SIZE * _RANGE_SIZE)
-        yield _again(net, source)
+        yield _again(net, source, floor.again)
 
         for holder in net.holders[:_LOST_HOLDERS]:
             holder.kill()
@@ -85,15 +86,17 @@ def _middle(what: str, net: Network, cap: str, source: Path, start: int) -> Line
     )
 
 
-def _again(net: Network, source: Path) -> Line:
-    """The same bytes under another key: they are read and sealed anew, and found to be everywhere already."""
+def _again(net: Network, source: Path, floor: float) -> Line:
+    """The same bytes under another key: they are read and sealed anew, and found to be everywhere already.
+
+    The reference is one thread that only takes these steps, in `floor` seconds for 10⁹ bytes.
+    """
     size = source.stat().st_size
     before = _sent(net)
     again = measured(net, lambda: net.home.home.run("put", "--as", "again", source))
     check_durable(again.done.lines[-1])
-    return Line(
-        "put, stored already", binary(size), {**again.of_bytes(size), Unit.SENT_MB: (_sent(net) - before) / 1e6}
-    )
+    share, sent_mb = floor * size / 1e9 / again.done.seconds, (_sent(net) - before) / 1e6
+    return Line("put, stored already", binary(size), {Unit.SHARE: share, **again.of_bytes(size), Unit.SENT_MB: sent_mb})
 
 
 def _sent(net: Network) -> int:

@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from benchmarks import ground
-from benchmarks.figures import Line
+from benchmarks.figures import Line, Unit
 from benchmarks.measuring import measured
 from benchmarks.network import check_durable, network
 
@@ -32,12 +32,17 @@ def measure(folder: Path, files: int) -> Iterator[Line]:
             yield Line(what, amount, getting.of_files(files))
         net.check_fetcher_keeps_nothing(pages=files // 10)
 
+        bare = make_tree(folder / "bare", files, FILE_SIZE, extension="")
+        by_content = measured(net, lambda: net.home.home.run("put", "-r", bare, check=check_durable))
+        share = putting.done.seconds / by_content.done.seconds
+        yield Line("put small without extensions", amount, {Unit.SHARE: share, **by_content.of_files(files)})
 
-def make_tree(root: Path, files: int, size: int) -> Path:
+
+def make_tree(root: Path, files: int, size: int, extension: str = ".bin") -> Path:
     """Make a folder of so many files with random bytes, a thousand in each folder below it."""
     for number in range(files):
         folder = root / f"{number // FILES_A_FOLDER:05}"
         if number % FILES_A_FOLDER == 0:
             folder.mkdir(parents=True)
-        (folder / f"{number:06}.bin").write_bytes(os.urandom(size))
+        (folder / f"{number:06}{extension}").write_bytes(os.urandom(size))
     return root

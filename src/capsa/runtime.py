@@ -42,6 +42,8 @@ class Lane(StrEnum):
     """Long reads without a waiting caller: scrubbing, and compaction."""
     SEAL = "seal"
     """Hashing, sealing and file reading of a command."""
+    CIPHER = "cipher"
+    """Sealing of a large file's chunks, while the seal lane reads the next ones."""
 
 
 class Workers(Protocol):

@@ -44,13 +44,14 @@ def test_what_got_worse_is_named_and_fails(
 ) -> None:
     assert run("--record") == 0
     assert run() == 0
-    measured[Unit.CPU_PER_GB] = 5.0
+    measured[Unit.CPU_PER_GB], measured[Unit.SHARE] = 5.0, 0.72
     capsys.readouterr()
     assert run() == 1
     said = capsys.readouterr().out
     assert "Worse by more than 15%: put: 7 B (CPU-s/GB)." in said
     rows = [" ".join(line.split()) for line in said.splitlines()]
-    assert "put: 7 B CPU-s/GB 4 5 +25% ≤ 4.5 worse, goal missed" in rows
+    assert "put: 7 B CPU-s/GB 4 5 +25% worse" in rows
+    assert "put: 7 B of reference 0.8 0.72 -10% ≥ 0.75 goal missed" in rows
 
 
 def test_another_machines_record_says_so(

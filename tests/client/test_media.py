@@ -8,7 +8,9 @@ import zipfile
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from puremagic.main import magic_footer_array, magic_header_array
 
+from capsa.client import media
 from capsa.client.media import DEFAULT_MEDIA_TYPE, HEAD_SIZE, extension_of, media_type_of
 from capsa.core.pages import MEDIA_TYPE_SNAPSHOT, check_media_type
 
@@ -105,3 +107,18 @@ def test_it_never_fails_on_what_begins_well(start: bytes, rest: bytes) -> None:
 )
 def test_extensions(media_type: str, extension: str) -> None:
     assert extension_of(media_type) == extension
+
+
+@pytest.mark.full
+def test_looking_by_position_misses_no_signature(monkeypatch: pytest.MonkeyPatch) -> None:
+    heads = [b"\xa7" * row.offset + row.byte_match for row in magic_header_array]
+    heads += [b"\xa7" * 99 + row.byte_match.ljust(-row.offset, b"\xa7") for row in magic_footer_array]
+    found = [media_type_of("name", head) for head in heads]
+    monkeypatch.setattr(media, "_signatures", lambda: [(slice(0), {b""})])
+    assert found == [media_type_of("name", head) for head in heads]
+    assert len(set(found)) > 100
+
+
+def test_of_control_characters_text_has_only_those_of_terminals() -> None:
+    texts = bytes(code for code in range(32) if media_type_of("name", b"some words%c" % code) == "text/plain")
+    assert texts == b"\t\n\f\r\x1b"

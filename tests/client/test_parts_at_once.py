@@ -40,6 +40,6 @@ async def test_a_later_part_with_more_copies_does_not_hide_one_with_fewer() -> N
     link, signer = cast(HomeLink, home), cast(Signer, home)
     async with Upload(link, signer, ClaimId(bytes(CLAIM_ID_SIZE)), copies=3, part_blocks=1) as upload:
         for data in (b"one", b"two", b"three"):
-            upload.add(Block(block_id(data), memoryview(data)))
+            upload.add([Block(block_id(data), memoryview(data))])
         upload.last_item()
     assert upload.durable == 2

@@ -77,3 +77,12 @@ def test_a_way_is_measured_once_nothing_leaves_in_the_other_any_more() -> None:
     uplink.end(late, 9.0, SIZE)
     uplink.end(behind, 9.1, SIZE)
     assert uplink.begin(9.1).passes_on, "10,000 a second, but for what it stood behind"
+
+
+def test_one_pause_does_not_make_a_fast_line_a_slow_one() -> None:
+    uplink, now = Uplink(), 0.0
+    for seconds in (*[0.02] * 5, 0.5, *[0.02] * 20):
+        period = uplink.begin(now)
+        now += seconds
+        uplink.end(period, now, 3 * 1024 * 1024)
+        assert not uplink.passes_on

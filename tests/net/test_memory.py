@@ -8,10 +8,11 @@ import weakref
 
 import pytest
 
-from capsa.net.memory import KEPT_MAX, SIZE_MAX, BulkMemory
+from capsa.net.memory import KEPT_SIZE_MAX, SIZE_MAX, BulkMemory
 from tests.net.line import Side, join, settle
 
 MIB = 1024 * 1024
+KEPT_MAX = KEPT_SIZE_MAX // MIB
 
 
 def test_what_somebody_still_looks_at_is_not_lent_again() -> None:
@@ -36,6 +37,18 @@ def test_memory_has_the_size_that_was_asked_for() -> None:
     memory = BulkMemory()
     for size in (1, MIB, MIB - 77, MIB + 77, SIZE_MAX, SIZE_MAX + 1):
         assert len(memory.take(size)) == size
+
+
+@pytest.mark.parametrize(("before", "size"), [(MIB, 3 * MIB), (3 * MIB, MIB)])
+def test_buffers_make_room_when_messages_have_another_size(before: int, size: int) -> None:
+    memory = BulkMemory()
+    lent = [memory.take(before) for _ in range(KEPT_MAX)]
+    lent.clear()
+    lent += [memory.take(size) for _ in range(KEPT_SIZE_MAX // size)]
+    while lent:
+        lent.pop()[:4] = b"kept"
+    lent += [memory.take(size) for _ in range(KEPT_SIZE_MAX // size)]
+    assert {bytes(view[:4]) for view in lent} == {b"kept"}
 
 
 def test_more_than_is_kept_is_still_lent() -> None:

@@ -345,3 +345,29 @@ def test_what_a_recovery_forgot_of_what_belongs_here_is_damaged_though_nobody_el
         assert await store.damaged() == []
 
     run(main())
+
+
+def test_a_put_at_the_end_of_a_refill_is_not_taken_for_lost() -> None:
+    """Every new home refills, just when it stores its first files."""
+
+    async def main() -> None:
+        scene = Scene()
+        scene.parts = []
+        copies, puts = scene.stage.state.copies, list[bytes]()
+
+        class Busy(MemoryStore):
+            """Gets a put each time that its parts were listed."""
+
+            async def parts(self, owner: OwnerId | None = None) -> list[bytes]:
+                listed = await super().parts(owner)
+                part = claim_part(claim_id(len(puts) + 1), BLOCKS)
+                await self.claim(part)
+                copies.expect(part, {})
+                puts.append(part.digest)
+                return listed
+
+        await scene.live(Busy(clock=scene.stage.clock), HOUR)
+        assert scene.asked and not scene.stage.state.value(UNDER_WAY)
+        assert sorted(copies.known_parts()) == sorted(puts)
+
+    run(main())

@@ -90,8 +90,8 @@ def mixed_network(folder: Path, one: Capsa, other: Capsa) -> Iterator[Network]:
         stop_all(list(network.nodes.values()))
 
 
-def make_file(path: Path, seed: int) -> Path:
-    path.write_bytes(random.Random(seed).randbytes(_SIZE))
+def make_file(path: Path, seed: int, size: int = _SIZE) -> Path:
+    path.write_bytes(random.Random(seed).randbytes(size))
     return path
 
 
@@ -229,3 +229,15 @@ def test_newer_holders_make_copies_for_an_older_home_that_is_gone(tmp_path: Path
         for name in ("ben", "dan"):
             network.stop(name)
         assert same(network, "cleo", cap, file)
+
+
+@pytest.mark.full
+def test_an_older_node_takes_part_in_transfers_at_full_speed(tmp_path: Path, first: Capsa) -> None:
+    """With so many bytes, newer nodes send batches to all, and large records to each other."""
+    with mixed_network(tmp_path, TODAY, first) as network:
+        film = make_file(tmp_path / "film.mkv", 1, 80_000_000)
+        network.put("ann", film)
+        cap = network.ask("ann", "share", "film.mkv")["cap"]
+        network.join("dan", first, host="ann")
+        network.meet()
+        assert same(network, "dan", cap, film)

@@ -47,7 +47,7 @@ async def join_node(
         return None
     silence = asyncio.get_running_loop().call_later(SILENCE_SECONDS, lambda: on_silent(_silent(home)))
     try:
-        reply = await session.call(Greet(), timeout=START_SECONDS)
+        reply = await session.call(Greet(large=True), timeout=START_SECONDS)
     except DeadlineError:
         session.abort()
         raise _silent(home) from None
@@ -61,6 +61,7 @@ async def join_node(
         raise ProtocolError(
             "The home's node sent an unexpected answer.", "Restart the node with this version of capsa."
         )
+    session.channel.agree(large=reply.body.large)
     return session, reply.body
 
 

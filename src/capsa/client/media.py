@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import mimetypes
+import re
 import struct
-from functools import lru_cache
+from collections import defaultdict
+from functools import cache, lru_cache
 from pathlib import PurePath
 from typing import Final
 
@@ -27,6 +29,8 @@ _COMPRESSED: Final = {
 _PREFERRED: Final = {"application/x-gzip": "application/gzip", "image/x-ms-bmp": "image/bmp"}
 _CONFIDENCE_MIN: Final = 0.2
 _CONFIDENCE_MIN_TEXT: Final = 0.4  # text may begin with the two letters of a binary format
+_BEGINNING_SIZE: Final = 4
+_CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0e-\x1a\x1c-\x1f]")
 
 _ZIP_HEADER: Final = b"PK\x03\x04"
 _OFFICE: Final = "application/vnd.openxmlformats-officedocument."
@@ -103,6 +107,8 @@ def _by_content(head: bytes) -> str | None:
 def _by_magic(head: bytes, confidence_min: float) -> str | None:
     import puremagic  # slow to import, and seldom needed
 
+    if not any(head[place] in beginnings for place, beginnings in _signatures()):
+        return None
     try:
         matches = puremagic.magic_string(head)
     except (puremagic.PureError, ValueError, LookupError, ArithmeticError, struct.error):
@@ -112,6 +118,18 @@ def _by_magic(head: bytes, confidence_min: float) -> str | None:
         if media_type is not None and match.confidence >= confidence_min:
             return media_type
     return None
+
+
+@cache
+def _signatures() -> list[tuple[slice, set[bytes]]]:
+    """Return how the signatures begin at each position: some 70 look-ups, where puremagic compares 1,400 rows."""
+    from puremagic.main import magic_footer_array, magic_header_array
+
+    places: defaultdict[tuple[int, int], set[bytes]] = defaultdict(set)
+    for row in (*magic_header_array, *magic_footer_array):
+        beginning = row.byte_match[:_BEGINNING_SIZE]
+        places[row.offset, row.offset + len(beginning)].add(beginning)
+    return [(slice(start, stop or None), beginnings) for (start, stop), beginnings in places.items()]
 
 
 def _by_zip(head: bytes) -> str:
@@ -134,4 +152,4 @@ def _is_text(head: bytes) -> bool:
         if len(head) < HEAD_SIZE or error.start < HEAD_SIZE - 3:
             return False
         text = head[: error.start].decode("utf-8")  # `HEAD_SIZE` ends within a character
-    return all(character >= " " or character in "\t\n\r\f\x1b" for character in text)
+    return not _CONTROL.search(text)

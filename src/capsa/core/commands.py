@@ -54,9 +54,10 @@ Secrets = Annotated[tuple[Annotated[bytes, Meta(max_length=48)], ...], Meta(max_
 
 
 class Greet(Message, frozen=True, array_like=True):
-    """Ask the node which home it is. The reply is `Greeted`."""
+    """Ask the node which home it is. The reply is `Greeted`. `large`, in both: its sender takes large frames."""
 
     code = 100
+    large: bool = False
 
 
 class Greeted(Message, frozen=True, array_like=True):
@@ -78,6 +79,7 @@ class Greeted(Message, frozen=True, array_like=True):
     refusal: Text = ""
     serving: bool = False
     version: Text = ""
+    large: bool = False
 
 
 class Keep(Message, frozen=True, array_like=True):
@@ -97,10 +99,14 @@ class Keep(Message, frozen=True, array_like=True):
 
 
 class Kept(Message, frozen=True, array_like=True):
-    """Which blocks were new at home. All are durable there, and were sent to the chosen nodes that could be reached."""
+    """Which blocks were new at home. All are durable there, and were sent to the chosen nodes that could be reached.
+
+    `batch` is how many blocks of a large file to send together from now on.
+    """
 
     code = 103
     new: Indexes
+    batch: Count = 1
 
 
 class Offer(Message, frozen=True, array_like=True):
@@ -112,10 +118,11 @@ class Offer(Message, frozen=True, array_like=True):
 
 
 class Wanted(Message, frozen=True, array_like=True):
-    """The blocks that are not at home, or that no claim keeps there."""
+    """The blocks that are not at home, or that no claim keeps there; `batch` as in `Kept`."""
 
     code = 153
     indexes: Indexes
+    batch: Count = 1
 
 
 class Commit(Message, frozen=True, array_like=True):

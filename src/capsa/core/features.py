@@ -50,7 +50,10 @@ PROBES: Final = "probes"
 PUBLICATIONS: Final = "publications"
 """The node keeps what members publish, and hands it on (`capsa.core.publications`)."""
 
-ABILITIES: Final = (*FEATURES, REPAIR, SUMS, RETENTION, RELAYED, DIAL_BACK, PROBES, PUBLICATIONS)
+LARGE_RECORDS: Final = "large-records"
+"""The node takes records and frames of a megabyte (`capsa.core.records`)."""
+
+ABILITIES: Final = (*FEATURES, REPAIR, SUMS, RETENTION, RELAYED, DIAL_BACK, PROBES, PUBLICATIONS, LARGE_RECORDS)
 """All that a node says in its hello: what it can read and what it does."""
 
 

@@ -14,7 +14,7 @@ from typing import Final
 
 from capsa.core.ids import Buffer
 from capsa.core.messages import BODY_SIZE_MAX, PAYLOAD_SIZE_MAX
-from capsa.core.records import PLAINTEXT_SIZE_MAX
+from capsa.core.records import LARGE_PLAINTEXT_SIZE_MAX, PLAINTEXT_SIZE_MAX
 from capsa.errors import ProtocolError
 
 WHOLE: Final = 1
@@ -28,6 +28,8 @@ SHORT_SIZE_MAX: Final = 128 * 1024
 """Larger bulk messages are long ones. The root page of a small file is always short."""
 FRAME_SIZE_MAX: Final = 4 * PLAINTEXT_SIZE_MAX
 """How much bulk a small message may have to wait for: four full records."""
+LARGE_FRAME_SIZE_MAX: Final = LARGE_PLAINTEXT_SIZE_MAX
+"""The same on a fast line, where both sides know it."""
 MESSAGE_SIZE_MAX: Final = 16 + BODY_SIZE_MAX + PAYLOAD_SIZE_MAX
 
 _DIRECT_SIZE_MIN: Final = 8 * 1024  # below this, copying beats a record of its own
@@ -66,9 +68,9 @@ class FrameWriter:
         self._frame_left = 0
         self._frame_size_max = FRAME_SIZE_MAX
 
-    def limit_frames(self, size: int) -> None:
-        """Limit the length of the next frames, for a slow line: a small message waits for the end of a frame."""
-        self._frame_size_max = min(size, FRAME_SIZE_MAX)
+    def limit_frames(self, size: int, *, large: bool = False) -> None:
+        """Limit the length of the next frames: a small message waits for the end of a frame."""
+        self._frame_size_max = min(size, LARGE_FRAME_SIZE_MAX if large else FRAME_SIZE_MAX)
 
     def send(self, message: Outgoing) -> None:
         """Queue a message of 1 to `MESSAGE_SIZE_MAX` bytes; its parts stay untouched until `on_sent` is called."""
@@ -195,6 +197,7 @@ class FrameReader:
         self._deliver = deliver
         self._memory = memory
         self._size_max = size_max
+        self.frame_size_max = FRAME_SIZE_MAX
         self._header = bytearray(FIRST_HEADER_SIZE)
         self._header_have = 0
         self._header_need = HEADER_SIZE
@@ -251,7 +254,7 @@ class FrameReader:
                 raise ProtocolError(
                     f"The other side began a message of {total} bytes that is too large or out of order."
                 )
-            if not 0 < length <= min(total, FRAME_SIZE_MAX):
+            if not 0 < length <= min(total, self.frame_size_max):
                 raise ProtocolError(f"The other side sent a frame of {length} bytes.")
             self._bulk = self._memory(total)
             self._bulk_have = length
@@ -260,7 +263,7 @@ class FrameReader:
             if self._bulk is None:
                 raise ProtocolError("The other side continued a message that it had not begun.")
             have = self._bulk_have
-            if not 0 < length <= min(len(self._bulk) - have, FRAME_SIZE_MAX):
+            if not 0 < length <= min(len(self._bulk) - have, self.frame_size_max):
                 raise ProtocolError(f"The other side sent a frame of {length} bytes.")
             self._bulk_have = have + length
             self.room = self._bulk[have : have + length]

@@ -14,6 +14,8 @@ FAST_RATE: Final = 20e6
 """Bytes a second to all holders; if sending each its copy is as fast, the other way is not tried."""
 PERIOD_SIZE: Final = 4 * 1024 * 1024
 """Bytes of blocks in one measurement."""
+_FAST_PERIODS: Final = 8
+"""So many times as much on a line that was fast: a disk that pauses once does not make it a slow one."""
 LASTING_SECONDS: Final = 600.0
 """How long a measurement counts."""
 
@@ -39,6 +41,11 @@ class Uplink:
         self._period = Period(passes_on=False)
         self._before: Period | None = None
 
+    @property
+    def passes_on(self) -> bool:
+        """Whether holders are to pass on the next blocks."""
+        return self._period.passes_on
+
     def is_known(self, now: float) -> bool:
         """Whether it was measured lately what becomes of blocks that are sent to each holder."""
         return self._lasting(False, now) is not None
@@ -62,11 +69,17 @@ class Uplink:
         period.busy += now - period.since
         period.since = now
         period.size += size
-        enough = self._period_size / 2 if self._is_slow(period) else self._period_size
-        if period.size >= enough and self._before is None:
+        if period.size >= self._enough(period, now) and self._before is None:
             self._rates[period.passes_on] = (period.size / max(period.busy, 1e-9), now)
             self._period = Period(self._better(now))
             self._before = period if period.under_way else None
+
+    def _enough(self, period: Period, now: float) -> float:
+        """Return the bytes after which a measurement ends."""
+        if self._is_slow(period):
+            return self._period_size / 2
+        was_fast = (self._lasting(False, now) or 0.0) >= self._fast_rate
+        return self._period_size * (_FAST_PERIODS if was_fast else 1)
 
     def _is_slow(self, period: Period) -> bool:
         """Whether the line is so slow that the other way will be tried: all copies leave it until then."""

@@ -12,7 +12,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
-from capsa.core.frames import FrameReader, FrameWriter, Outgoing
+from capsa.core.frames import LARGE_FRAME_SIZE_MAX, FrameReader, FrameWriter, Outgoing
 from capsa.core.ids import Buffer
 from capsa.errors import CapsaError, LostConnectionError, ProtocolError
 from capsa.net.base import Connection
@@ -23,7 +23,6 @@ CLOSE_GRACE_SECONDS: Final = 5.0
 """How long an orderly end waits for the other side to take what was written."""
 _WRITES_A_TURN: Final = 4  # then other tasks of the loop run
 _DIRECT_READ_SIZE_MIN: Final = 16 * 1024
-_PLAIN_WRITE_SIZE_MAX: Final = 256 * 1024
 
 _log = logging.getLogger(__name__)
 
@@ -87,6 +86,10 @@ class Channel(ABC):
     def moved_out(self) -> int:
         """Return the bytes sent so far."""
         return self._bytes_out
+
+    @abstractmethod
+    def agree(self, *, large: bool) -> None:
+        """Note whether both sides said that they take large records and frames."""
 
     def send(self, parts: Sequence[Buffer], on_sent: Callable[[], None] | None = None) -> Outgoing:
         """Queue a message, whose bytes are those of `parts`; they stay untouched until `on_sent` is called.
@@ -246,6 +249,10 @@ class PlainChannel(Channel):
         super().__init__(owner, memory)
         self._buffer = memoryview(bytearray(_DIRECT_READ_SIZE_MIN))
         self._direct = False
+        self._reader.frame_size_max = LARGE_FRAME_SIZE_MAX
+
+    def agree(self, *, large: bool) -> None:
+        self._writer.limit_frames(LARGE_FRAME_SIZE_MAX, large=large)
 
     def get_buffer(self) -> memoryview:
         self._direct = len(self._reader.room) >= _DIRECT_READ_SIZE_MIN
@@ -265,4 +272,4 @@ class PlainChannel(Channel):
             self._reader.feed(self._buffer[:size])
 
     def _next_bytes(self) -> memoryview:
-        return self._writer.next(_PLAIN_WRITE_SIZE_MAX)
+        return self._writer.next(LARGE_FRAME_SIZE_MAX)

@@ -10,13 +10,13 @@ from __future__ import annotations
 import sys
 from typing import Final
 
-KEPT_MAX: Final = 16
-"""Buffers that are kept; further memory is new, and freed after use."""
+KEPT_SIZE_MAX: Final = 24 * 1024 * 1024
+"""Bytes of the buffers that are kept; further memory is new, and freed after use."""
 SIZE_MIN: Final = 256 * 1024
-SIZE_MAX: Final = 2 * 1024 * 1024
+SIZE_MAX: Final = 4 * 1024 * 1024
 """For smaller and larger messages, keeping memory does not pay."""
 _ROUNDING: Final = 64 * 1024
-_FREE_REFERENCES: Final = 3  # the list's, the loop variable's and that of the call that counts them
+_FREE_REFERENCES: Final = 2  # the list's, and that of the call that counts them
 
 
 class BulkMemory:
@@ -29,10 +29,16 @@ class BulkMemory:
         """Return memory of `size` bytes, which may hold old data."""
         if not SIZE_MIN <= size <= SIZE_MAX:
             return memoryview(bytearray(size))
-        for buffer in self._kept:
-            if len(buffer) >= size and sys.getrefcount(buffer) <= _FREE_REFERENCES:
-                return memoryview(buffer)[:size]
+        misfits: list[int] = []
+        for index in range(len(self._kept)):
+            if sys.getrefcount(self._kept[index]) <= _FREE_REFERENCES:
+                if size <= len(self._kept[index]) < 2 * size:
+                    return memoryview(self._kept[index])[:size]
+                misfits.append(index)
         buffer = bytearray(-(-size // _ROUNDING) * _ROUNDING)
-        if len(self._kept) < KEPT_MAX:
+        room = KEPT_SIZE_MAX - sum(map(len, self._kept))
+        while room < len(buffer) and misfits:  # puts and gets, slow lines and fast ones, have different sizes
+            room += len(self._kept.pop(misfits.pop()))
+        if room >= len(buffer):
             self._kept.append(buffer)
         return memoryview(buffer)[:size]

@@ -14,6 +14,7 @@ from types import MappingProxyType
 from typing import Final, TypeAlias
 
 from capsa.core.envelope import Codec
+from capsa.core.features import LARGE_RECORDS
 from capsa.core.ids import NodeId
 from capsa.core.messages import PEER_MESSAGES, Hello, Message
 from capsa.errors import (
@@ -197,6 +198,11 @@ class Pool(Server):
                 raise DeadlineError(f"No answer from {address} within {DIAL_TIMEOUT_SECONDS:g} seconds.") from None
             raise
 
+    def current(self, node: NodeId) -> Session | None:
+        """Return the session with `node`, if one is open and takes new work."""
+        session = self._sessions.get(node)
+        return None if session is None or session.closed or session.retiring else session
+
     async def session(self, node: NodeId, addresses: Sequence[str]) -> Session:
         """Return the open session with `node`, or a new one by that of `addresses` that answers first.
 
@@ -205,8 +211,7 @@ class Pool(Server):
         `UnreachableError` if no address works.
         """
         await self._running.wait()
-        current = self._sessions.get(node)
-        if current is not None and not current.closed and not current.retiring:
+        if (current := self.current(node)) is not None:
             return current
         dial = self._dials.get(node)
         if dial is None:
@@ -341,6 +346,7 @@ class Pool(Server):
             return session
         if session.closed:
             raise LostConnectionError("The session ended right after the handshake.")
+        session.channel.agree(large=LARGE_RECORDS in hello.features and LARGE_RECORDS in self._greet(session).features)
         node = session.peer.node
         if node == self._authenticator.node:
             raise RefusedError("This node was dialled by itself, or by another one with the same device key.")

@@ -12,21 +12,14 @@ from functools import partial
 from typing import Final
 
 from capsa.core.keys import Label
-from capsa.core.records import (
-    LENGTH_SIZE,
-    PLAINTEXT_SIZE_MAX,
-    RECORD_OVERHEAD,
-    RECORD_SIZE_MAX,
-    RECORDS_WORN,
-    TAG_SIZE,
-    NoiseOpener,
-    NoiseSealer,
-)
+from capsa.core.records import LENGTH_SIZE, RECORDS_WORN, TAG_SIZE
 from capsa.errors import ProtocolError
 from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.identity import PROOF_SIZE_MAX, Authenticator, Role
+from capsa.net.inbound import Inbound
 from capsa.net.memory import BulkMemory
 from capsa.net.noise import Handshake, secret_of, static_public
+from capsa.net.outbound import Outbound
 from capsa.net.throttle import LimitedConnection
 
 _KEY: Final = 32
@@ -36,13 +29,6 @@ _MESSAGE_SIZES_MAX: Final = (
     _KEY + _KEY + TAG_SIZE + PROOF_SIZE_MAX + TAG_SIZE,
     _KEY + TAG_SIZE + PROOF_SIZE_MAX + TAG_SIZE,
 )
-_IN_SIZE_MIN: Final = 16 * 1024
-_IN_SIZE_MAX: Final = 256 * 1024
-_OUT_SIZE_MIN: Final = 24 * 1024
-_OUT_SIZE_MAX: Final = 5 * RECORD_SIZE_MAX
-_WRITE_SIZE_MIN: Final = 8 * 1024
-_SLOW_SECONDS: Final = 0.25
-"""If a write takes longer than this, the next ones are smaller."""
 
 
 class SecureChannel(Channel):
@@ -79,55 +65,50 @@ class SecureChannel(Channel):
         self._handshake: Handshake | None = begin(secret=self.secret)
         self._begin_again = begin if role is Role.RESPONDER else None
         self._step = 0
-        self._sealer: NoiseSealer
-        self._opener: NoiseOpener
-        # Incoming bytes lie in [start, end) of the buffer.
+        self._memory = memory
         self._in = memoryview(bytearray(LENGTH_SIZE))
-        self._start = self._end_at = 0
-        self._out = memoryview(b"")
-        self._write_size_max = self._write_size_top = _OUT_SIZE_MAX
-        self._wrote_at = 0.0
-        self._plain = memoryview(b"")
+        """The next handshake message, of which `_end_at` bytes have come."""
+        self._end_at = 0
+        self._inbound: Inbound | None = None
+        self._outbound: Outbound | None = None
+
+    def agree(self, *, large: bool) -> None:
+        if self._inbound is not None and self._outbound is not None:
+            self._inbound.may_switch = self._outbound.may_switch = large
 
     def get_buffer(self) -> memoryview:
-        if self._handshake is None and len(self._in) - self._end_at < len(self._in) // 4 and self._start:
-            self._compact(len(self._in))
-        return self._in[self._end_at :]
+        return self._in[self._end_at :] if self._inbound is None else self._inbound.room()
+
+    def writable(self) -> None:
+        if self._outbound is not None:
+            self._outbound.left(self._loop.time())
+        super().writable()
 
     def _drop_buffers(self) -> None:
         super()._drop_buffers()
-        self._in = self._out = self._plain = memoryview(b"")
+        self._in = memoryview(b"")
+        self._inbound = self._outbound = None
 
     def _begin(self) -> None:
-        if isinstance(self._connection, LimitedConnection) and (size := self._connection.write_size_max):
-            self._write_size_top = size
-            self._limit_writes(size)
         if self._role is Role.INITIATOR:
             self._say(b"")
 
-    def _write(self, data: memoryview) -> None:
-        self._wrote_at = self._loop.time()
-        super()._write(data)
-
-    def writable(self) -> None:
-        took = self._loop.time() - self._wrote_at
-        if took > _SLOW_SECONDS:
-            self._limit_writes(max(self._write_size_max // 4, _WRITE_SIZE_MIN))
-        elif took < _SLOW_SECONDS / 4:
-            self._limit_writes(self._write_size_max * 2)
-        super().writable()
-
-    def _limit_writes(self, size: int) -> None:
-        """Write at most so much at once: a small message waits for the end of a write, and of a frame."""
-        self._write_size_max = min(size, self._write_size_top)
-        self._writer.limit_frames(self._write_size_max)
-
     def _landed(self, size: int) -> None:
-        self._end_at += size
         if self._handshake is not None:
+            self._end_at += size
             self._handshake_landed(self._handshake)
-        else:
-            self._records_landed()
+        elif (inbound := self._inbound) is not None:
+            inbound.landed(size)
+            if inbound.opener.used >= RECORDS_WORN:
+                self._owner.worn()
+
+    def _next_bytes(self) -> memoryview:
+        if (outbound := self._outbound) is None:  # the last write ended the connection
+            return memoryview(b"")
+        data = outbound.next(self._loop.time())
+        if outbound.sealer.used >= RECORDS_WORN:
+            self._owner.worn()
+        return data
 
     # --- handshake -------------------------------------------------------------------------------
 
@@ -165,9 +146,10 @@ class SecureChannel(Channel):
         if step == 1:
             self._say(self._authenticator.prove(self._role, self._static_public))
         send_key, receive_key = handshake.split()
-        self._sealer, self._opener = NoiseSealer(send_key), NoiseOpener(receive_key)
+        limit = self._connection.write_size_max if isinstance(self._connection, LimitedConnection) else None
+        self._outbound = Outbound(send_key, self._writer, self._memory, limit)
+        self._inbound = Inbound(receive_key, self._reader, self._memory)
         self._handshake = None
-        self._in = memoryview(bytearray(_IN_SIZE_MIN))
         self._opened(peer)
 
     def _begun_with(self, message: memoryview) -> Handshake | None:
@@ -179,57 +161,3 @@ class SecureChannel(Channel):
             return None
         self.secret = secret
         return begin(secret=secret)
-
-    # --- records ---------------------------------------------------------------------------------
-
-    def _records_landed(self) -> None:
-        start, end, data, reader, opener = self._start, self._end_at, self._in, self._reader, self._opener
-        while end - start >= LENGTH_SIZE:
-            body = start + LENGTH_SIZE
-            stop = body + (data[start] << 8 | data[start + 1])
-            if stop > end:
-                break
-            size = stop - body - TAG_SIZE
-            if size < 0:
-                raise ProtocolError("The other side sent a record shorter than its tag.")
-            room = reader.room
-            if 0 < size <= len(room):
-                opener.open_into(room[:size], data[body:stop])
-                reader.advance(size)
-            else:
-                if size > len(self._plain):
-                    self._plain = memoryview(bytearray(_IN_SIZE_MIN if size <= _IN_SIZE_MIN else PLAINTEXT_SIZE_MAX))
-                plain = self._plain[:size]
-                opener.open_into(plain, data[body:stop])
-                reader.feed(plain)
-            start = stop
-        self._start, self._end_at = (start, end) if start < end else (0, 0)
-        if opener.count >= RECORDS_WORN:
-            self._owner.worn()
-        if end == len(data):
-            # The buffer is full: bulk data is coming, or a record larger than the buffer.
-            self._compact(_IN_SIZE_MAX)
-
-    def _compact(self, size: int) -> None:
-        """Move the unread bytes to the start of a buffer of `size` bytes."""
-        left = self._in[self._start : self._end_at]
-        target = self._in if len(self._in) == size else memoryview(bytearray(size))
-        target[: len(left)] = left
-        self._in = target
-        self._start, self._end_at = 0, len(left)
-
-    def _next_bytes(self) -> memoryview:
-        wanted = min(_OUT_SIZE_MAX if self._writer.bulky else _OUT_SIZE_MIN, self._write_size_max)
-        if len(self._out) < wanted:
-            self._out = memoryview(bytearray(wanted))
-        out, writer, sealer = self._out[: self._write_size_max], self._writer, self._sealer
-        limit = min(PLAINTEXT_SIZE_MAX, len(out) - RECORD_OVERHEAD)
-        at, last = 0, len(out) - limit - RECORD_OVERHEAD
-        while at <= last:
-            plaintext = writer.next(limit)
-            if not plaintext:
-                break
-            at += sealer.seal_into(out[at:], plaintext)
-        if sealer.count >= RECORDS_WORN:
-            self._owner.worn()
-        return out[:at]

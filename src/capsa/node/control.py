@@ -151,6 +151,8 @@ class Control:
 
     async def _greet(self, session: Session, message: c.Greet, payload: memoryview) -> Answer:
         self._ending.check()
+        if message.large:
+            session.channel.agree(large=True)
         roster = self._members.roster
         admitted = roster.is_member(self._config.owner)
         facts = (self._config.network, self._config.owner, self._config.node)
@@ -164,6 +166,7 @@ class Control:
             refusal=refusal.message if refusal and not admitted else "",
             serving=self._config.serving,
             version=self._config.version,
+            large=True,
         ), ()
 
     async def _end(self, session: Session, message: End, payload: memoryview) -> Answer:

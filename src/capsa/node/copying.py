@@ -50,7 +50,7 @@ class Copying:
         self.transfers = transfers = Transfers()
         self.placement = placement = Placement(members, links)
         self.fetcher = Fetcher(store, members, links, placement, transfers, config.timing)
-        uplink = Uplink(period_size=config.uplink_period)
+        self.uplink = uplink = Uplink(period_size=config.uplink_period)
         self.sending = Sending(
             config,
             links=links,

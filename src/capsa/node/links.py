@@ -45,6 +45,8 @@ class Links:
         Raises `UnreachableError`; `DeadlineError` when this takes longer than two small requests may: a node names
         up to 16 addresses, and each of them may be silent. Dialling goes on then, for whoever asks next.
         """
+        if (current := self._pool.current(node)) is not None:
+            return current
         patience = 2 * self._timing.ask
         try:
             async with asyncio.timeout(patience):

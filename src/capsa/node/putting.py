@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection, Mapping, Sequence
 
 from capsa.core import commands as c
+from capsa.core.batching import BATCH_MAX, MEASURED_SECONDS, batch_at
 from capsa.core.claims import ClaimPart
 from capsa.core.fingerprints import ForgetFiles, Recall, Recalled, Remember
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import Message
 from capsa.core.packing import unpack
+from capsa.core.rates import RecentRate
 from capsa.core.repair import CopyStatus, HolderStatus
 from capsa.errors import ChangedError, RefusedError
 from capsa.net.rpc import Answer
@@ -43,6 +46,7 @@ class Putting:
         self._claims = storage.state.claims
         self._attendance = peers.attendance
         self._gossiper = peers.gossiper
+        self._uplink = copying.uplink
         self._arrivals = copying.arrivals
         self._replicator = copying.replicator
         self._releases = copying.releases
@@ -50,6 +54,8 @@ class Putting:
         self._active = care.active_puts
         self._workers = workers
         self._clock = clock
+        self._rate = RecentRate(MEASURED_SECONDS)
+        self._now = asyncio.get_running_loop().time
 
     @property
     def handlers(self) -> Mapping[type[Message], MessageHandler]:
@@ -78,7 +84,8 @@ class Putting:
     async def _offer(self, session: Session, message: c.Offer, payload: memoryview) -> Answer:
         self._active.add(session, [message.claim])
         kept = set(await self._store.claimed([BlockId(block) for block in message.ids]))
-        return c.Wanted(tuple(index for index, block in enumerate(message.ids) if block not in kept)), ()
+        wanted = tuple(index for index, block in enumerate(message.ids) if block not in kept)
+        return c.Wanted(wanted, self._batch() if wanted else BATCH_MAX), ()
 
     async def _keep(self, session: Session, message: c.Keep, payload: memoryview) -> Answer:
         blocks = unpack(message.ids, message.sizes, payload)
@@ -90,7 +97,14 @@ class Putting:
         fresh = [blocks[index] for index in new]
         copies = message.copies if message.spread else 0
         await self._arrivals.keep(claim, copies, blocks, fresh, record=message.record)
-        return c.Kept(new), ()
+        if not copies:  # they cross no line
+            return c.Kept(new, BATCH_MAX), ()
+        self._rate.note(sum(len(data) for _, data in fresh), self._now())
+        return c.Kept(new, self._batch()), ()
+
+    def _batch(self) -> int:
+        """Return how many blocks to send together. Holders have no room to pass on two full batches at once."""
+        return 1 if self._uplink.passes_on else batch_at(self._rate.at(self._now()), self._config.batch_rate)
 
     async def _commit(self, session: Session, message: c.Commit, payload: memoryview) -> Answer:
         part = ClaimPart.parse(message.part, self._config.network)

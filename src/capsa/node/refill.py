@@ -205,8 +205,9 @@ class Refiller:
 
     async def _forget_lost(self) -> None:
         """Count no more what was put from here and did not come back: from now on, the members are asked for it."""
-        here = {*await self._store.parts(), *await self._store.lost_parts()}
+        # In this order: a put stores its part before it counts the copies, and may do both meanwhile.
         known = await self._workers.run(Lane.DISK, self._state.copies.known_parts)
+        here = {*await self._store.parts(), *await self._store.lost_parts()}
         if gone := [digest for digest in known if digest not in here]:
             await self._workers.run(Lane.DISK, self._state.copies.forget, gone)
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from msgspec import Struct
 
+from capsa.core.batching import BATCH_RATE
 from capsa.core.bins import BIN_SECONDS
 from capsa.core.former_members import KEPT_SECONDS
 from capsa.core.ids import NetworkId, NodeId, OwnerId
@@ -102,6 +103,7 @@ class NodeConfig:
     preallocation: int = PREALLOCATION
     care_rate: int = CARE_RATE
     uplink_period: int = PERIOD_SIZE
+    batch_rate: int = BATCH_RATE
     page_size: int = PAGE_BLOCK_SIZE_MAX
     """Bytes of the largest page of a file, as a block: offloading leaves those at home."""
     repair_share: float = REPAIR_PERCENT / 100

@@ -10,8 +10,10 @@ import errno
 import os
 import shutil
 import sys
+from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Final, Protocol
 
@@ -21,12 +23,14 @@ from capsa.core.ids import Buffer
 from capsa.errors import DiskError
 from capsa.stores import macos
 from capsa.stores.ownership import create_file, make_folder
+from capsa.stores.uncached import UncachedReader
 from capsa.stores.writing import sync_file, sync_folder, write_at
 
 OVERSTRAINED: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ESTALE})
 """Errors of a machine that is short of something, or lost sight of the disk: they say nothing about what lies there."""
 OVERSTRAINED_HINT: Final = "Close other programs on this computer, or raise its limit of open files ('ulimit -n')."
 _STALE_HINT: Final = "Move the store back to where it was, or restart the node where it is now."
+_LATELY: Final = 16
 _BUSY_MS: Final = 5000
 _CACHE_KIB: Final = 4096
 _PAGES_BEFORE_CHECKPOINT: Final = 1000
@@ -62,6 +66,10 @@ class ReadableFile(Protocol):
 
 class DiskFile(ReadableFile, Protocol):
     """An open file; used by one lane only."""
+
+    def read_once(self, offset: int, size: int) -> bytes:
+        """As `read`, for synced bytes that are seldom read again soon."""
+        ...
 
     def write(self, offset: int, buffers: Sequence[Buffer]) -> None:
         """Write the buffers, one after the other, from `offset` on. An error leaves any part of them written."""
@@ -134,9 +142,11 @@ class Disk(Protocol):
 class SystemFile:
     """A `DiskFile` of the operating system (POSIX)."""
 
-    def __init__(self, descriptor: int, *, writable: bool = True) -> None:
+    def __init__(self, descriptor: int, *, writable: bool = True, uncached: UncachedReader | None = None) -> None:
+        self._uncached = uncached or UncachedReader()
         self._descriptor = descriptor
         self._writable = writable
+        self._read_lately: deque[int] = deque(maxlen=_LATELY)
 
     def _check_writable(self) -> None:
         if not self._writable:
@@ -151,6 +161,13 @@ class SystemFile:
         while len(data) < size and (more := os.pread(self._descriptor, size - len(data), offset + len(data))):
             data += more
         return data
+
+    def read_once(self, offset: int, size: int) -> bytes:
+        if offset in self._read_lately:  # so it is worth caching after all
+            return self.read(offset, size)
+        self._read_lately.append(offset)
+        data = self._uncached.read(self._descriptor, offset, size)
+        return data if len(data) == size else self.read(offset, size)
 
     def size(self) -> int:
         return os.fstat(self._descriptor).st_size
@@ -188,17 +205,18 @@ class SystemDisk:
 
     def __init__(self, root: Path) -> None:
         self._root = root
+        self._file = partial(SystemFile, uncached=UncachedReader())
 
     def open(self, name: str, *, create: bool = False) -> SystemFile:
         path, flags = self._root / name, os.O_CLOEXEC | os.O_NONBLOCK  # whatever has the name, opening returns
         if create:
-            return SystemFile(create_file(path, flags | os.O_RDWR))
+            return self._file(create_file(path, flags | os.O_RDWR))
         try:
-            return SystemFile(os.open(path, flags | os.O_RDWR))
+            return self._file(os.open(path, flags | os.O_RDWR))
         except OSError as error:
             if error.errno not in (errno.EROFS, errno.EACCES, errno.EPERM):
                 raise
-            return SystemFile(os.open(path, flags | os.O_RDONLY), writable=False)
+            return self._file(os.open(path, flags | os.O_RDONLY), writable=False)
 
     def names(self, folder: str) -> list[str]:
         path = self._root / folder

@@ -51,12 +51,14 @@ class Reader:
         return _read(file, place, 0, place.length)
 
     def blocks(self, blocks: Sequence[BlockId], size_max: int) -> dict[BlockId, Buffer]:
-        """Those that can be read, as `BlockStore.get_several` says."""
+        """Those that can be read, as `BlockStore.get_several` says; `block` finds those that were just moved, too."""
 
         def read() -> Iterator[tuple[BlockId, bytes]]:
+            places = self.index.places(blocks)
             for block in blocks:
-                with suppress(CapsaError):
-                    yield block, self.block(block)
+                if (place := places.get(block)) is not None:
+                    with suppress(CapsaError, OSError):
+                        yield block, _read(self.file(place.segment), place, 0, place.length)
 
         return first_of(read(), size_max)
 
@@ -178,6 +180,6 @@ def _read(file: DiskFile, place: Place, start: int, size: int) -> bytes:
 def _read_twice(file: DiskFile, offset: int, size: int) -> bytes:
     """Read; an error that does not come again has cost nothing, where it would else cost a block."""
     try:
-        return file.read(offset, size)
+        return file.read_once(offset, size)
     except OSError:
         return file.read(offset, size)

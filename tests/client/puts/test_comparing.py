@@ -10,8 +10,8 @@ import pytest
 from capsa.client.puts.comparing import SecondReading
 from capsa.client.puts.sealer import FileSealer, SealedFile, SealOptions, seal_small
 from capsa.client.puts.sources import FileSource
-from capsa.core.sealing import sealed_size
 from capsa.errors import ChangedError
+from tests.client.puts.sealing import sealed_blocks
 from tests.node.network import SMALL, noise
 
 MANNER = SealOptions(bytes(32), "app.log", 2_000_000_000 * 10**9, SMALL)
@@ -39,7 +39,7 @@ def seal(path: Path, meanwhile: Callable[[Path], None]) -> SealedFile:
     """Seal a file to which something happens each time that some of it was read."""
     with FileSource(path) as source:
         sealer = FileSealer(source, MANNER)
-        while sealer.next_chunk(memoryview(bytearray(sealed_size(SMALL.chunk_size)))) is not None:
+        for _ in sealed_blocks(sealer):
             meanwhile(path)
         assert source.growing
         while sealer.prove():
@@ -56,8 +56,7 @@ def test_what_only_grew_is_stored_up_to_its_size_at_the_beginning(tmp_path: Path
     (tmp_path / "then").write_bytes(noise(size))
     with FileSource(tmp_path / "then") as source:
         sealer = FileSealer(source, MANNER)
-        while sealer.next_chunk(memoryview(bytearray(sealed_size(SMALL.chunk_size)))) is not None:
-            pass
+        list(sealed_blocks(sealer))
         still = sealer.finish()
     assert (still.digest, still.growing) == (sealed.digest, False)
 

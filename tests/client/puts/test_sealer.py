@@ -11,8 +11,9 @@ from capsa.client.puts.sources import StreamSource
 from capsa.core.ids import BlockId, block_id
 from capsa.core.keys import Label
 from capsa.core.pages import Shape, parse_root
-from capsa.core.sealing import sealed_size, unseal
+from capsa.core.sealing import unseal
 from capsa.errors import ChangedError
+from tests.client.puts.sealing import sealed_blocks
 from tests.node.network import SMALL, noise
 
 SIZES = [0, 1, 255, 256, 257, 4095, 4096, 4097, 8192, 200_000]
@@ -29,13 +30,10 @@ def options(secret: bytes = bytes(32), name: str = "film.bin", shape: Shape = SM
     return SealOptions(secret, name, 1_000_000_000, shape)
 
 
-def seal(stream: io.BytesIO, how: SealOptions) -> tuple[SealedFile, list[tuple[BlockId, bytes]]]:
+def seal(stream: io.BytesIO, how: SealOptions, batch: int = 1) -> tuple[SealedFile, list[tuple[BlockId, bytes]]]:
     """A file, sealed, and all of its blocks in the order in which they leave."""
     sealer = FileSealer(StreamSource(stream), how)
-    blocks: list[tuple[BlockId, bytes]] = []
-    while (sealed := sealer.next_chunk(memoryview(bytearray(sealed_size(how.shape.chunk_size))))) is not None:
-        chunk, _, pages = sealed
-        blocks += [(chunk.id, bytes(chunk.data)), *((page.id, bytes(page.block)) for page in pages)]
+    blocks = list(sealed_blocks(sealer, batch))
     file = sealer.finish()
     return file, [*blocks, *((page.id, bytes(page.block)) for page in file.pages)]
 
@@ -77,3 +75,10 @@ def test_the_root_says_what_the_file_is() -> None:
     root = parse_root(unseal(file.cap.key, Label.SEAL_PAGE, blocks[-1][1]), SMALL)
     assert (root.name, root.media_type, root.size, root.mtime_ns) == ("picture", "image/png", 9008, 1_000_000_000)
     assert root.digest == file.digest
+
+
+@pytest.mark.parametrize("size", SIZES)
+@pytest.mark.parametrize("batch", [2, 3])
+def test_blocks_do_not_depend_on_how_many_are_sealed_together(size: int, batch: int) -> None:
+    alone, together = (seal(io.BytesIO(noise(size)), options(), count) for count in (1, batch))
+    assert together[0].cap == alone[0].cap and sorted(together[1]) == sorted(alone[1])

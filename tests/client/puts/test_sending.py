@@ -7,14 +7,14 @@ import pytest
 from capsa.client.puts.sending import FILES_TOGETHER, in_batches
 from capsa.core.pages import INLINE_SIZE_MAX
 from capsa.core.sealing import sealed_size
-from capsa.net.memory import SIZE_MAX
 
+SIZE_MAX = 2 * 1024 * 1024
 ROOT_SIZE = 200
 """About how many bytes a root page has beside the file that lies in it."""
 
 
 @pytest.mark.parametrize("size", [0, 100, 8_000, 16_384, 40_000, INLINE_SIZE_MAX])
-def test_small_files_of_one_go_fit_into_a_message_for_which_memory_is_kept(size: int) -> None:
+def test_small_files_of_one_go_fit_into_a_message_of_two_megabytes(size: int) -> None:
     sizes = [size] * 1000
     found = list(in_batches(sizes, INLINE_SIZE_MAX))
     assert [index for batch in found for index in range(1000)[batch]] == list(range(1000)), "each once, in order"

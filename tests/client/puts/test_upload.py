@@ -20,6 +20,7 @@ from capsa.errors import NotFoundError
 from capsa.net.base import Transport
 from capsa.net.rpc import Answer, Reply
 from capsa.net.session import Session
+from capsa.node import putting
 from tests.node.liar import lying
 from tests.node.network import Client, Network, job_of, live, noise, until, write
 from tests.node.wires import Meter
@@ -37,15 +38,15 @@ async def interrupted(client: Client, path: Path, key: str, *, after: int) -> No
         nonlocal sealed
         sealed += size
         if sealed >= after:
-            putting.cancel()
+            task.cancel()
 
     async def put() -> None:
         async for _ in client.files.put([job_of(path, key)], progress=count):
             pass
 
-    putting = asyncio.create_task(put())
-    await asyncio.wait([putting])
-    assert putting.cancelled()
+    task = asyncio.create_task(put())
+    await asyncio.wait([task])
+    assert task.cancelled()
 
 
 class Counting:
@@ -150,3 +151,27 @@ async def test_only_what_the_home_lacks_is_sent_to_it(tmp_path: Path, monkeypatc
         assert len(new) < stored.new_bytes < len(new) + 64 * 1024
         assert sum(sent) < len(new) + 128 * 1024
         assert await ann.get(stored, tmp_path / "out") == old + new + end
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("batch", [1, 2, 3])
+async def test_holders_get_batches_of_the_size_that_the_home_asks_for(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, batch: int
+) -> None:
+    """The file has two claim parts, between which a batch may lie."""
+    monkeypatch.setattr(putting, "batch_at", lambda *_: batch)
+    batches: Counter[int] = Counter()
+    async with live(tmp_path, "ann", copies=1) as network:
+        bob = Counting(network, "bob")
+
+        def counting(session: Session, message: Message, payload: memoryview) -> Answer:
+            batches.update([len(message.ids)] if isinstance(message, Put) else [])
+            return bob(session, message, payload)
+
+        async with lying(network, "bob", counting):
+            await network.acquainted("ann", "bob")
+            async with network.client("ann", shape=THIN) as ann:
+                stored = await ann.put(write(tmp_path / "film.bin", noise(SIZE)), "film.bin")
+                assert await ann.get(stored, tmp_path / "out") == noise(SIZE)
+    assert stored.durable == 2 and set(bob.times.values()) == {1}
+    assert batches[batch] * batch > 1000

@@ -46,9 +46,9 @@ def run(home: Path, *arguments: str, stdin: bytes = b"", environment: Mapping[st
         with (
             mock.patch.dict(os.environ, {**ours, "CAPSA_PASSPHRASE": "", **(environment or {})}, clear=True),
             mock.patch.multiple(sys, stdin=given, stdout=out, stderr=err),
+            mock.patch.object(gc, "freeze"),  # this process goes on, and its garbage must be collected
         ):
             code = main(["--home", str(home), "--json", *arguments])
-    gc.unfreeze()  # a command has the collector leave out what it began with, since its process ends soon
     said, noted = (written.buffer.getvalue().decode() for written in (out, err))
     return Outcome(code, [json.loads(line) for line in said.splitlines()], noted, time.monotonic() - began)
 

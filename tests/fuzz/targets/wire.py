@@ -16,7 +16,7 @@ from capsa.core.frames import FrameReader, FrameWriter, Outgoing
 from capsa.core.gossip import Gossip
 from capsa.core.messages import PEER_MESSAGES, Message, Sync
 from capsa.core.publications import PUBLICATION_MESSAGES
-from capsa.core.records import PLAINTEXT_SIZE_MAX
+from capsa.core.records import PLAINTEXT_SIZE_MAX, NoiseSealer
 from capsa.core.relaying import RELAY_MESSAGES
 from capsa.core.rumours import PROBE_MESSAGES
 from capsa.core.secrets import SECRET_MESSAGES
@@ -24,6 +24,8 @@ from capsa.core.signing import encode_signed
 from capsa.core.trust import Roster
 from capsa.errors import ProtocolError
 from capsa.net.identity import Role
+from capsa.net.inbound import Inbound
+from capsa.net.memory import BulkMemory
 from capsa.net.noise import Handshake
 from capsa.testing.transports import pattern
 from tests.core.cast import seed
@@ -86,6 +88,24 @@ def _handshake_until(number: int) -> tuple[Handshake, bytes]:
 
 
 # --- frames and messages ---------------------------------------------------------------------------
+
+
+def _records(data: bytes) -> None:
+    """Before and after the switch to large records, nothing comes out but what was sealed."""
+    messages: list[bytes] = []
+    inbound = Inbound(seed("key"), FrameReader(lambda message: messages.append(bytes(message))), BulkMemory())
+    for at in range(len(data)):
+        inbound.room()[0] = data[at]
+        inbound.landed(1)
+    assert messages in ([], [b"x"], [b"x", b"x"])
+
+
+def _switching() -> list[bytes]:
+    sealer, out, frame = NoiseSealer(seed("key")), memoryview(bytearray(100)), memoryview(b"\1\0\0\1x")
+    at = sealer.seal_into(out, frame)
+    at += sealer.switch_into(out[at:])
+    at += sealer.seal_into(out[at:], frame)
+    return [bytes(out[:at])]
 
 
 def _frames(data: bytes) -> None:
@@ -211,6 +231,7 @@ def _announcement(data: bytes) -> None:
 TARGETS: Final = [
     Target("handshake payload", _handshake_payload, lambda: list(proofs()), 200),
     Target("handshake message", _handshake_message, _handshake_messages, 200),
+    Target("records", _records, _switching, 500),
     Target("frames", _frames, _streams, 2_000),
     Target("envelope of a message", _envelope, _envelopes, 2_000),
     Target("message between nodes", _messages(_BETWEEN_NODES), lambda: _one_of_each(_BETWEEN_NODES), 4_000),

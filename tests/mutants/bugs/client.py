@@ -22,10 +22,10 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/puts/sealer.py",
             """
-        count = self._source.read_into(self._plain)
+            plain = buffer[: self._source.read_into(buffer)]
 """,
             """
-        count = self._source.read_into(self._plain[:-1])
+            plain = buffer[: self._source.read_into(buffer[:-1])]
 """,
         ),
     ),
@@ -35,10 +35,10 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/gets/reading.py",
             """
-            low, high = max(start - offset, 0), min(stop - offset, entry.length)
+                low, high = max(start - offset, 0), min(stop - offset, entry.length)
 """,
             """
-            low, high = max(start - offset, 0), min(stop - offset + 1, entry.length)
+                low, high = max(start - offset, 0), min(stop - offset + 1, entry.length)
 """,
         ),
         needs=a_range_of_chunks,

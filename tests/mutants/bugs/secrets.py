@@ -51,11 +51,11 @@ SECRETS: Final[tuple[Mutant, ...]] = (
         Edit(
             "core/records.py",
             """
-        self._seal(count.to_bytes(12, "big"), plaintext, None, out[LENGTH_SIZE:end])
+        self._seal(count.to_bytes(12, "big"), plaintext, None, out[start:end])
         self.count = count + 1
 """,
             """
-        self._seal(count.to_bytes(12, "big"), plaintext, None, out[LENGTH_SIZE:end])
+        self._seal(count.to_bytes(12, "big"), plaintext, None, out[start:end])
 """,
         ),
     ),
@@ -78,7 +78,7 @@ SECRETS: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/puts/sealer.py",
             """
-        self._plain[count:padded] = bytes(padded - count)
+            plain[count:padded] = bytes(padded - count)
 """,
             "\n",
         ),

@@ -13,6 +13,8 @@ from pathlib import Path
 import pytest
 
 from capsa.testing.swarm.campaign import run_seeds
+from capsa.testing.swarm.life import live
+from capsa.testing.swarm.plans import draw
 from capsa.testing.swarm.reports import format_account
 
 LIVES = 10
@@ -29,6 +31,13 @@ def test_every_invariant_holds_in_fresh_lives(part: int, fresh_seed: int) -> Non
         f"{format_account(account)}\n  PYTHONPATH=src .venv/bin/python -m capsa.testing.world --replay {account.seed}"
         for account in failed
     )
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", [772000047, 773000407], ids=["a copy is left", "none is left"])
+def test_every_invariant_holds_when_a_write_is_lost_and_another_holder_is_gone(seed: int) -> None:
+    account = live(draw(seed))
+    assert not account.invariant, account.found
 
 
 @pytest.mark.full

@@ -40,6 +40,21 @@ def test_a_node_that_dies_before_it_ends_its_announced_absence_is_not_replaced()
 
 
 @pytest.mark.full
+def test_a_computer_that_left_may_have_a_secret_that_it_made_itself() -> None:
+    acts = Act(1.0, Does.LEAVE, "dan", "dan", "", 0), Act(80.0, Does.ROTATE, "dan", "dan", "", 0)
+    account = WORKLOADS[MEMBERS].live(MembersPlan(1, 2, ("ann", "ben", "cat", "dan"), acts))
+    assert not account.invariant, account.found
+
+
+@pytest.mark.full
+def test_a_founder_who_was_invited_again_does_not_go_with_the_inviter() -> None:
+    invite = Act(1.0, Does.INVITE_AGAIN, "ben", "ann", "new1", 0)
+    acts = invite, Act(30.0, Does.REVOKE_WITH_INVITEES, "ann", "ben", "", 1)
+    account = WORKLOADS[MEMBERS].live(MembersPlan(1, 2, ("ann", "ben", "cat", "dan"), acts))
+    assert not account.invariant, account.found
+
+
+@pytest.mark.full
 def test_every_invariant_holds_in_fresh_lives(fresh_seed: int) -> None:
     seeds = range(fresh_seed, fresh_seed + LIVES)
     failed = [account for account in run_seeds(seeds, jobs=1, workload=MEMBERS) if account.invariant]

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from capsa.client.diskpaths import name_of
 from capsa.client.gets.finishing import SYNCS_AT_ONCE, Unfinished, finish_all
-from capsa.client.gets.part_file import PartFile, part_path
+from capsa.client.gets.part_file import PartFile, part_name
 from capsa.client.gets.target_tree import TargetTree
 from capsa.client.gets.unnamed import UnnamedFile, may_be_unnamed
 from capsa.core.ids import BlockId
@@ -140,7 +140,7 @@ def _prepare(tree: TargetTree, item: Item, index: int, files: dict[int, Unfinish
                 return tree.make_link(place, name_of(root.link_target), root.mtime_ns, overwrite=overwrite)
             return tree.make_folder(place, root.mode, root.mtime_ns)
         case Kept(place, block):
-            tree.drop_twin(place, part_path(Path(place.name), block).name)
+            tree.drop_twin(place, part_name(place.name, block))
             tree.touch(place)
             return False
 
@@ -158,7 +158,7 @@ def _write(tree: TargetTree, item: SmallFile) -> Unfinished:
 
 def _open(tree: TargetTree, item: SmallFile) -> Unfinished:
     folder = tree.open(item.place.folders, make=True)
-    left = os.access(part_path(item.path, item.block).name, os.F_OK, dir_fd=folder, follow_symlinks=False)
+    left = os.access(part_name(item.place.name, item.block), os.F_OK, dir_fd=folder, follow_symlinks=False)
     if not (item.overwrite or left) and may_be_unnamed(folder):
         return UnnamedFile(item.path, folder)
     part = PartFile(item.path, item.block, overwrite=item.overwrite, folder=folder)

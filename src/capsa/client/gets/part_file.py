@@ -29,12 +29,15 @@ _NOTHING_THERE: Final = {errno.ENOENT, errno.ENOTDIR, errno.ELOOP}
 _WITHOUT_HARD_LINKS: Final = {errno.EPERM, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS, errno.EMLINK}
 
 
+def part_name(target: str, root: BlockId, tag: str = "") -> str:
+    """Return the name of a part file: after that of its target, or after the root if that would be too long."""
+    name = f".{target}{tag}{PART_SUFFIX}"
+    return name if len(os.fsencode(name)) <= _NAME_SIZE_MAX else f".{to_base32(root[:10])}{tag}{PART_SUFFIX}"
+
+
 def part_path(target: Path, root: BlockId, tag: str = "") -> Path:
-    """Return the path of the part file of `target`, named after it, or after the root if that would be too long."""
-    name = f".{target.name}{tag}{PART_SUFFIX}"
-    if len(os.fsencode(name)) > _NAME_SIZE_MAX:
-        name = f".{to_base32(root[:10])}{tag}{PART_SUFFIX}"
-    return target.parent / name
+    """Return the path of the part file of `target`."""
+    return target.parent / part_name(target.name, root, tag)
 
 
 class PartFile(Unfinished):

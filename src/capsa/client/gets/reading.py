@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from functools import partial
 from pathlib import Path
@@ -26,6 +26,7 @@ from capsa.runtime import Lane, Workers, wait_uncancelled
 
 WINDOW = 16
 """Blocks that are requested at once."""
+_OPENED_TOGETHER = 6
 FLUSH_SIZE = 32 * 1024 * 1024
 """Plaintext bytes after which a growing part file is flushed."""
 
@@ -162,20 +163,24 @@ class Reader:
     ) -> None:
         window: deque[tuple[BlockRef, int, asyncio.Task[memoryview]]] = deque()
 
-        async def take_first() -> None:
-            entry, offset, task = window.popleft()
-            low, high = max(start - offset, 0), min(stop - offset, entry.length)
-            await self._workers.run(Lane.SEAL, sink.take, entry, await task, low, high)
-            progress(high - low)
+        async def take_next() -> None:
+            """Wait for the first block, and open it in one job with those behind it that have come."""
+            came: list[tuple[BlockRef, memoryview, slice]] = []
+            while window and len(came) < sink.together and (not came or window[0][2].done()):
+                entry, offset, task = window.popleft()
+                low, high = max(start - offset, 0), min(stop - offset, entry.length)
+                came.append((entry, await task, slice(low, high)))
+            await self._workers.run(Lane.SEAL, sink.take, came)
+            progress(sum(wanted.stop - wanted.start for _, _, wanted in came))
 
         async with aclosing(self._chunks(root, start, stop)) as chunks:
             async for entry, offset in chunks:
                 fetching = self._blocks.fetch(entry.id, entry.length)
                 window.append((entry, offset, group.create_task(fetching)))
                 if len(window) == WINDOW:
-                    await take_first()
+                    await take_next()
         while window:
-            await take_first()
+            await take_next()
 
     async def _chunks(self, root: Root, start: int, stop: int) -> AsyncGenerator[tuple[BlockRef, int], None]:
         """Yield the chunks that overlap a range, in order, and where each begins."""
@@ -227,14 +232,16 @@ class _Sink:
     """Opens chunks and writes them out. Its methods run on the lane, one after the other."""
 
     def __init__(self, out: Writable, root: Root, digest: blake3 | None) -> None:
+        self.together = _OPENED_TOGETHER if isinstance(out, PartFile) else 1
+        """Blocks in one job, which cannot be cancelled: a pipe may take long for each."""
         self._out = out
         self._root = root
         self._digest = digest
         self._buffer = memoryview(bytearray(padme(min(root.chunk_size, root.size)) if root.entries else 0))
 
-    def take(self, entry: BlockRef, block: memoryview, low: int, high: int) -> None:
-        plain = open_chunk(entry, block, self._buffer)[low:high]
-        self._write(plain)
+    def take(self, blocks: Sequence[tuple[BlockRef, memoryview, slice]]) -> None:
+        for entry, block, wanted in blocks:
+            self._write(open_chunk(entry, block, self._buffer)[wanted])
 
     def take_inline(self, start: int, stop: int) -> None:
         self._write(memoryview(self._root.inline)[start:stop])

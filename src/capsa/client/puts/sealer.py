@@ -1,7 +1,9 @@
-"""Cut a source into chunks, encrypt them, and compute the ids of the blocks. Synchronous; runs on the seal lane."""
+"""Cut a source into chunks, encrypt them, and compute the ids of the blocks. Synchronous; runs on lanes."""
 
 from __future__ import annotations
 
+from collections import deque
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from blake3 import blake3
@@ -42,6 +44,13 @@ class Block(Struct, frozen=True):
 
     id: BlockId
     data: memoryview
+
+
+class Chunk(Struct, frozen=True):
+    """Plain bytes of a file: the first `length` of `buffer`."""
+
+    buffer: memoryview
+    length: int
 
 
 class SealedFile(Struct, frozen=True):
@@ -127,41 +136,51 @@ def seal_small(source: Source, size: int, options: SealOptions) -> SealedFile:
 class FileSealer:
     """Encrypts one file, chunk by chunk, in constant memory.
 
-    Call `next_chunk` until it returns None; if the source is growing, `prove` until it returns false; then `finish`. A
-    file that fits into its root page has no chunks.
+    `read` chunks until `ended`, and `seal` them in the same order: each may have a thread of its own. If the source is
+    growing, call `prove` until it returns false; then `finish`. A file that fits into its root page has no chunks.
     """
 
     def __init__(self, source: Source, options: SealOptions) -> None:
         self._source = source
         self._options = options
-        self._plain = memoryview(bytearray(options.shape.chunk_size))
+        self._spare: deque[memoryview] = deque()
         self._digest = blake3()
         self._tree = TreeBuilder(options.secret, shape=options.shape)
         self._head = b""
         self._inline: bytes | None = None
-        self._ended = False
         self._second: SecondReading | None = None
+        self.ended = False
+        """Whether the source was read to its end."""
 
-    def next_chunk(self, buffer: memoryview) -> tuple[Block, int, list[SealedPage]] | None:
-        """Encrypt the next chunk into `buffer`; return it, its plain length, and completed pages; None at the end."""
-        if self._ended:
-            return None
-        count = self._source.read_into(self._plain)
-        self._ended = count < len(self._plain)
-        if not self._tree.size:
-            self._head = bytes(self._plain[: min(count, HEAD_SIZE)])
-            if self._ended and count <= self._options.shape.inline_max:
-                self._inline = bytes(self._plain[:count])
-                return None
-        if not count:
-            return None
-        self._digest.update(self._plain[:count])
-        padded = padme(count)
-        self._plain[count:padded] = bytes(padded - count)
-        data = buffer[: sealed_size(count)]
-        key = seal_into(data, self._options.secret, Label.SEAL_CHUNK, self._plain[:padded])
-        chunk = block_id(data)
-        return Block(chunk, data), count, self._tree.add(BlockRef(chunk, key, count))
+    def read(self, count: int) -> list[Chunk]:
+        """Return the next `count` chunks; fewer, or none, at the end."""
+        chunks: list[Chunk] = []
+        while len(chunks) < count and not self.ended:
+            buffer = self._spare.pop() if self._spare else memoryview(bytearray(self._options.shape.chunk_size))
+            plain = buffer[: self._source.read_into(buffer)]
+            self.ended = len(plain) < len(buffer)
+            if not self._head:
+                self._head = bytes(plain[:HEAD_SIZE])
+                if self.ended and len(plain) <= self._options.shape.inline_max:
+                    self._inline = bytes(plain)
+                    break
+            if plain:
+                self._digest.update(plain)
+                chunks.append(Chunk(buffer, len(plain)))
+        return chunks
+
+    def seal(self, chunks: Sequence[Chunk], buffers: Sequence[bytearray]) -> tuple[list[Block], list[SealedPage]]:
+        """Encrypt each chunk into a buffer, and take its memory back; return the blocks, and completed pages."""
+        blocks, pages = [], []
+        for chunk, buffer in zip(chunks, buffers, strict=True):
+            plain, count, padded = chunk.buffer, chunk.length, padme(chunk.length)
+            plain[count:padded] = bytes(padded - count)
+            data = memoryview(buffer)[: sealed_size(count)]
+            key = seal_into(data, self._options.secret, Label.SEAL_CHUNK, plain[:padded])
+            self._spare.append(plain)
+            blocks.append(Block(block_id(data), data))
+            pages += self._tree.add(BlockRef(blocks[-1].id, key, count))
+        return blocks, pages
 
     def prove(self) -> bool:
         """Read a growing file again, to ensure that all bytes were there at once; return whether there is more to read.

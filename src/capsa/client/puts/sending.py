@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from functools import partial
 from typing import Final, ParamSpec, TypeAlias, TypeGuard, TypeVar
 
 from msgspec import Struct
@@ -13,22 +14,23 @@ from capsa.client.catalog import UNPLACED
 from capsa.client.link import HomeLink
 from capsa.client.puts.jobs import Job, Keeping, Progress, PutOptions, Stored
 from capsa.client.puts.journal import Journal, Opening
-from capsa.client.puts.sealer import Block, FileSealer, SealedFile, SealOptions, seal_small
+from capsa.client.puts.sealer import Block, Chunk, FileSealer, SealedFile, SealOptions, seal_small
 from capsa.client.puts.sources import Source
 from capsa.client.puts.upload import BUFFERS, Buffers, Signer, Upload, keep_small
+from capsa.core.batching import MEASURED_SECONDS, batch_at
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import ClaimItem
 from capsa.core.names import last_part
 from capsa.core.pages import Shape
+from capsa.core.rates import RecentRate
 from capsa.core.sealing import sealed_size
 from capsa.errors import CapsaError, NoSpaceError, leading
-from capsa.net.memory import SIZE_MAX
 from capsa.runtime import Clock, Lane, Workers
 
 FILES_TOGETHER: Final = 256
 """Files that are opened and, if small, encrypted in one job."""
-SIZE_TOGETHER: Final = SIZE_MAX * 7 // 8
-"""Their bytes: once encrypted, they fit into a message whose memory nodes reuse."""
+SIZE_TOGETHER: Final = 1792 * 1024
+"""Their bytes: once encrypted, they fit into 2 MiB. Larger messages would take long to be passed on."""
 SENT_AT_ONCE: Final = 3
 """Batches under way at once."""
 
@@ -107,6 +109,8 @@ class Sender:
         self._journal = journal
         self._shape = shape
         self._buffers = Buffers(BUFFERS, sealed_size(shape.chunk_size))
+        self._per_message = 1
+        """Blocks in a message at the end of the last file: the next one begins with as many."""
 
     async def send(
         self, jobs: Sequence[tuple[Job, Keeping]], options: PutOptions, progress: Progress
@@ -209,21 +213,9 @@ class Sender:
                 retain_until=task.keeping.retain_until,
                 wait=options.wait,
                 ask_first=task.opening.job.repeatable,
+                per_message=self._per_message,
             ) as upload:
-                while True:
-                    buffer = await self._buffers.take()
-                    try:
-                        sealed = await self._sealing(sealer.next_chunk, memoryview(buffer))
-                    except BaseException:
-                        self._buffers.drop()
-                        raise
-                    if sealed is None:
-                        self._buffers.give(buffer)
-                        break
-                    chunk, length, pages = sealed
-                    upload.add(chunk, lent=(self._buffers, buffer))
-                    upload.add_pages(pages)
-                    progress(length)
+                await self._send_chunks(sealer, upload, progress, stream=not task.opening.job.repeatable)
                 while opened.source.growing and await self._sealing(sealer.prove):
                     pass
                 file = await self._sealing(sealer.finish)
@@ -231,10 +223,41 @@ class Sender:
                 item = upload.last_item()
         finally:
             opened.source.close()
+        self._per_message = upload.per_message
         return Draft(
             *(task.opening.job.key, task.keeping, replace(file, pages=()), item),
             *(upload.blocks, upload.new_bytes, upload.durable, upload.parts),
         )
+
+    async def _send_chunks(self, sealer: FileSealer, upload: Upload, progress: Progress, *, stream: bool) -> None:
+        """Encrypt and send each batch of chunks while the next one is read, so that two cores share the work.
+
+        The chunks of a slow `stream` do not wait for each other.
+        """
+        rate, now = RecentRate(MEASURED_SECONDS), asyncio.get_running_loop().time
+
+        def together() -> int:
+            return min(upload.per_message, batch_at(rate.at(now()))) if stream else upload.per_message
+
+        async def send(chunks: Sequence[Chunk]) -> None:
+            buffers = await self._buffers.take(len(chunks))
+            try:
+                blocks, pages = await self._workers.run(Lane.CIPHER, sealer.seal, chunks, buffers)
+            except BaseException:
+                self._buffers.give(buffers, reusable=False)
+                raise
+            upload.add(blocks, partial(self._buffers.give, buffers))
+            upload.add_pages(pages)
+            progress(sum(chunk.length for chunk in chunks))
+
+        sending: asyncio.Task[None] | None = None
+        while not sealer.ended and (chunks := await self._sealing(sealer.read, together())):
+            rate.note(sum(chunk.length for chunk in chunks), now())
+            if sending is not None:
+                await sending
+            sending = upload.start(send(chunks))
+        if sending is not None:
+            await sending
 
     async def _sealing(self, fn: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a job for one file; an error fails only that file."""

@@ -6,23 +6,26 @@ The number of buffers limits memory: a block is encrypted into one of `BUFFERS`,
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence, Sized
 from contextlib import suppress
 from types import TracebackType
 
 from capsa.client.link import HomeLink
 from capsa.client.puts.sealer import Block
+from capsa.core.batching import BATCH_MAX
 from capsa.core.claims import PART_BLOCKS_MAX, RELEASE_CLAIMS_MAX, ClaimItem, make_part, make_release
 from capsa.core.commands import Commit, Committed, Done, EndClaims, Keep, Kept, Offer, PutsStale, StalePuts, Wanted
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.keys import SigningKey
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
-from capsa.core.packing import batched
+from capsa.core.packing import BlockBatch, batched, pack
 from capsa.core.tree import SealedPage
 from capsa.errors import CapsaError, leading
+from capsa.net.rpc import RequestLimiter
 
-BUFFERS = 16
+BUFFERS = 6 * BATCH_MAX
 """Chunks under way, of all files together."""
+_IDLE_BUFFERS = 3 * BATCH_MAX
 
 
 class Buffers:
@@ -31,21 +34,24 @@ class Buffers:
     def __init__(self, count: int, size: int) -> None:
         """Allow `count` buffers of `size` bytes, made when first needed."""
         self._size = size
-        self._free: asyncio.Queue[bytearray | None] = asyncio.Queue()
-        for _ in range(count):
-            self._free.put_nowait(None)
+        self._room = RequestLimiter(count, count)
+        self._free: list[bytearray] = []
+        self._lent = 0
 
-    async def take(self) -> bytearray:
-        """Return a free buffer, once there is one."""
-        return await self._free.get() or bytearray(self._size)
+    async def take(self, count: int) -> list[bytearray]:
+        """Return so many buffers, once all of them are free; `give` must follow."""
+        await self._room.enter(count)
+        self._lent += count
+        return [self._free.pop() if self._free else bytearray(self._size) for _ in range(count)]
 
-    def give(self, buffer: bytearray) -> None:
-        """Make a buffer available again."""
-        self._free.put_nowait(buffer)
-
-    def drop(self) -> None:
-        """Replace a buffer that may still be in use."""
-        self._free.put_nowait(None)
+    def give(self, buffers: Sequence[bytearray], reusable: bool) -> None:
+        """Give back what one `take` returned. Those that may still be in use are not `reusable`."""
+        if reusable:
+            self._free += buffers
+        self._room.leave(len(buffers))
+        self._lent -= len(buffers)
+        if not self._lent:  # the source is the slower one, and may pause for long
+            del self._free[_IDLE_BUFFERS:]
 
 
 class Signer:
@@ -107,6 +113,7 @@ class Upload:
         wait: bool = True,
         ask_first: bool = False,
         part_blocks: int = PART_BLOCKS_MAX,
+        per_message: int = 1,
     ) -> None:
         self._link = link
         self._signer = signer
@@ -122,6 +129,8 @@ class Upload:
         self._ask_first = ask_first
         self._seems_stored = True
         """Whether the home probably has the next block, too, so that asking is cheaper than sending."""
+        self.per_message = per_message
+        """How many blocks the home wants in one message, as it said last."""
         self.parts = 0
         """Parts signed so far."""
         self.blocks = 0
@@ -141,20 +150,27 @@ class Upload:
         except BaseExceptionGroup as group:
             raise leading(group) from None
 
-    def add(self, block: Block, lent: tuple[Buffers, bytearray] | None = None) -> None:
-        """Send a block. A buffer that is `lent` with it is given back when the home has the block."""
-        if len(self._ids) == self._part_blocks:
-            self._tasks.create_task(self._claim_part(self._take_item(), self._under_way))
-            self._under_way = []
-        self.blocks += 1
-        self._ids.append(block.id)
-        self._sizes.append(len(block.data))
-        self._under_way.append(self._tasks.create_task(self._send(block, lent)))
+    def start(self, adding: Coroutine[None, None, None]) -> asyncio.Task[None]:
+        """Run something that adds blocks as a task of this context: it is cancelled as soon as anything fails."""
+        return self._tasks.create_task(adding)
+
+    def add(self, blocks: Sequence[Block], ended: Callable[[bool], None] = lambda reusable: None) -> None:
+        """Send blocks together. However that ends, `ended` is called, with whether their memory is reusable."""
+        sending = self._tasks.create_task(self._send(blocks))
+        sending.add_done_callback(lambda task: ended(not task.cancelled() and task.exception() is None))
+        for block in blocks:
+            if len(self._ids) == self._part_blocks:
+                self._tasks.create_task(self._claim_part(self._take_item(), self._under_way))
+                self._under_way = []
+            self.blocks += 1
+            self._ids.append(block.id)
+            self._sizes.append(len(block.data))
+            self._under_way.append(sending)
 
     def add_pages(self, pages: Sequence[SealedPage]) -> None:
         """Send sealed pages."""
         for page in pages:
-            self.add(Block(page.id, memoryview(page.block)))
+            self.add([Block(page.id, memoryview(page.block))])
 
     def last_item(self) -> ClaimItem:
         """Return the blocks that no part claims yet, to be claimed with those of others after the context."""
@@ -165,29 +181,20 @@ class Upload:
         self._ids, self._sizes = [], []
         return item
 
-    async def _send(self, block: Block, lent: tuple[Buffers, bytearray] | None) -> None:
-        try:
-            if not (self._ask_first and self._seems_stored) or await self._is_wanted(block):
-                await self._keep(block)
-        except BaseException:
-            if lent is not None:
-                lent[0].drop()
-            raise
-        if lent is not None:
-            buffers, buffer = lent
-            buffers.give(buffer)
+    async def _send(self, blocks: Sequence[Block]) -> None:
+        if self._ask_first and self._seems_stored:
+            wanted = await self._link.ask(Offer(self._claim, tuple(block.id for block in blocks)), Wanted)
+            blocks = [blocks[index] for index in wanted.indexes]
+            self._learn(blocks, wanted.batch)
+        for batch in _in_messages(blocks, self.per_message):
+            ids, sizes, payload = pack(batch)
+            kept = await self._link.ask(Keep(self._claim, self._copies, ids, sizes, self._wait), Kept, payload)
+            self.new_bytes += sum(sizes[index] for index in kept.new)
+            self._learn(kept.new, kept.batch)
 
-    async def _is_wanted(self, block: Block) -> bool:
-        wanted = bool((await self._link.ask(Offer(self._claim, (block.id,)), Wanted)).indexes)
-        self._seems_stored = not wanted
-        return wanted
-
-    async def _keep(self, block: Block) -> None:
-        keep = Keep(self._claim, self._copies, (block.id,), (len(block.data),), self._wait)
-        kept = await self._link.ask(keep, Kept, (block.data,))
-        self._seems_stored = not kept.new
-        if kept.new:
-            self.new_bytes += len(block.data)
+    def _learn(self, new: Sized, batch: int) -> None:
+        self._seems_stored = not len(new)
+        self.per_message = max(1, min(batch, BATCH_MAX))
 
     async def _claim_part(self, item: ClaimItem, sends: Sequence[asyncio.Task[None]]) -> None:
         number = self.parts
@@ -205,9 +212,13 @@ async def keep_small(
     Without `spread` they stay at home for now. With `record`, for catalog pages, they are stored on a full disk, too.
     """
     new: set[BlockId] = set()
-    for batch in batched(blocks, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=lambda block: len(block.data)):
-        ids, sizes = tuple(block.id for block in batch), tuple(len(block.data) for block in batch)
-        keep = Keep(claim, copies, ids, sizes, spread, record)
-        kept = await link.ask(keep, Kept, [block.data for block in batch])
-        new.update(batch[index].id for index in kept.new)
+    for batch in _in_messages(blocks, LIST_MAX):
+        ids, sizes, payload = pack(batch)
+        kept = await link.ask(Keep(claim, copies, ids, sizes, spread, record), Kept, payload)
+        new.update(ids[index] for index in kept.new)
     return new
+
+
+def _in_messages(blocks: Iterable[Block], count_max: int) -> Iterator[BlockBatch]:
+    pairs = ((block.id, block.data) for block in blocks)
+    return batched(pairs, count_max, size_max=PAYLOAD_SIZE_MAX, size=lambda pair: len(pair[1]))

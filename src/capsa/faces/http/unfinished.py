@@ -16,7 +16,7 @@ from capsa.errors import BusyError, CapsaError, ChangedError, NotFoundError, Usa
 from capsa.runtime import Entropy, TaskOwner
 
 UPLOADS_MAX: Final = 16
-"""Uploads at once. Each has a thread, and memory for the bytes that are on their way to the disk."""
+"""Uploads at once. Each has two threads, and memory for the bytes that are on their way to the disk."""
 OUTCOMES_MAX: Final = 1000
 """Uploads that ended and can still be asked for."""
 TOGETHER_MAX: Final = 3

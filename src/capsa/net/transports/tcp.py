@@ -27,6 +27,8 @@ _UNSENT_MAX: Final = 256 * 1024
 """Bytes queued in the kernel for a slow line: small messages can overtake bulk data only before that queue."""
 _UNSENT_SLOW: Final = 32 * 1024
 """The same while the line is slow."""
+_UNSENT_FAST: Final = 2 * 1024 * 1024
+"""The same while writes are large, as on a fast line: asyncio copies what the kernel does not take at once."""
 _SLOW_SECONDS: Final = 0.25
 """A line is slow if the longer queue would take more than this to leave, at the rate at which the last write did."""
 _WHERE_KNOWN: Final = (
@@ -75,14 +77,23 @@ def _set_where_known(connection: socket.socket, name: str, value: int) -> None:
 
 
 class TcpConnection(StreamConnection):
-    """Keeps less in the kernel's queue while the line is slow."""
+    """Keeps less in the kernel's queue while the line is slow, and more while it is fast."""
 
     def __init__(self, receiver: Receiver, describe: Describe) -> None:
         super().__init__(receiver, describe, _prepare)
         self._loop = asyncio.get_running_loop()
         self._paused_at = 0.0
         self._waiting = 0
+        self._fast_until = 0.0
         self._unsent_max = _UNSENT_MAX
+
+    def write(self, data: memoryview) -> bool:
+        if len(data) > 2 * _UNSENT_MAX:
+            self._fast_until = self._loop.time() + _SLOW_SECONDS
+            self._limit_unsent(_UNSENT_FAST)
+        elif self._unsent_max == _UNSENT_FAST and self._loop.time() > self._fast_until:
+            self._limit_unsent(_UNSENT_MAX)
+        return super().write(data)
 
     def pause_writing(self) -> None:
         self._paused_at, self._waiting = self._loop.time(), self._transport.get_write_buffer_size()
@@ -90,12 +101,17 @@ class TcpConnection(StreamConnection):
 
     def resume_writing(self) -> None:
         took = self._loop.time() - self._paused_at
-        unsent_max = _UNSENT_SLOW if took * _UNSENT_MAX > _SLOW_SECONDS * self._waiting else _UNSENT_MAX
-        if unsent_max != self._unsent_max:
+        if took * _UNSENT_MAX > _SLOW_SECONDS * self._waiting:
+            self._limit_unsent(_UNSENT_SLOW)
+        elif self._unsent_max == _UNSENT_SLOW:
+            self._limit_unsent(_UNSENT_MAX)
+        super().resume_writing()
+
+    def _limit_unsent(self, unsent_max: int) -> None:
+        if unsent_max != self._unsent_max and not self._ended:
             self._unsent_max = unsent_max
             with suppress(OSError):  # the connection has just ended
                 _set_where_known(self._transport.get_extra_info("socket"), "TCP_NOTSENT_LOWAT", unsent_max)
-        super().resume_writing()
 
 
 class TcpTransport:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from capsa.core.ids import BlockId
 from capsa.testing.swarm.cluster import HEALED, Cluster
+from capsa.testing.swarm.platters import cached_records
 from capsa.testing.swarm.sometimes import Reached, Sometimes
 from capsa.testing.swarm.violations import Invariant, violated
 
@@ -25,8 +26,12 @@ async def check_repair(cluster: Cluster, reached: Reached) -> None:
         if copies > 1:  # else it is lost with its home, as its owner chose
             wanted[block] = max(copies, wanted.get(block, 0))
     left = [name for name in cluster.homes if name != cluster.plan.leaves]
+    for record in _only_in_caches(cluster, left):  # all its holders fail at once: no copy is left to repair from
+        wanted.pop(BlockId(record), None)
     takers = [name for name in left if name not in cluster.plan.bare]
     for name in left:
+        if name in cluster.unsure:  # scrubbing bypasses a real cache, but the simulated one would hide lost writes
+            cluster.host(name).disk.drop_caches()
         cluster.circle.change(name, timing=_AFTER)
         cluster.start(name)
     await cluster.circle.met(*left)
@@ -38,6 +43,12 @@ async def check_repair(cluster: Cluster, reached: Reached) -> None:
     reached.note(Sometimes.REPAIRED)
     for name in left:
         await cluster.host(name).stop()
+
+
+def _only_in_caches(cluster: Cluster, left: list[str]) -> set[bytes]:
+    """Return the records that some of these nodes can read, though none of their disks has really written them."""
+    cached = set[bytes]().union(*(cached_records(cluster.host(name)) for name in left if name in cluster.unsure))
+    return cached.difference(*(cluster.platters.records(cluster.host(name)) for name in left))
 
 
 def _missing(cluster: Cluster, wanted: dict[BlockId, int], left: list[str], takers: list[str]) -> str:

@@ -69,6 +69,17 @@ class Platters:
         return [host.name for host in hosts if record in self.records(host)]
 
 
+def cached_records(host: Host) -> set[bytes]:
+    """Return the ids of the intact blocks and claim parts that a host reads, also if their writes were lost."""
+    ids = set[bytes]()
+    for name, data in host.disk.contents().items():
+        if name.startswith(_SEGMENTS):
+            content = Content()
+            content.mutable().extend(data)
+            _read_on(_Segment(0, ids=ids), content)
+    return ids
+
+
 def record_at(disk: SimDisk, name: str, offset: int) -> FoundRecord | None:
     """Return the record of a segment file that includes a byte, if any does."""
     files = disk.platter.synced

@@ -78,6 +78,9 @@ class SimFile:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         self._disk.change(self._name, Write(self._file, size, b""))
 
+    def read_once(self, offset: int, size: int) -> bytes:
+        return self.read(offset, size)
+
     def forget(self, start: int, stop: int) -> None:
         """Do nothing: `SimDisk.drop_caches` empties the whole cache."""
 

@@ -49,7 +49,8 @@ class Commands:
 
         async def work(connection: HomeConnection) -> None:
             await rotate(connection)
-            cast.secrets.append(NewSecret(await newest_secret(connection), revoked))
+            if cast.device(home) not in revoked:  # else the secret is its own, not the network's
+                cast.secrets.append(NewSecret(await newest_secret(connection), revoked))
 
         return await self._run(home, work)
 

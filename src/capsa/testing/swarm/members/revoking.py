@@ -96,7 +96,8 @@ class Revoking:
 
     def _invited_by(self, subject: OwnerId) -> set[OwnerId]:
         """Return an owner with those who have nobody else to thank for being here."""
-        fallen, inviters = {subject}, self._cast.inviters
+        fallen, inviters = {subject}, dict(self._cast.inviters)
+        inviters.pop(self._cast.leader, None)  # the founder needs no invite, but may have got one
         while more := {owner for owner, by in inviters.items() if by and by <= fallen} - fallen:
             fallen |= more
         return fallen

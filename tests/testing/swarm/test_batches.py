@@ -1,0 +1,29 @@
+"""Whole lives have batches of every size."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsa.core.commands import Keep
+from capsa.core.messages import Message
+from capsa.core.sealing import sealed_size
+from capsa.testing.swarm.life import live
+from capsa.testing.swarm.plans import draw
+from capsa.testing.swarm.promises import Promises
+from capsa.testing.world.members import SHAPE
+
+
+@pytest.mark.full
+def test_every_invariant_holds_with_batches_of_every_size(monkeypatch: pytest.MonkeyPatch) -> None:
+    asked, batches = Promises.asked, set[int]()
+
+    def counting(promises: Promises, home: str, message: Message) -> None:
+        if isinstance(message, Keep) and message.spread and set(message.sizes) == {sealed_size(SHAPE.chunk_size)}:
+            batches.add(len(message.ids))
+        asked(promises, home, message)
+
+    monkeypatch.setattr(Promises, "asked", counting)
+    for seed in range(6):
+        account = live(draw(seed))
+        assert not account.invariant, account.found
+    assert batches == {1, 2, 3}
