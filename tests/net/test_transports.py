@@ -167,3 +167,22 @@ def test_whether_this_computer_has_an_address() -> None:
     """192.0.2.0/24 is for documentation (RFC 5737); what is no IP address may be here."""
     here = {url: has_host(url) for url in ("tcp://127.0.0.1:1", "ws://192.0.2.1:80", "sim://ann:1", "relay://a/b", "")}
     assert here == dict.fromkeys(here, True) | {"ws://192.0.2.1:80": False}
+
+
+@pytest.mark.parametrize("turns", range(5))
+async def test_a_connection_that_comes_while_its_listener_closes_is_handed_over_or_refused(turns: int) -> None:
+    made: list[Recorder] = []
+
+    def accept() -> Recorder:
+        made.append(Recorder())
+        return made[-1]
+
+    listener = await TcpTransport().listen("tcp://127.0.0.1:0", accept)
+    with socket.create_connection(parse_address(listener.address)):
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        await listener.close()
+    await asyncio.gather(*(asyncio.all_tasks() - {asyncio.current_task()}))
+    for receiver in made:
+        assert receiver.connection.remote
+        await receiver.end()

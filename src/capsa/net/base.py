@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import AsyncExitStack
 from typing import Protocol
 
 from capsa.runtime import TaskOwner
@@ -129,8 +130,9 @@ class Server(TaskOwner):
             await super().run()
         finally:
             self._running.clear()
-            for listener in self._listeners:
-                await listener.close()
+            async with AsyncExitStack() as closing:  # all of them, even if it is cancelled again
+                for listener in reversed(self._listeners):
+                    closing.push_async_callback(listener.close)
 
     async def _listen(self, transport: Transport, address: str, accept: ReceiverFactory) -> Listener:
         """Listen at an address, once `run` runs, until that ends or the listener is closed."""

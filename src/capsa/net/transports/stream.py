@@ -126,6 +126,13 @@ class StreamListener:
         self.address = address
 
     async def close(self) -> None:
-        if self._server.is_serving():
+        if not self._server.is_serving():
+            return
+        for listening in self._server.sockets:
+            asyncio.get_running_loop().remove_reader(listening.fileno())
+        try:
+            # asyncio sets a connection up one turn after accepting it, and leaks it if the server is closed by then.
+            await asyncio.sleep(0)
+        finally:
             self._server.close()
             self._on_close()
