@@ -59,6 +59,7 @@ class Scene:
         self.away: list[NodeId] = []
         self.members: Container[OwnerId] = {PART.owner}
         self.has_room = True
+        self.foreign: set[str] = set()
 
     async def call(self, message: Message, *, timeout: float) -> Any:
         if isinstance(message, Inventory):
@@ -88,7 +89,9 @@ class Scene:
         """Run a node's refiller for a while."""
         parts: dict[str, Any] = {
             "members": SimpleNamespace(
-                others=lambda: self.others, roster=SimpleNamespace(is_member=lambda owner: owner in self.members)
+                others=lambda: self.others,
+                roster=SimpleNamespace(is_member=lambda owner: owner in self.members),
+                chain=SimpleNamespace(foreign=self.foreign),
             ),
             "links": SimpleNamespace(
                 session=self.session, within_reach=self.there, reachable=lambda: set(self.there())
@@ -97,6 +100,7 @@ class Scene:
             "fetcher": SimpleNamespace(fetch_remote=self.fetch),
             "evicted": (),
             "fetching": lambda owner, size: nullcontext(enter_result=self.has_room),
+            "taking": lambda part: nullcontext(enter_result=()),
         }
         stage = self.stage
         refiller = Refiller(stage.config, store=store, guests=store, state=stage.state, workers=stage.workers, **parts)
@@ -269,6 +273,19 @@ def test_after_a_recovery_that_may_have_lost_claims_others_are_asked_once() -> N
             store = Forgetful(scene.stage, recovered=int(recovered))
             await scene.put(store)
             await scene.live(store, 20 * HOUR)
+            assert scene.asked == asked
+
+    run(main())
+
+
+def test_others_are_asked_once_after_each_head_of_another_copy_of_the_home() -> None:
+    async def main() -> None:
+        scene = Scene()
+        store = Forgetful(scene.stage)
+        await scene.put(store)
+        for head, asked in (("01", 1), ("01", 1), ("02", 2)):
+            scene.foreign.add(head)
+            await scene.live(store, HOUR)
             assert scene.asked == asked
 
     run(main())

@@ -9,6 +9,7 @@ from capsa.node.collection import Collector
 from capsa.node.copying import Copying
 from capsa.node.mending import BlockRepairer
 from capsa.node.peers import Peers
+from capsa.node.reclaiming import Reclaimer
 from capsa.node.refill import Refiller
 from capsa.node.scrubbing import Scrubber
 from capsa.node.settings import NodeConfig
@@ -51,6 +52,14 @@ class Care:
             config, store=store, fetcher=fetcher, wanted=wanted, mended=guests.measure
         )
         self.scrubber = Scrubber(config, store=guests, state=state, workers=workers, clock=clock, found=mender.wake)
+        reclaimer = Reclaimer(
+            config,
+            storage=storage,
+            peers=peers,
+            placement=copying.placement,
+            shortages=copying.shortages,
+            workers=workers,
+        )
         self._refiller = Refiller(
             config,
             store=store,
@@ -62,6 +71,7 @@ class Care:
             fetcher=fetcher,
             evicted=copying.moving.evicted,
             fetching=copying.limits.fetching,
+            taking=reclaimer.taking,
             workers=workers,
         )
 

@@ -98,7 +98,7 @@ class Copying:
             workers=workers,
         )
         self.releases = PendingReleases(config, storage=storage, peers=peers, workers=workers)
-        shortages = Shortages(
+        self.shortages = shortages = Shortages(
             config,
             storage=storage,
             peers=peers,

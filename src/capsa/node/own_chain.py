@@ -18,6 +18,7 @@ from capsa.node.state import State
 from capsa.runtime import Lane, Workers
 
 _CHAIN: Final = "chain"
+_FOREIGN: Final = "foreign head "
 _SIZE_MAX: Final = 1024 * 1024
 _log = logging.getLogger(__name__)
 
@@ -30,10 +31,13 @@ class ChainKeeper:
         self._state = state
         self._workers = workers
         self.own = OwnChain(config.node)
+        self.foreign = set[str]()
+        """The digests, in hexadecimal, of the heads that other copies of this home signed."""
         self.changing = asyncio.Lock()
 
     def recall(self, heads: Iterable[Head]) -> None:
         """Recall the chain, or begin with the node's own, of which these heads are known. Runs on the disk lane."""
+        self.foreign = set(self._state.values_under(_FOREIGN))
         kept = self._state.value(_CHAIN)
         if kept is not None:
             try:
@@ -56,7 +60,9 @@ class ChainKeeper:
         if not mine:
             return
         async with self.changing:
-            self.own = self.own.hear(await self._workers.run(Lane.DISK, self._foreign, mine))
+            foreign = await self._workers.run(Lane.DISK, self._foreign, mine)
+            self.own = self.own.hear(foreign)
+            self.foreign |= {head.digest.hex() for head in foreign if head.sequence > self.own.since}
             try:
                 await self._workers.run(Lane.DISK, self._save, self.own)
             except (NoSpaceError, DiskError) as error:  # it is kept with the next head
@@ -86,7 +92,8 @@ class ChainKeeper:
             self.own = after
 
     def _save(self, own: OwnChain) -> None:
-        self._state.set_value(_CHAIN, encode(KeptChain.of(own)))
+        foreign = {_FOREIGN + digest: b"" for digest in sorted(self.foreign)}
+        self._state.change_values({_CHAIN: encode(KeptChain.of(own)), **foreign}, ())
 
 
 def _name(head: bytes) -> str:

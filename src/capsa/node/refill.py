@@ -3,7 +3,8 @@
 It asks each member for the claim parts there, and fetches the blocks of which it is the home or a pick. A node
 that is new to the network takes its share in the same way, and one that lost claim parts, or may have lost some, has
 them given back. An index that was made anew knows nothing of what was lost with its segment: what should be
-here by the claims that are, and is not, is told to be damaged, and mended as such.
+here by the claims that are, and is not, is told to be damaged, and mended as such. A home that was restored from a
+backup refills, too, once it hears of a head that it signed later.
 """
 
 from __future__ import annotations
@@ -44,6 +45,8 @@ EMPTIED = b"emptied"
 """What it notes where a home opened without the blocks that it had put."""
 _RECOVERED = "refilled after"
 """Under which the state notes the last recovery that may have lost claims, once the others were asked for them."""
+_RESTORED = "refilled after heads"
+"""Under which it notes how many heads of other copies of this home were known when the others were asked last."""
 _LOOKED_OVER = "looked over after"
 """Under which it notes the last recovery after which the claims here were looked over for blocks that are not."""
 _LEFT_OUT = "refilled without"
@@ -85,12 +88,15 @@ class Refiller:
         fetcher: Fetcher,
         evicted: Container[OwnerId],
         fetching: Callable[[OwnerId, int], AbstractAsyncContextManager[bool]],
+        taking: Callable[[ClaimPart], AbstractAsyncContextManager[Container[ClaimId]]],
         workers: Workers,
     ) -> None:
-        """`evicted` are owners for whom this node stores nothing; `fetching` is `OwnerLimits.fetching`."""
+        """`evicted` are owners for whom this node stores nothing; `fetching` is `OwnerLimits.fetching`, and
+        `taking` is `Reclaimer.taking`."""
         self._config = config
         self._evicted = evicted
         self._fetching = fetching
+        self._taking = taking
         self._store = store
         self._guests = guests
         self._state = state
@@ -164,6 +170,10 @@ class Refiller:
             return False
         if stats.recovered and await self._workers.run(Lane.DISK, self._state.value, _RECOVERED) != _noted(stats):
             return True
+        if (heads := self._foreign_heads()) and await self._workers.run(
+            Lane.DISK, self._state.value, _RESTORED
+        ) != heads:
+            return True
         lost, now = await self._store.lost_parts(), asyncio.get_running_loop().time()
         if any(now >= self._sought.get(digest, -math.inf) + _AGAIN_SECONDS for digest in lost):
             return True
@@ -174,6 +184,7 @@ class Refiller:
         if not await self._workers.run(Lane.DISK, self._state.value, UNDER_WAY):
             await self._workers.run(Lane.DISK, self._state.set_value, UNDER_WAY, b"yes")
         recovered, lost = _noted(await self._store.stats()), await self._store.lost_parts()
+        heads = self._foreign_heads()
         asked, tries = set[NodeId](), Counter[NodeId]()
         pause, left_out = self._config.timing.dial_retry, set[NodeId]()
         self._crowded.clear()
@@ -200,6 +211,8 @@ class Refiller:
         self._sought = dict.fromkeys(lost, self._left_out_at)
         await self._workers.run(Lane.DISK, self._state.set_value, _LEFT_OUT, b"".join(sorted(left_out)))
         await self._workers.run(Lane.DISK, self._state.set_value, _RECOVERED, recovered)
+        if heads:
+            await self._workers.run(Lane.DISK, self._state.set_value, _RESTORED, heads)
         await self._forget_lost()
         await self._workers.run(Lane.DISK, self._state.set_value, UNDER_WAY, b"")
 
@@ -210,6 +223,10 @@ class Refiller:
         here = {*await self._store.parts(), *await self._store.lost_parts()}
         if gone := [digest for digest in known if digest not in here]:
             await self._workers.run(Lane.DISK, self._state.copies.forget, gone)
+
+    def _foreign_heads(self) -> bytes:
+        """Return how many heads other copies of this home signed, as the state notes it; empty for none."""
+        return str(len(self._members.chain.foreign) or "").encode()
 
     def _there(self) -> set[NodeId]:
         """The members that are to be asked."""
@@ -253,16 +270,17 @@ class Refiller:
             return True  # its owner was revoked: others may still have what it claimed, and this node need not take it
         store = self._store if part.home == self._config.node else self._guests
         try:
-            return await self._keep(part, store, lost=lost)
+            async with self._taking(part) as ended:
+                return await self._keep(part, store, ended, lost=lost)
         except NoSpaceError:
             self._crowded.add(store)
             with suppress(NoSpaceError):
                 await self._claim_unclaimed(part, store)
             return True
 
-    async def _keep(self, part: ClaimPart, store: BlockStore, *, lost: bool) -> bool:
+    async def _keep(self, part: ClaimPart, store: BlockStore, ended: Container[ClaimId], *, lost: bool) -> bool:
         """As `_take_part`, in this store. Raises `NoSpaceError`; for a store that did so before nothing is fetched."""
-        wanted = await self._wanted(part)
+        wanted = [(block, claim) for block, claim in await self._wanted(part) if claim not in ended]
         if lost:
             await store.claim(part)
         if (

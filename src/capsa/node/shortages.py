@@ -146,7 +146,7 @@ class Shortages:
         reach = {index: order[index][: wanted[index] + SPARE] for index in here}
         await self._ask(part, _among(reach, nodes.present), asked)
         unknown = {node: indexes.difference(retained) for node, indexes in asked.lacking.items()}
-        if ended := await self._learn_releases(part, unknown):
+        if ended := await self.learn_releases(part, unknown):
             gone = {index for index, (_, _, item) in enumerate(part.blocks) if item.claim in ended}
             here = [index for index in here if index not in gone]
             for lacking in asked.lacking.values():
@@ -349,8 +349,8 @@ class Shortages:
             else:
                 asked.lacking[node].add(index)
 
-    async def _learn_releases(self, part: ClaimPart, lacking: Mapping[NodeId, Set[int]]) -> set[ClaimId]:
-        """Ask nodes that lack blocks which of the claims were released."""
+    async def learn_releases(self, part: ClaimPart, lacking: Mapping[NodeId, Set[int]]) -> set[ClaimId]:
+        """Ask nodes that lack blocks which of the claims were released; keep the releases."""
         ended = set[ClaimId]()
         for node, indexes in lacking.items():
             claims = {part.blocks[index][2].claim for index in indexes} - ended
