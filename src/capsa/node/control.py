@@ -37,6 +37,7 @@ from capsa.node.headlock import HeadLock
 from capsa.node.inquiries import Inquiries
 from capsa.node.keyring import Keyring
 from capsa.node.leaving import Leaving
+from capsa.node.pacing import FetchPacer
 from capsa.node.peers import Peers
 from capsa.node.publishing import Publishing
 from capsa.node.putting import Putting
@@ -82,6 +83,7 @@ class Control:
         self._admissions = peers.admissions
         self._duplicates = peers.duplicates
         self._fetcher = copying.fetcher
+        self._pacer = FetchPacer()
         self._releases = copying.releases
         self._putting = putting = Putting(
             config, storage=storage, peers=peers, copying=copying, care=care, workers=workers, clock=clock
@@ -178,7 +180,8 @@ class Control:
     # --- reading
 
     async def _fetch(self, session: Session, message: c.Fetch, payload: memoryview) -> Answer:
-        return Got(), (await self._fetcher.fetch(BlockId(message.id), keep=message.keep, size=message.size),)
+        async with self._pacer.fetching(message.size):
+            return Got(), (await self._fetcher.fetch(BlockId(message.id), keep=message.keep, size=message.size),)
 
     async def _fetch_several(self, session: Session, message: c.FetchSeveral, payload: memoryview) -> Answer:
         return several(await self._fetcher.fetch_several([BlockId(block) for block in message.ids]))
