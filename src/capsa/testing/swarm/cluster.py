@@ -6,7 +6,7 @@ import errno
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import replace as copy
-from itertools import combinations
+from itertools import combinations, cycle
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -37,8 +37,8 @@ TROUBLED: Final = replace(
 )
 UPLINK_PERIOD: Final = 8 * 1024
 """Bytes of a measurement, so that homes with slow lines soon have others pass on their blocks."""
-BATCH_RATE: Final = 1024
-"""Bytes a second for each block of a batch, so that the small files of a run travel in batches of every size."""
+BATCH_RATES: Final = (256, 512, 1024)
+"""Bytes a second for each block of a batch, home by home: after one block, they ask for three, two and one at once."""
 HEALED: Final = replace(TROUBLED, scrub=10.0, mend=5.0)
 """Settings with which damage is found soon."""
 _GOOD: Final = Link(0.01)
@@ -61,8 +61,8 @@ class Cluster:
         self.circle = Circle(world, names, bare=plan.bare, copies=plan.copies)
         for name, owner in plan.devices:
             self.circle.add(self.circle.another(name, of=owner, via=names[0]))
-        for name in plan.homes:
-            self.circle.change(name, timing=TROUBLED, uplink_period=UPLINK_PERIOD, batch_rate=BATCH_RATE)
+        for name, batch_rate in zip(plan.homes, cycle(BATCH_RATES)):
+            self.circle.change(name, timing=TROUBLED, uplink_period=UPLINK_PERIOD, batch_rate=batch_rate)
         self._lies = {name: set[Lie]() for name, _ in plan.liars}
         for name, lies in self._lies.items():
             self.circle.add(lying(self.circle.members[name], lies, dice(plan.seed, f"lies {name}"), reached.lie))
