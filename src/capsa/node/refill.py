@@ -170,9 +170,8 @@ class Refiller:
             return False
         if stats.recovered and await self._workers.run(Lane.DISK, self._state.value, _RECOVERED) != _noted(stats):
             return True
-        if (heads := self._foreign_heads()) and await self._workers.run(
-            Lane.DISK, self._state.value, _RESTORED
-        ) != heads:
+        heads = self._foreign_heads()
+        if heads and await self._workers.run(Lane.DISK, self._state.value, _RESTORED) != heads:
             return True
         lost, now = await self._store.lost_parts(), asyncio.get_running_loop().time()
         if any(now >= self._sought.get(digest, -math.inf) + _AGAIN_SECONDS for digest in lost):
