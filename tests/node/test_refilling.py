@@ -100,7 +100,9 @@ class Scene:
             "fetcher": SimpleNamespace(fetch_remote=self.fetch),
             "evicted": (),
             "fetching": lambda owner, size: nullcontext(enter_result=self.has_room),
-            "taking": lambda part: nullcontext(enter_result=()),
+            "reclaimer": SimpleNamespace(
+                taking=lambda _: nullcontext(enter_result=()), review=lambda: asyncio.sleep(0)
+            ),
         }
         stage = self.stage
         refiller = Refiller(stage.config, store=store, guests=store, state=stage.state, workers=stage.workers, **parts)

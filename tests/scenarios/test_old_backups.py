@@ -17,13 +17,14 @@ from tests.scenarios.test_removal import remove
 NAMES = ["ann", "ben", "cat"]
 
 
-async def begin(world: World) -> tuple[Circle, SimDisk]:
-    """A network, and a backup of Ann's home. It has blocks: a home that opens without any refills in any case."""
+async def begin(world: World, *keys: str) -> tuple[Circle, SimDisk]:
+    """A network, and a backup of Ann's home with these files, and with Ben's: an empty home refills in any case."""
     circle = Circle(world, NAMES, copies=1)
     for name in NAMES:
         circle.change(name, timing=QUICK)
     await circle.gather()
     await circle.put("ben", {"song": world.chance.randbytes(9_000)})
+    await circle.put("ann", {key: world.chance.randbytes(9_000) for key in keys})
     await circle.completed("ben", within=10)
     await asyncio.sleep(5)  # the first refill ends
     await circle.host("ann").stop()
@@ -76,5 +77,16 @@ def test_what_was_removed_or_offloaded_after_the_backup_is_not_fetched() -> None
         assert [(await ask(circle, key)).offloaded for key in ("kept", "offloaded")] == [False, True]
         await stop(circle)
         assert await holdings(circle, "ann") == before
+
+    simulate(main, 0)
+
+
+def test_what_the_backup_has_and_was_removed_since_is_counted_no_more() -> None:
+    async def main(world: World) -> None:
+        circle, backup = await begin(world, "kept", "removed")
+        await circle.run("ann", lambda desk: remove(desk, "removed"))
+        await asyncio.sleep(10)
+        await restore(circle, backup, 600)
+        await stop(circle)
 
     simulate(main, 0)

@@ -71,7 +71,7 @@ class Care:
             fetcher=fetcher,
             evicted=copying.moving.evicted,
             fetching=copying.limits.fetching,
-            taking=reclaimer.taking,
+            reclaimer=reclaimer,
             workers=workers,
         )
 

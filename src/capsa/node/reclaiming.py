@@ -7,10 +7,11 @@ Holders leave repair to a part's home while that is present, and a home repairs 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence, Set
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import ClaimId
+from capsa.errors import IntegrityError, NotFoundError
 from capsa.node.finding import HolderFinder
 from capsa.node.peers import Peers
 from capsa.node.placement import Placement
@@ -54,8 +55,7 @@ class Reclaimer:
         if part.home != self._config.node or not self._members.chain.foreign:
             yield frozenset()
             return
-        everything = set(range(len(part.blocks)))
-        released = await self._shortages.learn_releases(part, dict.fromkeys(self._links.within_reach(), everything))
+        released = await self._learn_releases(part)
         claims = {item.claim for item in part.items} - released
         unknown = await self._workers.run(Lane.DISK, self._state.copies.unknown, [part.digest])
         if claims and unknown:
@@ -65,6 +65,16 @@ class Reclaimer:
         yield {item.claim for item in part.items if item.claim in released and not item.retain_until}
         # A command may have released claims that the other nodes did not know of yet.
         await self._workers.run(Lane.DISK, self._state.claims.end, await self._released_in(part.digest))
+
+    async def review(self) -> None:
+        """Stop counting the claims that another copy of this home released, of the parts that are counted here."""
+        for digest in await self._workers.run(Lane.DISK, self._state.copies.known_parts):
+            with suppress(IntegrityError, NotFoundError):  # the refill takes it from others, and asks then
+                await self._learn_releases(ClaimPart.parse(await self._store.part(digest), self._config.network))
+
+    async def _learn_releases(self, part: ClaimPart) -> set[ClaimId]:
+        everything = set(range(len(part.blocks)))
+        return await self._shortages.learn_releases(part, dict.fromkeys(self._links.within_reach(), everything))
 
     async def _find_offloaded(self, part: ClaimPart, claims: Set[ClaimId]) -> dict[ClaimId, Sequence[int]]:
         """Return the claims whose missing blocks have the home's copy on another node, with the sizes of these blocks.

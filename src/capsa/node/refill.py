@@ -33,6 +33,7 @@ from capsa.node.inventory import list_parts
 from capsa.node.links import Links
 from capsa.node.membership import Members
 from capsa.node.placement import Placement
+from capsa.node.reclaiming import Reclaimer
 from capsa.node.settings import NodeConfig
 from capsa.node.state import State
 from capsa.runtime import Lane, Workers
@@ -88,15 +89,14 @@ class Refiller:
         fetcher: Fetcher,
         evicted: Container[OwnerId],
         fetching: Callable[[OwnerId, int], AbstractAsyncContextManager[bool]],
-        taking: Callable[[ClaimPart], AbstractAsyncContextManager[Container[ClaimId]]],
+        reclaimer: Reclaimer,
         workers: Workers,
     ) -> None:
-        """`evicted` are owners for whom this node stores nothing; `fetching` is `OwnerLimits.fetching`, and
-        `taking` is `Reclaimer.taking`."""
+        """`evicted` are owners for whom this node stores nothing; `fetching` is `OwnerLimits.fetching`."""
         self._config = config
         self._evicted = evicted
         self._fetching = fetching
-        self._taking = taking
+        self._reclaimer = reclaimer
         self._store = store
         self._guests = guests
         self._state = state
@@ -170,8 +170,7 @@ class Refiller:
             return False
         if stats.recovered and await self._workers.run(Lane.DISK, self._state.value, _RECOVERED) != _noted(stats):
             return True
-        heads = self._foreign_heads()
-        if heads and await self._workers.run(Lane.DISK, self._state.value, _RESTORED) != heads:
+        if await self._new_foreign_heads():
             return True
         lost, now = await self._store.lost_parts(), asyncio.get_running_loop().time()
         if any(now >= self._sought.get(digest, -math.inf) + _AGAIN_SECONDS for digest in lost):
@@ -183,7 +182,7 @@ class Refiller:
         if not await self._workers.run(Lane.DISK, self._state.value, UNDER_WAY):
             await self._workers.run(Lane.DISK, self._state.set_value, UNDER_WAY, b"yes")
         recovered, lost = _noted(await self._store.stats()), await self._store.lost_parts()
-        heads = self._foreign_heads()
+        heads = await self._new_foreign_heads()
         asked, tries = set[NodeId](), Counter[NodeId]()
         pause, left_out = self._config.timing.dial_retry, set[NodeId]()
         self._crowded.clear()
@@ -211,6 +210,7 @@ class Refiller:
         await self._workers.run(Lane.DISK, self._state.set_value, _LEFT_OUT, b"".join(sorted(left_out)))
         await self._workers.run(Lane.DISK, self._state.set_value, _RECOVERED, recovered)
         if heads:
+            await self._reclaimer.review()
             await self._workers.run(Lane.DISK, self._state.set_value, _RESTORED, heads)
         await self._forget_lost()
         await self._workers.run(Lane.DISK, self._state.set_value, UNDER_WAY, b"")
@@ -223,9 +223,10 @@ class Refiller:
         if gone := [digest for digest in known if digest not in here]:
             await self._workers.run(Lane.DISK, self._state.copies.forget, gone)
 
-    def _foreign_heads(self) -> bytes:
-        """Return how many heads other copies of this home signed, as the state notes it; empty for none."""
-        return str(len(self._members.chain.foreign) or "").encode()
+    async def _new_foreign_heads(self) -> bytes:
+        """Return how many heads other copies of this home signed, as the state notes it; empty if none is new."""
+        heads = str(len(self._members.chain.foreign) or "").encode()
+        return heads if heads and await self._workers.run(Lane.DISK, self._state.value, _RESTORED) != heads else b""
 
     def _there(self) -> set[NodeId]:
         """The members that are to be asked."""
@@ -269,7 +270,7 @@ class Refiller:
             return True  # its owner was revoked: others may still have what it claimed, and this node need not take it
         store = self._store if part.home == self._config.node else self._guests
         try:
-            async with self._taking(part) as ended:
+            async with self._reclaimer.taking(part) as ended:
                 return await self._keep(part, store, ended, lost=lost)
         except NoSpaceError:
             self._crowded.add(store)
