@@ -14,7 +14,7 @@ from benchmarks import steps
 def test_the_sums_are_those_of_the_steps(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    def done_once(do: Callable[[int], object]) -> float:
+    def done_once(do: Callable[[int], object], pieces: int) -> float:
         do(0)
         return 0.5
 
@@ -23,9 +23,7 @@ def test_the_sums_are_those_of_the_steps(
     steps.main(["--folder", str(tmp_path)])
     _, _, *rows, total = [line.strip("| ").split(" | ") for line in capsys.readouterr().out.splitlines()]
     assert len(rows) == 7 and {row[1] for row in rows} == {"0.50"}
-    puts, gets = (sum(int(row[column]) for row in rows) for column in (2, 3))
-    assert [total[-2].strip("| "), total[-1]] == [
-        f"{puts * 0.5 * 1e6 / 1024**2:.1f}",
-        f"{gets * 0.5 * 1e6 / 1024**2:.1f}",
-    ]
+    counts = [sum(int(row[column]) for row in rows) for column in (2, 3, 4)]
+    assert counts == [23, 10, 5]
+    assert [cell.strip("| ") for cell in total[-3:]] == [f"{count * 0.5 * 1e6 / 1024**2:.1f}" for count in counts]
     assert list(tmp_path.iterdir()) == []
