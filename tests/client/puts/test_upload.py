@@ -6,14 +6,17 @@ import asyncio
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from capsa.client.puts.jobs import Stored
+from capsa.client.puts.sealer import Block
+from capsa.client.puts.upload import Upload
 from capsa.core.claims import ClaimPart, make_receipt
-from capsa.core.commands import Keep
-from capsa.core.ids import BlockId, Buffer, ClaimId
+from capsa.core.commands import Keep, Kept
+from capsa.core.ids import BlockId, Buffer, ClaimId, block_id
 from capsa.core.messages import Claim, Claimed, Message, Put, PutDone
 from capsa.core.pages import Shape
 from capsa.errors import NotFoundError
@@ -175,3 +178,18 @@ async def test_holders_get_batches_of_the_size_that_the_home_asks_for(
                 assert await ann.get(stored, tmp_path / "out") == noise(SIZE)
     assert stored.durable == 2 and set(bob.times.values()) == {1}
     assert batches[batch] * batch > 1000
+
+
+async def test_equal_chunks_of_a_batch_are_sent_and_counted_once() -> None:
+    asked: list[Keep] = []
+
+    async def ask(message: Keep, answer: type, payload: Sequence[Buffer]) -> Kept:
+        asked.append(message)
+        return Kept(tuple(range(len(message.ids))), 3)
+
+    home: Any = SimpleNamespace(ask=ask)
+    zeros, ones = (Block(block_id(data), memoryview(data)) for data in (bytes(100), b"1" * 10))
+    async with Upload(home, home, ClaimId(bytes(16)), copies=1, per_message=3) as upload:
+        upload.add([zeros, ones, zeros])
+    assert [message.ids for message in asked] == [(zeros.id, ones.id)] and upload.new_bytes == 110
+    assert upload.last_item().ids == (zeros.id, ones.id, zeros.id)

@@ -182,6 +182,7 @@ class Upload:
         return item
 
     async def _send(self, blocks: Sequence[Block]) -> None:
+        blocks = list({block.id: block for block in blocks}.values())  # runs of zeros, say
         if self._ask_first and self._seems_stored:
             wanted = await self._link.ask(Offer(self._claim, tuple(block.id for block in blocks)), Wanted)
             blocks = [blocks[index] for index in wanted.indexes]
