@@ -14,7 +14,8 @@ from msgspec.structs import replace
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId, OwnerId
 from capsa.core.messages import GetPart, Inventory, Message, Parts
 from capsa.errors import NoSpaceError, ProtocolError
-from capsa.node.refill import UNDER_WAY, Refiller
+from capsa.node.emptied import UNDER_WAY
+from capsa.node.refill import Refiller
 from capsa.runtime import wait_uncancelled
 from capsa.stores.base import StoreStats
 from capsa.stores.memory import MemoryStore

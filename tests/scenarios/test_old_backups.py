@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
+from msgspec.structs import replace
 
 from capsa.core.inquiries import Status, StatusReply
 from capsa.testing.world.disk import SimDisk
@@ -81,6 +82,7 @@ def test_what_was_removed_or_offloaded_after_the_backup_is_not_fetched() -> None
     simulate(main, 0)
 
 
+@pytest.mark.full
 def test_what_the_backup_has_and_was_removed_since_is_counted_no_more() -> None:
     async def main(world: World) -> None:
         circle, backup = await begin(world, "kept", "removed")
@@ -88,5 +90,24 @@ def test_what_the_backup_has_and_was_removed_since_is_counted_no_more() -> None:
         await asyncio.sleep(10)
         await restore(circle, backup, 600)
         await stop(circle)
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_a_member_that_does_not_answer_is_not_taken_for_a_holder() -> None:
+    async def main(world: World) -> None:
+        circle, backup = await begin(world)
+        await circle.host("ben").stop()
+        await asyncio.sleep(200)
+        await circle.put("ann", {"film": world.chance.randbytes(9_000)})
+        circle.change("ann", timing=replace(QUICK, mend=60.0))
+        await circle.host("ann").stop()
+        circle.host("ann").disk = backup
+        circle.start("ann")
+        await asyncio.sleep(90)
+        assert not (await ask(circle, "film")).offloaded
+        for name in ("ann", "cat"):
+            await circle.host(name).stop()
 
     simulate(main, 0)

@@ -27,9 +27,9 @@ from capsa.net.session import MessageHandler, Session
 from capsa.node.active_puts import ActivePuts
 from capsa.node.clocks import Clocks
 from capsa.node.duplicates import Duplicates
+from capsa.node.emptied import UNDER_WAY
 from capsa.node.former_members import FormerMemberClaims
 from capsa.node.membership import Members
-from capsa.node.refill import UNDER_WAY
 from capsa.node.settings import NodeConfig
 from capsa.node.state import State
 from capsa.runtime import Clock, Lane, Workers

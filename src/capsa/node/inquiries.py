@@ -18,9 +18,9 @@ from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
 from capsa.node.care import Care
 from capsa.node.copying import Copying
+from capsa.node.emptied import UNDER_WAY
 from capsa.node.listing import contacts, name_nodes, name_slowed, page_of, peer_lines
 from capsa.node.peers import Peers
-from capsa.node.refill import UNDER_WAY
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
 from capsa.runtime import Lane, Workers

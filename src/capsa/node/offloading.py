@@ -24,11 +24,11 @@ from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
 from capsa.node.claims.copies import PartRange
+from capsa.node.emptied import EMPTIED, UNDER_WAY
 from capsa.node.fetching import Fetcher
 from capsa.node.holders import HolderWatch
 from capsa.node.peers import Peers
 from capsa.node.proving import Prover
-from capsa.node.refill import EMPTIED, UNDER_WAY
 from capsa.node.replication import Replicator
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage

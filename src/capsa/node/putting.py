@@ -19,8 +19,8 @@ from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
 from capsa.node.care import Care
 from capsa.node.copying import Copying
+from capsa.node.emptied import EMPTIED, UNDER_WAY
 from capsa.node.peers import Peers
-from capsa.node.refill import EMPTIED, UNDER_WAY
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
 from capsa.runtime import Clock, Lane, Workers

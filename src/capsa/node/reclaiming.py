@@ -41,7 +41,6 @@ class Reclaimer:
         self._members = peers.members
         self._attendance = peers.attendance
         self._links = peers.links
-        self._placement = placement
         self._shortages = shortages
         self._workers = workers
         self._finder = HolderFinder(config, store=storage.store, peers=peers, placement=placement)
@@ -79,17 +78,15 @@ class Reclaimer:
     async def _find_offloaded(self, part: ClaimPart, claims: Set[ClaimId]) -> dict[ClaimId, Sequence[int]]:
         """Return the claims whose missing blocks have the home's copy on another node, with the sizes of these blocks.
 
-        They may not fit on this disk. A pick that does not answer is assumed to have its copy.
+        They may not fit on this disk. Only nodes that answer count: a silent one may never have had a copy.
         """
         missing = set(await self._store.missing([block for block, _, _ in part.blocks]))
         having = await self._finder.find(part, claims)
-        preferring, reachable = self._placement.preferring(part.home), self._links.reachable()
         sizes: dict[ClaimId, list[int]] = {}
         at_home = set[ClaimId]()
         for index, (block, size, item) in enumerate(part.blocks):
             if item.claim in claims and block in missing and size > self._config.page_size:
                 sizes.setdefault(item.claim, []).append(size)
-                silent = set(preferring(block)[: item.copies + 1]) - reachable
-                if len(having.get(index, set()) | silent) <= item.copies:
+                if len(having.get(index, ())) <= item.copies:
                     at_home.add(item.claim)
         return {claim: some for claim, some in sizes.items() if claim not in at_home}

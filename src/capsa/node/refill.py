@@ -28,6 +28,7 @@ from capsa.errors import (
     UnreachableError,
 )
 from capsa.net.session import Session
+from capsa.node.emptied import UNDER_WAY
 from capsa.node.fetching import Fetcher
 from capsa.node.inventory import list_parts
 from capsa.node.links import Links
@@ -40,10 +41,6 @@ from capsa.runtime import Lane, Workers
 from capsa.stores.base import BlockStore, StoreStats
 
 _log = logging.getLogger(__name__)
-UNDER_WAY = "refilling"
-"""Under which the state notes, while it is not empty, that a refill was begun."""
-EMPTIED = b"emptied"
-"""What it notes where a home opened without the blocks that it had put."""
 _RECOVERED = "refilled after"
 """Under which the state notes the last recovery that may have lost claims, once the others were asked for them."""
 _RESTORED = "refilled after heads"
@@ -60,17 +57,6 @@ while a refill is under way, and one member that lies, or whose disk fails, must
 _AT_ONCE = 4
 _DAMAGED_MAX = 64
 """Claims that a node may list and not have; with more of them it is not worth asking on."""
-
-
-async def note_loss(store: BlockStore, state: State, workers: Workers) -> None:
-    """Note, before anything is written, that this home opened without what it had.
-
-    Whatever starts first: a single command stores something, and the store would not seem empty to the next one.
-    """
-    if (await store.stats()).blocks:
-        return
-    if await workers.run(Lane.DISK, state.copies.known_parts):
-        await workers.run(Lane.DISK, state.set_value, UNDER_WAY, EMPTIED)
 
 
 class Refiller:

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
 from capsa.errors import CapsaError, NoSpaceError
-from capsa.node.refill import note_loss
+from capsa.node.emptied import note_loss
 from capsa.node.settings import NodeConfig
 from capsa.node.state import State
 from capsa.runtime import Clock, Entropy, Lane, Workers
