@@ -22,7 +22,8 @@ from capsa.core.pages import MODE_MAX
 from capsa.errors import CapsaError, NotFoundError, RefusedError, from_os_error
 from capsa.stores.writing import sync_whole, write_at
 
-SYNCS_AT_ONCE: Final = 16
+SYNCS_AT_ONCE: Final = 4
+"""Each is a thread, whose stack of 8 MiB counts where memory is limited; more were no faster."""
 
 
 class Unfinished(ABC):
