@@ -29,7 +29,7 @@ class Measured:
         }
 
     def beside_steps(self, size: int, steps: float) -> dict[Unit, float]:
-        """The same, where the steps that nobody can leave out take so many CPU seconds for 10⁹ bytes."""
+        """Return `of_bytes`, and the CPU time as a multiple of `steps`: the least CPU seconds for 10⁹ bytes."""
         figures = self.of_bytes(size)
         return {Unit.STEPS: figures[Unit.CPU_PER_GB] / steps, **figures}
 
