@@ -5,11 +5,13 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import signal
 import struct
 import subprocess
 import sys
 from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from io import BufferedWriter
 from pathlib import Path
@@ -126,13 +128,13 @@ class Machine:
     async def kill(self) -> None:
         """End the node at once."""
         node = self._take_node()
-        node.kill()
+        send_signal(node, signal.SIGKILL)
         await node.wait()
 
     async def stop(self) -> None:
         """End the node in order."""
         node = self._take_node()
-        node.terminate()
+        send_signal(node, signal.SIGTERM)
         async with asyncio.timeout(_STOP_SECONDS):
             code = await node.wait()
         if code:
@@ -162,6 +164,16 @@ class Machine:
                 "WRONG_CLOCK": str(self._clock),
             },
         )
+
+
+def send_signal(process: Process, number: signal.Signals) -> None:
+    """Send a signal to a process, unless it has ended.
+
+    `Process.kill` and its kin take the exit code of a process that has just ended, and asyncio then reports 255.
+    """
+    if process.returncode is None:
+        with suppress(ProcessLookupError):
+            os.kill(process.pid, number)
 
 
 def has_fault(said: str) -> bool:

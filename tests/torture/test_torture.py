@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
+import signal
 import struct
 import subprocess
 import sys
+from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
@@ -13,6 +16,7 @@ import pytest
 
 from tests.net.roads import WITHOUT_TLS
 from tests.torture.account import Account, WrongError
+from tests.torture.machines import send_signal
 from tests.torture.network import compile_clock
 from tests.torture.schedule import LANES, troubles
 from tests.torture.watch import Look, Watch, check_flat
@@ -33,6 +37,17 @@ def test_a_seed_always_brings_the_same_troubles(lane: str) -> None:
     first, second, other = (list(islice(troubles(seed, lane), 20)) for seed in (1, 1, 2))
     assert first == second != other
     assert {trouble.what for trouble in first} == set(LANES[lane])
+
+
+def test_a_command_that_is_killed_as_it_ends_keeps_its_exit_code() -> None:
+    async def kill_too_late() -> int:
+        process = await asyncio.create_subprocess_exec("true")
+        with suppress(ChildProcessError):  # Until it has ended, and before the event loop hears of that.
+            os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT)  # noqa: ASYNC222 - the loop must not turn
+        send_signal(process, signal.SIGKILL)
+        return await process.wait()
+
+    assert {asyncio.run(kill_too_late()) for _ in range(100)} == {0}
 
 
 @pytest.mark.big

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import resource
+import signal
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from typing import Final, TypeAlias
 
-from tests.torture.machines import DESCRIPTORS_MAX, Machine
+from tests.torture.machines import DESCRIPTORS_MAX, Machine, send_signal
 from tests.torture.network import Network
 from tests.torture.schedule import Trouble
 from tests.torture.watch import count_descriptors
@@ -34,8 +35,7 @@ async def _node_killed(net: Network, machine: Machine, badly: float) -> AsyncIte
 async def _commands_killed(net: Network, machine: Machine, badly: float) -> AsyncIterator[None]:
     """All that run at this moment."""
     for command in machine.commands:
-        with suppress(ProcessLookupError):  # it has just ended
-            command.kill()
+        send_signal(command, signal.SIGKILL)
     yield
 
 

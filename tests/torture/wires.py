@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import sys
 from asyncio import create_subprocess_exec
 from asyncio.subprocess import PIPE
@@ -11,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from tests.torture.account import WrongError
-from tests.torture.machines import PORT, Machine
+from tests.torture.machines import PORT, Machine, send_signal
 
 _ROOT: Final = Path(__file__).parents[2]
 
@@ -54,5 +55,5 @@ async def crowded(machine: Machine, stranger: Machine, card: str) -> AsyncIterat
     finally:
         if crowd.returncode is not None:
             raise WrongError(f"The crowd at {machine.name}'s door went home with {crowd.returncode}.")
-        crowd.kill()
+        send_signal(crowd, signal.SIGKILL)
         await crowd.wait()
