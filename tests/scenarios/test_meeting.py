@@ -42,6 +42,39 @@ def test_members_who_each_know_one_other_meet_again_after_a_power_cut(seed: int)
     simulate(main, seed)
 
 
+def test_two_new_devices_that_found_each_other_first_still_find_the_others() -> None:
+    async def main(world: World) -> None:
+        circle = Circle(world, ["ann"])
+        circle.add(circle.another("desktop", of="ann", via="ann"))
+        circle.add(circle.another("laptop", of="ann", via="desktop"))
+        circle.start("desktop", "laptop")
+        await circle.met("desktop", "laptop")
+        await asyncio.sleep(30)
+        circle.start("ann")
+        assert await circle.met() < 10
+
+    simulate(main, 1)
+
+
+@pytest.mark.parametrize("there", [["ann", "cat"], ["cat"]], ids=["the other answers", "the other is a member's"])
+def test_a_given_address_that_is_dead_is_left_in_peace_once_the_network_is_found(there: list[str]) -> None:
+    async def main(world: World) -> None:
+        circle = Circle(world, ["ann", "ben", "cat"])
+        await circle.gather()
+        for name in circle.members:
+            await circle.host(name).stop()
+        circle.change("ben", bootstrap=(f"sim://moved:{PEER_PORT}", f"sim://ann:{PEER_PORT}"))
+        circle.start("ben", *there)
+        await circle.met("ben", *there)
+        await asyncio.sleep(10)
+        before = len(world.trace)
+        await asyncio.sleep(10)
+        since = world.trace.events[before - len(world.trace) :]
+        assert not [event for event in since if "dial ben moved" in event]
+
+    simulate(main, 1)
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(3))
 def test_a_member_admits_for_an_inviter_who_is_away(seed: int) -> None:

@@ -322,21 +322,33 @@ class Gossiper:
             return False
 
     async def _dial_bootstrap(self, group: asyncio.TaskGroup) -> None:
-        """Dial the addresses we were given, for as long as nobody is connected; members' own are pinged anyway.
-
-        Those named for this run are dialled until the node there is connected: it may be one that we are to admit.
-        """
+        """Dial the addresses we were given, less and less often, for as long as they are needed."""
         timing = self._config.timing
         while True:
             if self._members.admitted:
-                sessions = self._pool.sessions
-                missing = [one for one in self._config.named if self._answered.get(one) not in sessions]
-                for address in missing if sessions else self._config.bootstrap:
+                for address in self._needed_addresses():
                     due, pause = self._retry_at.get(address, (0.0, timing.dial_retry))
                     if self._now() >= due:
                         self._retry_at[address] = (self._now() + pause, min(2 * pause, timing.dial_retry_max))
                         group.create_task(self._dial(address))
             await asyncio.sleep(timing.tick)
+
+    def _needed_addresses(self) -> Sequence[str]:
+        """Return all given addresses while this node is alone or may be on an island; members' own are pinged anyway.
+
+        Those named for this run are needed until the node there is connected: it may be one that we are to admit.
+        """
+        sessions = self._pool.sessions
+        if not sessions or self._may_be_on_island():
+            return self._config.bootstrap
+        return [one for one in self._config.named if self._answered.get(one) not in sessions]
+
+    def _may_be_on_island(self) -> bool:
+        """Return whether no given address has answered, and the connected nodes know of no member at any of them."""
+        if self._answered or not self._heard_out >= self._pool.sessions.keys():
+            return False
+        given = set(self._config.bootstrap)
+        return all(given.isdisjoint(self._members.addresses(node)) for node in self._members.others())
 
     async def _dial(self, address: str) -> None:
         try:
