@@ -102,7 +102,8 @@ def judge_health(told: NodeStatus) -> tuple[str, list[str]]:
         nodes = count_of(len(told.distrusted), "node")
         reasons.append(f"copies on {nodes} do not count, because blocks keep getting lost there")
     if told.missed:
-        reasons.append(f"another node misses {count_of(told.missed, 'block')} that were stored here: check the disk")
+        blocks = count_of(told.missed, "block that was", "blocks that were")
+        reasons.append(f"another node misses {blocks} stored here: check the disk")
     if told.damaged:
         reasons.append(f"data on this disk is damaged ({count_of(told.damaged, 'block')})")
     if told.alarms:

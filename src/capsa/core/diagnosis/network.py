@@ -252,7 +252,7 @@ def check_holders(distrusted: Sequence[str], *, missed: int) -> list[Finding]:
             Finding(
                 "kept",
                 Level.WARNING,
-                f"Another node misses {count_of(missed, 'block')} that were stored here.",
+                f"Another node misses {count_of(missed, 'block that was', 'blocks that were')} stored here.",
                 "Check the disk: it may be losing data. The blocks are copied to this or other nodes again.",
             )
         )

@@ -143,6 +143,7 @@ class Amiss:
             "degraded",
             "1 member asks too much of this computer (see 'capsa doctor')",
         ),
+        Amiss({"missed": 1}, "degraded", "another node misses 1 block that was stored here: check the disk"),
         Amiss({"missed": 2}, "degraded", "another node misses 2 blocks that were stored here: check the disk"),
         Amiss({"damaged": 1}, "degraded", "data on this disk is damaged (1 block)"),
         Amiss({"suspect": 1}, "degraded", "1 other node does not answer"),
