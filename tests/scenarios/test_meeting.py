@@ -6,8 +6,11 @@ import asyncio
 
 import pytest
 
+from capsa.client.statements import publish
 from capsa.core.commands import Greet, Greeted
+from capsa.core.statements import revoke
 from capsa.testing.world.members import PEER_PORT, Circle, Desk
+from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 
 NAMES = ["ann", "ben", "cat", "dan", "eve", "fay"]
@@ -42,11 +45,13 @@ def test_members_who_each_know_one_other_meet_again_after_a_power_cut(seed: int)
     simulate(main, seed)
 
 
-def test_two_new_devices_that_found_each_other_first_still_find_the_others() -> None:
+@pytest.mark.parametrize("named", [(), (f"sim://laptop:{PEER_PORT}",)], ids=["dialled", "dialling"])
+def test_two_new_devices_that_found_each_other_first_still_find_the_others(named: tuple[str, ...]) -> None:
     async def main(world: World) -> None:
         circle = Circle(world, ["ann"])
         circle.add(circle.another("desktop", of="ann", via="ann"))
         circle.add(circle.another("laptop", of="ann", via="desktop"))
+        circle.change("desktop", bootstrap=(*named, f"sim://ann:{PEER_PORT}"), named=named)
         circle.start("desktop", "laptop")
         await circle.met("desktop", "laptop")
         await asyncio.sleep(30)
@@ -63,14 +68,28 @@ def test_a_given_address_that_is_dead_is_left_in_peace_once_the_network_is_found
         await circle.gather()
         for name in circle.members:
             await circle.host(name).stop()
+        circle.change("ann", advertise=())  # from her next start on, no record has her address
         circle.change("ben", bootstrap=(f"sim://moved:{PEER_PORT}", f"sim://ann:{PEER_PORT}"))
         circle.start("ben", *there)
         await circle.met("ben", *there)
-        await asyncio.sleep(10)
-        before = len(world.trace)
-        await asyncio.sleep(10)
-        since = world.trace.events[before - len(world.trace) :]
-        assert not [event for event in since if "dial ben moved" in event]
+        assert not await keeps_dialling(world, "ben", "moved")
+
+    simulate(main, 1)
+
+
+def test_a_given_address_at_which_a_revoked_member_answers_is_left_in_peace() -> None:
+    async def main(world: World) -> None:
+        circle = Circle(world, ["ann", "ben", "eve"])
+        await circle.gather()
+        ann, eve = circle.members["ann"].keys, circle.members["eve"].keys
+        revocation = revoke(ann.signing, circle.network, subject=eve.owner, created=int(START))
+        await circle.run("ann", lambda desk: publish(desk.link, [revocation]))
+        await asyncio.sleep(5)
+        await circle.host("ben").stop()
+        circle.change("ben", bootstrap=(f"sim://eve:{PEER_PORT}",))
+        circle.start("ben")
+        await circle.met("ann", "ben")
+        assert not await keeps_dialling(world, "ben", "eve")
 
     simulate(main, 1)
 
@@ -130,6 +149,13 @@ def test_members_agree_on_whom_an_invite_shown_to_two_of_them_at_once_let_in(see
         assert any(admitted)
 
     simulate(main, seed)
+
+
+async def keeps_dialling(world: World, source: str, target: str) -> bool:
+    await asyncio.sleep(10)
+    before = len(world.trace)
+    await asyncio.sleep(10)
+    return any(f"dial {source} {target}:" in event for event in world.trace.events[before - len(world.trace) :])
 
 
 async def greet(desk: Desk) -> Greeted:

@@ -71,6 +71,8 @@ class Gossiper:
         self._opened: asyncio.Queue[Session] = asyncio.Queue()
         self._retry_at: dict[str, tuple[float, float]] = {}
         self._untried = set(config.bootstrap)
+        self._leads = set(config.bootstrap) - set(config.named)
+        """Addresses from the invite or card at which the network may yet be found; none once a member answered."""
         self._answered: dict[str, NodeId] = {}
         """The node that answered last at an address we were given."""
         self._heard_out: set[NodeId] = set()
@@ -334,21 +336,21 @@ class Gossiper:
             await asyncio.sleep(timing.tick)
 
     def _needed_addresses(self) -> Sequence[str]:
-        """Return all given addresses while this node is alone or may be on an island; members' own are pinged anyway.
+        """Return all given addresses while no node is connected; members' own are pinged anyway.
 
         Those named for this run are needed until the node there is connected: it may be one that we are to admit.
         """
         sessions = self._pool.sessions
-        if not sessions or self._may_be_on_island():
+        if not sessions:
             return self._config.bootstrap
-        return [one for one in self._config.named if self._answered.get(one) not in sessions]
+        missing = [one for one in self._config.named if self._answered.get(one) not in sessions]
+        return [*missing, *sorted(self._leads)] if self._may_be_on_island() else missing
 
     def _may_be_on_island(self) -> bool:
-        """Return whether no given address has answered, and the connected nodes know of no member at any of them."""
-        if self._answered or not self._heard_out >= self._pool.sessions.keys():
+        """Return whether leads are left, and the connected nodes know of no member at any of them."""
+        if not self._leads or not self._heard_out >= self._pool.sessions.keys():
             return False
-        given = set(self._config.bootstrap)
-        return all(given.isdisjoint(self._members.addresses(node)) for node in self._members.others())
+        return all(self._leads.isdisjoint(self._members.addresses(node)) for node in self._members.others())
 
     async def _dial(self, address: str) -> None:
         try:
@@ -359,9 +361,13 @@ class Gossiper:
             self._answered[address] = session.peer.node
             if session.peer.admitted:
                 self._retry_at.pop(address, None)
+                if address in self._leads:
+                    self._leads.clear()
             else:
                 session.close()
         except CapsaError as error:
+            if isinstance(error, NotMemberError):  # a revoked device is not to learn where this one is, day after day
+                self._leads.discard(address)
             _log.debug("no member of the network answers at %s: %s", address, error.message)
         finally:
             self._untried.discard(address)
