@@ -1,18 +1,16 @@
 """Strangers by the hundred at the port of a node, who do everything but a handshake; they stay until they are killed.
 
-`python -m tests.torture.crowd HOST PORT`, with a contact card of the network on stdin. They come from all addresses of
-this machine, since a node bounds what one host may do.
+`python -m tests.torture.crowd HOST PORT OWN_ADDRESS...`, with a contact card of the network on stdin. They come from
+several addresses, since a node bounds what one host may do.
 """
 
 from __future__ import annotations
 
 import asyncio
-import json
 import os
 import random
-import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import cycle, repeat
 from typing import Final
@@ -63,7 +61,7 @@ async def stranger(host: str, port: int, own: str, pieces: Iterator[bytes]) -> N
         writer.close()
 
 
-async def crowd(host: str, port: int, card: ContactCard) -> None:
+async def crowd(host: str, port: int, own_addresses: Sequence[str], card: ContactCard) -> None:
     """Strangers without end; who is sent away comes again, with other manners."""
     ways = manners(card)
 
@@ -74,16 +72,9 @@ async def crowd(host: str, port: int, card: ContactCard) -> None:
             await asyncio.sleep(_AGAIN_SECONDS)
 
     async with asyncio.TaskGroup() as group:
-        for _, own in zip(range(STRANGERS), cycle(own_addresses()), strict=False):
+        for _, own in zip(range(STRANGERS), cycle(own_addresses), strict=False):
             group.create_task(come_again(own))
 
 
-def own_addresses() -> list[str]:
-    """All addresses of this machine."""
-    told = subprocess.run(["ip", "-json", "-4", "address", "show", "eth0"], check=True, stdout=subprocess.PIPE)
-    [device] = json.loads(told.stdout)
-    return [info["local"] for info in device["addr_info"]]
-
-
 if __name__ == "__main__":
-    asyncio.run(crowd(sys.argv[1], int(sys.argv[2]), parse_card(sys.stdin.readline().strip())))
+    asyncio.run(crowd(sys.argv[1], int(sys.argv[2]), sys.argv[3:], parse_card(sys.stdin.readline().strip())))

@@ -64,8 +64,12 @@ class Machine:
         for place in (self.disk, self.desk):
             place.mkdir(parents=True)
         self._clock.write_bytes(bytes(8))
+        self.address = self.addresses()[0]
+
+    def addresses(self) -> list[str]:
+        """Return all addresses of this machine."""
         [device] = json.loads(self.do("ip", "-json", "-4", "address", "show", "eth0"))
-        self.address = str(device["addr_info"][0]["local"])
+        return [info["local"] for info in device["addr_info"]]
 
     def set_clock(self, ahead_seconds: float) -> None:
         """Put the wall clock wrong, or right again, for what runs here and for what will."""

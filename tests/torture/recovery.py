@@ -38,8 +38,9 @@ async def recover_now_and_then(net: Network, people: Sequence[Person], until: fl
         async with recovered(net, person.machine.name, account) as home:
             listed = (await insist(net.laptop, account, "ls", person.prefix, home=home)).documents
             for key in [line["key"] for line in listed[:1]]:
-                given = [content.data for content in person.given[key]]
-                if await _fetched(net, home, account, key, may_be_gone=True) not in [None, *given]:
+                fetched = await _fetched(net, home, account, key, may_be_gone=True)
+                # Looked up afterwards: the person may have put a new version meanwhile.
+                if fetched not in [None, *(content.data for content in person.given[key])]:
                     raise WrongError(f"A fresh home got bytes of {key} that nobody ever put there.")
 
 

@@ -46,7 +46,7 @@ def slowed(machine: Machine, *, kilobits: int) -> Iterator[None]:
 @asynccontextmanager
 async def crowded(machine: Machine, stranger: Machine, card: str) -> AsyncIterator[None]:
     """Hundreds of connections of a stranger (`crowd`) at the port of the machine's node."""
-    words = [sys.executable, "-m", "tests.torture.crowd", machine.address, str(PORT)]
+    words = [sys.executable, "-m", "tests.torture.crowd", machine.address, str(PORT), *stranger.addresses()]
     crowd = await create_subprocess_exec(*stranger.within, *words, cwd=_ROOT, stdin=PIPE)
     assert crowd.stdin is not None
     crowd.stdin.write(f"{card}\n".encode())
