@@ -324,7 +324,7 @@ def _read_json(root: Path, name: str) -> dict[str, Any]:
     try:
         value = json.loads(_read(root, name))
     except FileNotFoundError:
-        hint = "Make one with 'capsa init' or 'capsa join', or name another with --home."
+        hint = "Make one with 'capsa init', 'capsa join' or 'capsa recover', or name another with --home."
         raise HomeError(f"There is no home in {root}.", hint) from None
     except (OSError, ValueError):
         raise HomeError(f"The home {root} is damaged: {name} cannot be read.", "Restore it from a backup.") from None
