@@ -52,7 +52,7 @@ class Scene:
         self.revoked: set[NodeId] = set()
         self.sessions = {peer.peer.node: peer for peer in peers}
         parts: dict[str, Any] = {
-            "config": SimpleNamespace(timing=TIMING, bootstrap=()),
+            "config": SimpleNamespace(timing=TIMING, bootstrap=(), named=()),
             "pool": SimpleNamespace(sessions=self.sessions),
             "members": SimpleNamespace(
                 admitted=False,
