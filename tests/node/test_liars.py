@@ -326,7 +326,7 @@ async def test_a_false_receipt_counts_for_nothing_and_the_next_in_order_takes_ov
 ) -> None:
     source = tmp_path / "note.bin"
     source.write_bytes(noise(20_000))
-    async with live(tmp_path, "ann bob") as network, lying(network, "eve", lie(network)) as eve:
+    async with live(tmp_path, "ann bob") as network, lying(network, "eve", lie(network)):
         await network.acquainted("ann", "bob", "eve")
         async with network.client("ann") as ann:
             stored = await ann.put(source, "note.bin")
@@ -335,8 +335,9 @@ async def test_a_false_receipt_counts_for_nothing_and_the_next_in_order_takes_ov
             await network.up("cid")
             await network.acquainted("ann", "bob", "cid")
             assert (await ann.put(source, "again.bin")).durable == 3
-            parts = await eve.parts("cid")
-            assert parts
+        # Not by eve: cid ends its session with her if it asks her for a block.
+        async with lying(network, "eye", capacity=0, listen=False) as eye:
+            assert await eye.parts("cid")
 
 
 @pytest.mark.full
