@@ -8,16 +8,18 @@ from typing import Any, cast
 
 import pytest
 
+from capsa.client.contents import Contents
 from capsa.client.link import HomeLink
 from capsa.client.published import OthersContents, PublishingMember, find_folder, path_of
 from capsa.client.publishing import Publisher, read_publications
 from capsa.client.puts.jobs import PutOptions
+from capsa.client.snapshots.reading import LISTING
 from capsa.core.caps import Cap
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
 from capsa.core.pages import Kind
 from capsa.core.publications import Folder, Mark, Published, combine
-from capsa.core.snapshots.listing import ListingWriter
+from capsa.core.snapshots.listing import ListingWriter, pages_of
 from capsa.errors import FormatError, NotFoundError, UnreachableError, UsageError
 from tests.client.snapshots.test_making import Notes
 from tests.node.network import Client, Network, job_of, live, noise, until, write
@@ -41,6 +43,12 @@ class Library:
     async def claims(self) -> set[ClaimId]:
         """Return the claims on pages of listings."""
         return set(await self.publisher.claims())
+
+    async def pages(self) -> tuple[set[ClaimId], set[ClaimId]]:
+        """Return the claims on the leaves of the one published listing, and those on all its pages."""
+        [folder] = (await self.publisher.published()).folders
+        leaves, pages = await Contents(self.client.link, {LISTING: folder.listing}).drive(pages_of(folder.listing))
+        return {leaf.child.page.claim for leaf in leaves}, {page.claim for page in pages.values()}
 
 
 async def seen(network: Network, client: Client, path: str, owner: str = "ann") -> OthersContents:
@@ -101,11 +109,13 @@ async def test_a_renewal_writes_only_the_pages_around_what_changed(tmp_path: Pat
         jobs = [job_of(write(tmp_path / f"{number:04}", b"%d" % number), f"films/{number:04}") for number in range(900)]
         assert not any([one.error async for one in client.files.put(jobs, PutOptions())])
         await ann.publisher.publish("films", "films")
-        before = await ann.claims()
+        before, _ = await ann.pages()
         await ann.put("films/0450b")
         await ann.publisher.renew()
-        after = await ann.claims()
-        assert len(before) > 4 and len(after - before) <= 3 and len(after) <= len(before) + 1
+        after, all_pages = await ann.pages()
+        # Keys say where leaves end. Inner pages end where the ids of blocks say so, and those differ from run to run.
+        assert len(before) == len(after) > 4 and len(after - before) == 1
+        assert await ann.claims() == all_pages
         assert len(await keys(network, client, "@ann/films")) == 901
 
 
