@@ -16,6 +16,7 @@ class Finder:
             sys.meta_path.remove(self)
             os.kill(os.getpid(), signal.SIGINT)
 
+signal.signal(signal.SIGINT, signal.{handler})  # tests that a script started in the background inherit SIG_IGN
 sys.meta_path.insert(0, Finder())
 sys.argv = ["capsa", "--home", "/nowhere", "ls"]
 from capsa.__main__ import main
@@ -23,9 +24,9 @@ sys.exit(main())
 """
 
 
-def begin(module: str, first: str = "") -> subprocess.CompletedProcess[str]:
+def begin(module: str, handler: str = "default_int_handler") -> subprocess.CompletedProcess[str]:
     """Run a command that is interrupted when it asks for a module."""
-    script = first + INTERRUPTED_AT.format(module=module)
+    script = INTERRUPTED_AT.format(module=module, handler=handler)
     return subprocess.run([sys.executable, "-c", script], capture_output=True, timeout=60, text=True, check=False)
 
 
@@ -37,6 +38,6 @@ def test_ctrl_c_while_modules_are_read_ends_with_a_sentence(module: str) -> None
 
 
 def test_ctrl_c_that_is_ignored_stays_so() -> None:
-    run = begin("argparse", "import signal; signal.signal(signal.SIGINT, signal.SIG_IGN)")
+    run = begin("argparse", "SIG_IGN")
 
     assert run.returncode == 10
