@@ -97,7 +97,7 @@ def test_every_command_says_that_there_is_no_home(capsa: Capsa, words: list[str]
     code, [told] = capsa(*words)
     assert code == 10
     assert told["error"]["kind"] == "home"
-    assert "capsa init" in told["error"]["hint"]
+    assert all(f"'capsa {way}'" in told["error"]["hint"] for way in ("init", "join", "recover"))
     assert capsa.stderr.count("\n") == 1
     assert not capsa.home.exists()
 
@@ -217,7 +217,7 @@ def test_joining_with_nobody_to_ask_is_left_to_up(
     joiner = Capsa(tmp_path / "joiner", capsys)
     code, [joined] = joiner("join", told["invite"])
     assert (code, joined["admitted"]) == (0, False)
-    assert "capsa up" in joiner.stderr
+    assert "'capsa up'" in joiner.stderr and "'capsa up --peer " in joiner.stderr
     assert joined["network"] == json.loads((alone.home / "home.json").read_text())["network"]
     code, [refused] = joiner("invite")
     assert (code, refused["error"]["kind"]) == (7, "refused")
