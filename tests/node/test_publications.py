@@ -6,6 +6,7 @@ import time
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from capsa.core import statements as st
 from capsa.core.catalog.pages import PageRef
@@ -39,7 +40,7 @@ from capsa.net.session import Session
 from capsa.node.identity import Identity
 from capsa.node.runtime import SystemClock, SystemEntropy
 from tests.node.liar import Liar, Lie, lying
-from tests.node.network import Client, Network, live, secret_of, until
+from tests.node.network import FAST, PATIENCE_SECONDS, Client, Network, live, secret_of, until
 
 
 class Keeper(Liar):
@@ -101,6 +102,21 @@ async def test_a_publication_outlives_its_owners_node_and_restarts(tmp_path: Pat
         await network.down("ann")
         await network.up("cleo")
         await all_know(network, "cleo", value)
+
+
+async def test_a_node_that_stops_stores_what_it_has_just_learnt(tmp_path: Path) -> None:
+    """It stores news only once in a while, and the second comes within that while."""
+    async with live(tmp_path, "ben") as network:
+        await network.up("cleo", timing=replace(FAST, sync=10 * PATIENCE_SECONDS))
+        await network.acquainted("ben", "cleo")
+        for value in (sign(network, "ben", "films"), sign(network, "ben", "films", "books", number=2)):
+            async with network.client("ben") as client:
+                await publish(client, value)
+            await all_know(network, "cleo", value)
+        await network.end()
+        await network.up("cleo")
+        async with network.client("cleo") as client:
+            assert await known(client) == {value.signed}
 
 
 async def test_an_older_value_never_replaces_a_newer_one(tmp_path: Path) -> None:

@@ -95,10 +95,13 @@ class PublicationKeeper:
 
     async def run(self) -> None:
         """Exchange publications with new sessions and random ones, and pass on news, until cancelled."""
-        async with asyncio.TaskGroup() as group:
-            group.create_task(self._ask_new(group))
-            group.create_task(self._ask_some())
-            group.create_task(self._pass_on())
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self._ask_new(group))
+                group.create_task(self._ask_some())
+                group.create_task(self._pass_on())
+        finally:
+            await self._save_or_warn()  # what came since the last time: no other node may be on at the next start
 
     # --- what is kept
 
@@ -158,6 +161,12 @@ class PublicationKeeper:
                 await self._workers.run(Lane.DISK, self._state.change_values, new, gone)
                 self._stored = set(current)
 
+    async def _save_or_warn(self) -> None:
+        try:
+            await self._save()
+        except (NoSpaceError, DiskError) as error:  # others have it, too
+            _log.warning("could not store what members publish: %s", error.message)
+
     # --- other nodes
 
     async def _ask_new(self, group: asyncio.TaskGroup) -> None:
@@ -184,10 +193,7 @@ class PublicationKeeper:
         while True:
             await self._changed.wait()
             self._changed.clear()
-            try:
-                await self._save()
-            except (NoSpaceError, DiskError) as error:  # others have it, too
-                _log.warning("could not store what members publish: %s", error.message)
+            await self._save_or_warn()
             await self._tell()
             await asyncio.sleep(self._config.timing.sync)
 
