@@ -40,12 +40,22 @@ class AddressKeeper:
         self.memory.book = AddressBook(known)
 
     async def run(self) -> None:
-        """Store what changes, from time to time, until cancelled."""
-        while True:
-            await self._changed.wait()
-            self._changed.clear()
-            try:
-                await self._workers.run(Lane.DISK, self._state.set_value, _ADDRESSES, encode(self.memory.book.all()))
-            except (NoSpaceError, DiskError) as error:  # they are in memory, and stored with the next change
-                _log.warning("could not store the addresses of other nodes: %s", error.message)
-            await asyncio.sleep(self._timing.announce)
+        """Store what changes, from time to time and at the end, until cancelled."""
+        try:
+            while True:
+                await self._changed.wait()
+                await self._store()
+                await asyncio.sleep(self._timing.announce)
+        finally:
+            if self._changed.is_set():
+                await self._store()
+
+    async def _store(self) -> None:
+        self._changed.clear()
+        try:
+            await self._workers.run(Lane.DISK, self._state.set_value, _ADDRESSES, encode(self.memory.book.all()))
+        except (NoSpaceError, DiskError) as error:  # they are in memory, and stored with the next change
+            _log.warning("could not store the addresses of other nodes: %s", error.message)
+        except asyncio.CancelledError:  # the job may have been left out
+            self._changed.set()
+            raise

@@ -28,6 +28,7 @@ from capsa.core.trust import Alarm, Roster
 from capsa.core.values import Record, Statement, Unread, Value, check_value, digest_of
 from capsa.errors import DiskError, HomeError, IntegrityError, NoSpaceError
 from capsa.node.claims.lifecycle import PageChange
+from capsa.node.conflicts import ConflictLog
 from capsa.node.floods import FloodGuard
 from capsa.node.folds import FOLDS, recall, to_keep
 from capsa.node.learned import as_candidate, as_rows, to_forget, together
@@ -70,7 +71,7 @@ class Members:
         """Counts up whenever statements came or went."""
         self.chain = ChainKeeper(config, state=state, workers=workers)
         self.floods = FloodGuard(config.owner, self._called)
-        self._warned: set[Alarm | Chain] = set()
+        self._conflicts = ConflictLog(self._called)
         self._saving = asyncio.Lock()
 
     async def open(self) -> None:
@@ -342,6 +343,13 @@ class Members:
         self._warn()
         self._owed.append(learned)
 
+    async def close(self) -> None:
+        """Store what a handshake, a cancelled exchange or a full disk has left in memory alone."""
+        try:
+            await self._keep(Learned())
+        except (NoSpaceError, DiskError) as error:  # which keeps no node from ending well
+            _log.warning("could not store what was learnt of the members: %s", error.message)
+
     async def _keep(self, learned: Learned) -> Learned:
         """Returns when all that is known is durable, whoever brought it: what answers that it is known relies on it.
 
@@ -379,19 +387,7 @@ class Members:
             self._table.learn(record.node, record.values, self._now())
 
     def _warn(self) -> None:
-        """Say once what somebody should look at."""
-        alarms, forks = self.alarms(), self.forked()
-        for alarm in alarms:
-            if alarm not in self._warned:
-                owners = ", ".join(self._called(owner) for owner in alarm.owners)
-                _log.warning("one invite admitted several owners: %s", owners)
-        for owner, device in forks - self._warned:
-            _log.warning(
-                "two copies of a home have each added to its list of files: node %s of %s",
-                device.hex()[:8],
-                self._called(owner),
-            )
-        self._warned |= {*alarms, *forks}
+        self._conflicts.tell(self.alarms(), self.forked())
 
     def _called(self, owner: OwnerId) -> str:
         return self.roster.name_of(owner) or owner.hex()[:8]

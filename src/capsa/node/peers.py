@@ -143,9 +143,12 @@ class Peers:
     async def serve(self, answer: Handler, on_open: Callable[[Session], None]) -> None:
         """Own all sessions until cancelled; `on_open` is called for each, and `answer` for each request."""
         self._answer, self._on_open = answer, on_open
-        async with asyncio.TaskGroup() as group:
-            group.create_task(self.relaying.run())
-            await self.pool.run()
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self.relaying.run())
+                await self.pool.run()
+        finally:
+            await self.members.close()
 
     async def run(self) -> None:
         """Become a member if this node is none, and stay in touch with the others, until cancelled."""
