@@ -9,6 +9,7 @@ import pytest
 
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import Capsa, run_well
+from tests.faces.cli.networks import until
 
 UP = ("--listen", "none", "--capacity", "0")
 
@@ -24,6 +25,7 @@ def test_a_log_file_tells_of_start_restart_and_end_and_stderr_of_nothing(home: P
     log = tmp_path / "node.log"
     with NodeProcess.started(home, *UP, "--log", "json", "--log-file", str(log)) as node:
         run_well(home, "restart")
+        until(lambda: log.read_text().count(" started: ") == 2)  # it answers commands a moment before
         assert node.stop() == 0
         assert node.log.read_text() == ""
     told = [json.loads(line) for line in log.read_text().splitlines()]
