@@ -16,7 +16,7 @@ from capsa.api.storing import Progress
 from capsa.client.gets.restore import Order, Restored, Restorer, selected
 from capsa.client.media import own_name
 from capsa.core.caps import Cap, looks_like_cap, parse_cap
-from capsa.core.names import spellings
+from capsa.core.names import nothing_under, spellings
 from capsa.core.pages import Root
 from capsa.core.restore import Selection
 from capsa.errors import NotFoundError
@@ -89,8 +89,7 @@ async def get_folder(
         restoring.cancel()
         await asyncio.wait([restoring])
     if not found:
-        what = f"Nothing is stored under {selection.key}." if selection.key else "Nothing is stored."
-        raise NotFoundError(what, "'capsa ls' lists all files.")
+        raise nothing_under(selection.key)
 
 
 def _told(restored: Restored) -> FetchedFile | FailedFile:

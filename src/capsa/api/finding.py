@@ -10,7 +10,7 @@ from capsa.client.versions import pick
 from capsa.core.caps import looks_like_cap
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
-from capsa.core.names import SEPARATOR, Spellings, usual
+from capsa.core.names import SEPARATOR, Spellings, nothing_under, usual
 from capsa.errors import NotFoundError, UsageError
 
 
@@ -59,7 +59,7 @@ async def find_view(contents: Contents, spellings: Spellings) -> KeyView:
             raise NotFoundError(f"{key} is a folder, not a file.", hint)
         if looks_like_cap(key):
             raise UsageError("This is a cap, but a key is needed.", "Use caps with 'capsa get'.")
-        raise NotFoundError(f"Nothing is stored under {key}.", "'capsa ls' lists all files.")
+        raise nothing_under(key)
     return view
 
 

@@ -20,6 +20,7 @@ from capsa.client.snapshots.reading import read_snapshots
 from capsa.client.snapshots.thinning import find_shown_only_by, remove_superseded
 from capsa.core.caps import format_cap
 from capsa.core.ids import format_id
+from capsa.core.names import nothing_under
 from capsa.core.restore import Selection
 from capsa.core.snapshots.record import SHARED
 from capsa.core.snapshots.rules import KeepRules, apply_rules
@@ -76,7 +77,7 @@ async def make_snapshot(
     contents = await connection.contents()
     key = await contents.spelling(Selection.spellings(prefix or "."))
     if key and not maybe_empty and not ((await contents.look_up(key)).versions or await is_folder(contents, key)):
-        raise NotFoundError(f"Nothing is stored under {key}.", "'capsa ls' lists all files.")
+        raise nothing_under(key)
     check_name(name)
     check_snapshot_name(name)
     async with snapshots_turn(connection.home.root):

@@ -17,8 +17,9 @@ from capsa.core.catalog.reading import KeyRange
 from capsa.core.finding.lines import ID_PART
 from capsa.core.finding.reading import Unread
 from capsa.core.finding.usage import FolderUsage, Usage
+from capsa.core.names import nothing_under
 from capsa.core.restore import Selection
-from capsa.errors import NotFoundError, UsageError
+from capsa.errors import UsageError
 from capsa.runtime import Lane
 
 DEPTH_MAX: Final = 100
@@ -73,7 +74,7 @@ async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) 
     if usage.removed:
         await _add_snapshots(connection, contents, usage)
     elif selection.key and not total.versions:
-        raise NotFoundError(f"Nothing is stored under {selection.key}.", "'capsa ls' lists all files.")
+        raise nothing_under(selection.key)
     folders = [
         UsedFolder.of(key, found) for key, found in usage.folders.items() if key and found.versions + found.snapshots
     ]

@@ -15,11 +15,11 @@ from capsa.core.caps import looks_like_cap
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.inquiries import AwayLine
-from capsa.core.names import as_key, prefix_spellings
+from capsa.core.names import as_key, nothing_under, prefix_spellings
 from capsa.core.pages import DEFAULT_SHAPE, Shape
 from capsa.core.restore import Selection
 from capsa.core.verifying import Repairs, RepairsReply
-from capsa.errors import NotFoundError, UsageError
+from capsa.errors import UsageError
 
 _LOOK_SECONDS: Final = 0.5
 
@@ -71,7 +71,7 @@ async def verify_copies(
         CopyVerifier(link, deep=deep, repair=repair, progress=progress, shape=shape), views(), catalog, tell
     )
     if not report.files and catalog is None:
-        raise NotFoundError(f"Nothing is stored under {key}.", "'capsa ls' lists all files.")
+        raise nothing_under(key)
     left = report
     if repair and report.missing:
         repairing(report.missing)

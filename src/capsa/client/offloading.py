@@ -17,7 +17,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.claiming import ClaimsOfBatch, SnapshotClaims
 from capsa.core.ids import ClaimId, NodeId
-from capsa.core.names import SEPARATOR
+from capsa.core.names import SEPARATOR, nothing_under
 from capsa.core.offloading import PAGE_BLOCK_SIZE_MAX, Offload, OffloadReply, OffloadStep
 from capsa.core.packing import batched
 from capsa.core.quantities import count_of
@@ -160,7 +160,7 @@ class FileOffloader:
     async def _nothing(self, key: str) -> NotFoundError:
         if await anext(aiter(self._contents.scan(key + SEPARATOR)), None) is not None:
             return NotFoundError(f"{key} is a folder, not a file.", f"'capsa offload -r {key}' offloads all in it.")
-        return NotFoundError(f"Nothing is stored under {key}.", "'capsa ls' lists all files.")
+        return nothing_under(key)
 
     async def _carry_out(self, files: Sequence[_File]) -> list[Offloaded]:
         versions = [version for file in files for version in file.versions]

@@ -23,7 +23,7 @@ from capsa.core.catalog.reading import KeyRange
 from capsa.core.catalog.view import KeyView
 from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.core.names import SEPARATOR
+from capsa.core.names import SEPARATOR, nothing_under
 from capsa.core.packing import batched
 from capsa.core.restore import Selection
 from capsa.core.times import rfc3339
@@ -235,7 +235,7 @@ async def _choose(contents: Contents, view: KeyView, wanted: str | None, now: fl
 async def _nothing(contents: Contents, key: str) -> NotFoundError:
     if await contents.views(KeyRange.under(key + SEPARATOR), 1):
         return NotFoundError(f"{key} is a folder, not a file.", f"'capsa rm -r {key}' removes everything in it.")
-    return NotFoundError(f"Nothing is stored under {key}.", "'capsa ls' lists all files.")
+    return nothing_under(key)
 
 
 async def _of_keys(contents: Contents, *, keys: Sequence[str]) -> list[KeyView]:

@@ -11,6 +11,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.encoding import encode
 from capsa.core.ids import format_id
+from capsa.core.names import nothing_under
 from capsa.errors import NotFoundError, UsageError
 
 ID_LENGTH_MIN: Final = 10
@@ -58,7 +59,7 @@ def pick(view: KeyView, wanted: str | None) -> VersionEntry:
     """
     if wanted is None:
         if view.current is None:
-            raise NotFoundError(f"Nothing is stored under {view.key}.", "'capsa ls' lists all files.")
+            raise nothing_under(view.key)
         return view.current
     named = _named(view, wanted, _history(view))
     present = [entry for entry in named if entry in view.versions]

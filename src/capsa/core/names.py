@@ -13,7 +13,7 @@ from itertools import islice, product
 from typing import Final, TypeAlias
 
 from capsa.core.filenames import has_spelling, is_spelling, read_shown, spell_exactly, spell_typed, unspell
-from capsa.errors import UsageError
+from capsa.errors import NotFoundError, UsageError
 
 KEY_SIZE_MAX: Final = 1024
 """Bytes of a key in UTF-8."""
@@ -173,3 +173,9 @@ def folders_of(key: str) -> Iterator[str]:
 
 def _too_long() -> UsageError:
     return UsageError(f"This key is longer than {KEY_SIZE_MAX} bytes.", "Use shorter folder or file names.")
+
+
+def nothing_under(key: str) -> NotFoundError:
+    """Return the error for a key or folder that has no files; the key may be the path of what a member publishes."""
+    hint = "'capsa ls @' lists what members publish." if key.startswith("@") else "'capsa ls' lists all files."
+    return NotFoundError(f"Nothing is stored under {key}." if key else "Nothing is stored.", hint)

@@ -40,6 +40,7 @@ def test_all_members_read_a_published_folder_as_it_is_now(network: Network, tmp_
     assert run(ben, "find", "sea", "--prefix", "@Ann", "--deleted").code == 2
     assert run(ben, "ls", "@Ann/letters").code == run(ben, "ls", "@Nobody").code == 3
     assert run(ben, "get", "@Ann/diary").code == 3
+    assert "'capsa ls @'" in run(ben, "get", "@Ann/films/fire").last["error"]["hint"]
     assert run(ben, "get", "-r", "@Ann/films", "--all-links", "-o", str(tmp_path)).code == 7
 
     put(network, films, {"sea": "another sea", "air": "the air"})  # others see it once the command is done

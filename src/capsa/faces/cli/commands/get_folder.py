@@ -11,10 +11,10 @@ from capsa.client.diskpaths import text_of
 from capsa.client.gets.restore import Order, Restored, Restorer, selected
 from capsa.client.published import OthersContents, open_shared
 from capsa.core.caps import Cap
-from capsa.core.names import Spellings
+from capsa.core.names import Spellings, nothing_under
 from capsa.core.quantities import show_size
 from capsa.core.restore import Selection
-from capsa.errors import NotFoundError, RefusedError
+from capsa.errors import RefusedError
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.looking_back import contents_of
@@ -46,8 +46,7 @@ async def get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen)
             async with progress.watching(context.link, context.home.node):
                 await restorer.restore(lambda: selected(contents, selection), order)
     if not report.count:
-        what = f"Nothing is stored under {selection.key}." if selection.key else "Nothing is stored."
-        raise NotFoundError(what, "'capsa ls' lists all files.")
+        raise nothing_under(selection.key)
     report.summarise(target, time.monotonic() - began)
     return report.exit
 

@@ -10,7 +10,7 @@ from capsa.api.node_status import AwayLine
 from capsa.client.contents import Contents
 from capsa.client.copies import each_copies
 from capsa.core.caps import looks_like_cap, parse_cap
-from capsa.core.names import Spellings, prefix_spellings
+from capsa.core.names import Spellings, nothing_under, prefix_spellings
 from capsa.core.pages import Kind
 from capsa.core.quantities import count_of
 from capsa.errors import UsageError
@@ -80,7 +80,8 @@ async def main(options: Namespace, screen: Screen) -> None:
                 target = "" if version.kind is Kind.FILE else await show_target(context, version)
                 screen.result(f"{show_size_of(version):>9}  {show_mtime(version)}  {version.key}{target}")
     if prefix and not found:
-        screen.note(f"Nothing is stored under {prefix}. 'capsa ls' lists all files.")
+        nothing = nothing_under(prefix)
+        screen.note(f"{nothing.message} {nothing.hint}")
     if lacking:
         screen.note(f"{count_of(lacking, 'file lacks', 'files lack')} copies: 'capsa wait' waits for them.")
     if away:
