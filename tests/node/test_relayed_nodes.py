@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from capsa.net.base import Transport
-from tests.node.network import live, noise, until, write
+from tests.node.network import Client, live, noise, until, write
 from tests.node.wires import Meter
 
 SIZE = 300_000
@@ -30,6 +30,10 @@ class Passing(Meter):
             self._busy.put_nowait(self._name)
 
 
+async def is_complete(client: Client) -> bool:
+    return (await client.status()).underreplicated == 0
+
+
 @pytest.mark.full
 async def test_nodes_that_accept_no_connections_keep_each_others_copies(tmp_path: Path) -> None:
     async with live(tmp_path, "", copies=1) as network:
@@ -40,7 +44,8 @@ async def test_nodes_that_accept_no_connections_keep_each_others_copies(tmp_path
         for name, other in (("ben", "cleo"), ("cleo", "ben")):
             async with network.client(name) as client, network.client(other) as reader:
                 stored = await client.put(write(tmp_path / f"{name}.txt", noise(SIZE, name)), name)
-                assert stored.durable == 2
+                # Right after a start two sessions may open at once. A put over the one that ends completes afterwards.
+                await until(partial(is_complete, client))
                 await network.down(name)
                 assert await reader.get(stored, tmp_path / f"from {name}") == noise(SIZE, name)
             await network.up(name, listen=())
@@ -63,10 +68,6 @@ async def test_a_relay_that_vanishes_in_the_middle_of_a_put_is_replaced(tmp_path
             assert not putting.done()
             await network.down(relay)
             stored = await putting
-
-            async def complete() -> bool:
-                return (await ben.status()).underreplicated == 0
-
-            await until(complete)
+            await until(partial(is_complete, ben))
             await network.down("ben")
             assert await cleo.get(stored, tmp_path / "back") == noise(4 * SIZE)
