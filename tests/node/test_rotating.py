@@ -32,7 +32,7 @@ from capsa.node.secrets import NetworkSecrets
 from capsa.node.state import State
 from capsa.stores.disk import SystemDisk
 from tests.node.liar import lying
-from tests.node.network import Client, Network, live, secret_of, until
+from tests.node.network import PATIENCE_SECONDS, Client, Network, live, secret_of, until
 
 FIRST = secret_of("network")
 
@@ -151,18 +151,20 @@ async def test_a_node_of_an_older_version_takes_part_until_that_is_finished(tmp_
         told = await change(network, "ann", "second")
         assert (told.taken, [one.name for one in told.outdated]) == (1, ["eve"])
 
-        # She finds them with the old secret, and they her.
+        # They find her with the old secret, and she them: in turn, since of two dials at once one session ends.
         for session in list(eve.pool.sessions.values()):
             session.abort()
             await session.wait_closed()
-        assert await eve.ask("ben", Ping(), Pong) == Pong()
-        eve.pool.sessions[network.node("ben")].abort()
 
         async def found_by_ben() -> bool:
             session = eve.pool.sessions.get(network.node("ben"))
-            return session is not None and not session.dialled
+            if session is not None and session.dialled:  # her first dial, which his had overtaken
+                session.abort()
+            return session is not None and not session.closed
 
         await until(found_by_ben)
+        session = await eve.pool.dial(network.address("ben"), expect=network.node("ben"))
+        assert (await session.call(Ping(), timeout=PATIENCE_SECONDS)).body == Pong()
 
         assert [one.name for one in (await finish(network, "ann")).outdated] == ["eve"]
 
