@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 from playwright.sync_api import Page, Playwright
@@ -16,10 +17,15 @@ from playwright.sync_api import Page, Playwright
 from tests.browser.conftest import launch
 from tests.walks.machines import Machine
 
+_NO_IPV6 = Path("/proc/sys/net/ipv6/conf/all/disable_ipv6")
+
 
 @contextmanager
 def browser_on(machine: Machine, playwright: Playwright, **options: Any) -> Iterator[Page]:
     """Open a page in Chromium on a machine; `options` are those of a page."""
+    # A new interface gets its link-local address a second or two late, and Chromium drops its requests at that moment.
+    if machine.within and _NO_IPV6.exists():
+        subprocess.run([*machine.within, "dd", "status=none", f"of={_NO_IPV6}"], input=b"1", check=True)
     chromium = machine.folder / "chromium"
     chromium.write_text(f'#!/bin/sh\nexec {shlex.join([*machine.within, str(shutil.which("chromium"))])} "$@"\n')
     chromium.chmod(0o700)
