@@ -8,9 +8,9 @@ from capsa.api.connection import HomeConnection
 from capsa.api.results import OffloadedFile
 from capsa.client.offloading import FileOffloader, Offloaded
 from capsa.core.caps import looks_like_cap
-from capsa.core.names import spellings
+from capsa.core.names import nothing_under, spellings
 from capsa.core.restore import Selection
-from capsa.errors import NotFoundError, UsageError
+from capsa.errors import UsageError
 
 
 async def offload_each(
@@ -44,8 +44,7 @@ async def offload_each(
             found = True
             yield outcome
         if not found:
-            what = f"Nothing is stored under {selection.key}." if selection.key else "Nothing is stored."
-            yield Offloaded(selection.key, error=NotFoundError(what, "'capsa ls' lists all files."))
+            yield Offloaded(selection.key, error=nothing_under(selection.key))
 
 
 async def offload(

@@ -14,7 +14,7 @@ from capsa.api.shown import Showing, find_showing, ranges_for, take_out
 from capsa.client.removal import Removed
 from capsa.core.caps import looks_like_cap
 from capsa.core.catalog.reading import KeyRange
-from capsa.core.names import Spellings, spellings
+from capsa.core.names import Spellings, nothing_under, spellings
 from capsa.core.quantities import count_of, show_size
 from capsa.core.restore import Selection
 from capsa.core.snapshots.moments import show_moment
@@ -105,8 +105,7 @@ class _Asked(Struct, frozen=True):
                 found = True
                 yield removed
             if not found:
-                what = f"Nothing is stored under {selection.key}." if selection.key else "Nothing is stored."
-                yield Removed(selection.key, error=NotFoundError(what, "'capsa ls' lists all files."))
+                yield Removed(selection.key, error=nothing_under(selection.key))
         if keys := await find_keys(context, self.keys):
             act = remover.preview if self.dry_run else remover.remove
             async for removed in act(keys, self.version):
