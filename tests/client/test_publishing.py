@@ -93,21 +93,15 @@ async def test_members_read_a_published_folder_and_its_later_versions_until_it_i
         await ben.reader.fetch_to(cap, await ben.reader.open(cap), tmp_path / "got")
         assert (tmp_path / "got").read_bytes() == noise(2000, "media/films/new")
         await network.up("ann")
+        await network.acquainted("ann", "ben")
         async with network.client("ann") as client:
             ann = Library(client, tmp_path)
             await ann.publisher.unpublish("films")
             assert not await ann.claims()
             with pytest.raises(NotFoundError):
                 await ann.publisher.unpublish("films")
-
-        async def is_gone() -> bool:  # Ann's node may not have met Ben's again yet
-            try:
-                await seen(network, ben, "@ann/films")
-            except NotFoundError:
-                return True
-            return False
-
-        await until(is_gone)
+        with pytest.raises(NotFoundError):
+            await seen(network, ben, "@ann/films")
 
 
 async def test_a_renewal_writes_only_the_pages_around_what_changed(tmp_path: Path) -> None:

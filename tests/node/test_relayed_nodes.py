@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from capsa.net import session
 from capsa.net.base import Transport
-from tests.node.network import Client, live, noise, until, write
+from tests.node.network import live, noise, until, write
 from tests.node.wires import Meter
 
 SIZE = 300_000
@@ -30,12 +31,12 @@ class Passing(Meter):
             self._busy.put_nowait(self._name)
 
 
-async def is_complete(client: Client) -> bool:
-    return (await client.status()).underreplicated == 0
-
-
 @pytest.mark.full
-async def test_nodes_that_accept_no_connections_keep_each_others_copies(tmp_path: Path) -> None:
+async def test_nodes_that_accept_no_connections_keep_each_others_copies(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Two sessions may open at once after a start. The spare one, and a put over it, would end a second later.
+    monkeypatch.setattr(session, "_LINGER_SECONDS", session.RETIRE_GRACE_SECONDS)
     async with live(tmp_path, "", copies=1) as network:
         await network.up("ann", capacity=0, relay=8)  # it can keep none of the copies
         await network.up("ben", listen=())
@@ -44,8 +45,7 @@ async def test_nodes_that_accept_no_connections_keep_each_others_copies(tmp_path
         for name, other in (("ben", "cleo"), ("cleo", "ben")):
             async with network.client(name) as client, network.client(other) as reader:
                 stored = await client.put(write(tmp_path / f"{name}.txt", noise(SIZE, name)), name)
-                # Right after a start two sessions may open at once. A put over the one that ends completes afterwards.
-                await until(partial(is_complete, client))
+                assert stored.durable == 2
                 await network.down(name)
                 assert await reader.get(stored, tmp_path / f"from {name}") == noise(SIZE, name)
             await network.up(name, listen=())
@@ -68,6 +68,10 @@ async def test_a_relay_that_vanishes_in_the_middle_of_a_put_is_replaced(tmp_path
             assert not putting.done()
             await network.down(relay)
             stored = await putting
-            await until(partial(is_complete, ben))
+
+            async def complete() -> bool:
+                return (await ben.status()).underreplicated == 0
+
+            await until(complete)
             await network.down("ben")
             assert await cleo.get(stored, tmp_path / "back") == noise(4 * SIZE)
