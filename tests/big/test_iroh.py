@@ -30,6 +30,15 @@ from tests.walks.walking import walking
 pytestmark = [pytest.mark.big, pytest.mark.usefixtures("shared_loopback")]
 HERE = "iroh://127.0.0.1:0"
 SECRET = bytes(range(32))
+FAILING = """
+import asyncio
+from capsa.net.transports.iroh_package import bind, load
+iroh = load("iroh://192.0.2.1:1")
+try:
+    asyncio.run(bind(["192.0.2.1:1"], None, ""))
+except iroh.IrohError as error:
+    print(error.debug_message())
+"""
 
 
 @pytest.mark.parametrize("check", TRANSPORT_CHECKS, ids=lambda check: check.__name__)
@@ -95,6 +104,18 @@ async def test_a_relay_that_is_gone_is_done_without() -> None:
 async def test_a_foreign_address_is_refused() -> None:
     with pytest.raises(RefusedError, match="Cannot assign requested address"):
         await IrohTransport(SECRET).listen("iroh://192.0.2.1:1", Recorder)
+
+
+@pytest.mark.parametrize("asked", [False, True])
+def test_errors_of_the_package_have_a_backtrace_only_if_asked(asked: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The symbols for one would stay in memory. RUST_BACKTRACE, which people set for panics, is not asking."""
+    monkeypatch.setenv("RUST_BACKTRACE", "1")
+    monkeypatch.setenv("RUST_LIB_BACKTRACE", "1")
+    if not asked:
+        monkeypatch.delenv("RUST_LIB_BACKTRACE")
+    said = subprocess.run([sys.executable, "-c", FAILING], capture_output=True, text=True, check=True).stdout
+    assert "Failed to bind" in said
+    assert ("Stack backtrace" in said) == asked
 
 
 @pytest.mark.parametrize("kind", ["open_uni", "open_bi"])

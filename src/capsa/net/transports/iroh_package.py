@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import os
 import socket
 from contextlib import ExitStack, suppress
 from typing import Any, Final
@@ -70,6 +71,8 @@ def format_place(host: str, port: int) -> str:
 
 def load(address: str) -> Any:
     """Return the package; `UsageError` if it is not installed."""
+    # Where RUST_BACKTRACE is set, it would read debug symbols for errors that we expect, and keep them: up to 35 MiB.
+    os.environ.setdefault("RUST_LIB_BACKTRACE", "0")
     try:
         import iroh  # here, so that only those wait for it who use it
     except ImportError:
