@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from capsa.net import session
 from capsa.net.base import Transport
 from tests.node.network import live, noise, until, write
 from tests.node.wires import Meter
@@ -32,11 +31,7 @@ class Passing(Meter):
 
 
 @pytest.mark.full
-async def test_nodes_that_accept_no_connections_keep_each_others_copies(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    # Two sessions may open at once after a start. The spare one, and a put over it, would end a second later.
-    monkeypatch.setattr(session, "_LINGER_SECONDS", session.RETIRE_GRACE_SECONDS)
+async def test_nodes_that_accept_no_connections_keep_each_others_copies(tmp_path: Path) -> None:
     async with live(tmp_path, "", copies=1) as network:
         await network.up("ann", capacity=0, relay=8)  # it can keep none of the copies
         await network.up("ben", listen=())

@@ -353,13 +353,13 @@ class Pool(Server):
         if session.peer.admitted:
             current = self._sessions.get(node)
             if current is not None and not self._stands(session, current):
-                session.retire()
+                session.retire(spare=True)
                 return current
             self._sessions[node] = session
             if current is not None and current.hello is not None and current.hello.boot != hello.boot:
                 self._on_rival(current, session)
             elif current is not None:
-                current.retire()
+                current.retire(spare=True)
             self._close_idle()
         self._opened_at[session] = asyncio.get_running_loop().time()
         self._on_open(session)

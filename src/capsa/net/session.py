@@ -107,6 +107,8 @@ class Session:
         self._tasks: asyncio.TaskGroup | None = None
         self._handlers: dict[int, asyncio.Task[None]] = {}
         self._timers: list[asyncio.TimerHandle] = []
+        self._spare = False
+        self._linger: asyncio.TimerHandle | None = None
 
     def __repr__(self) -> str:
         return f"Session({self.channel.remote or 'not connected'})"
@@ -182,10 +184,13 @@ class Session:
         """End now."""
         self.channel.abort(error)
 
-    def retire(self) -> None:
-        """Take no new work, and end once idle, after `RETIRE_GRACE_SECONDS` at the latest."""
+    def retire(self, *, spare: bool = False) -> None:
+        """Take no new work, and end once idle, after `RETIRE_GRACE_SECONDS` at the latest.
+
+        A `spare` one, which another session replaces, does not end between two requests that follow each other closely.
+        """
         if not self.retiring and not self.closed:
-            self.retiring = True
+            self.retiring, self._spare = True, spare
             self._timers.append(self._loop.call_later(RETIRE_GRACE_SECONDS, self.close))
             self._close_if_retired()
 
@@ -325,7 +330,11 @@ class Session:
     def _close_if_retired(self) -> None:
         """End a retired session when nothing is under way."""
         if self.retiring and self.idle and not self.closed:
-            self._timers.append(self._loop.call_later(_LINGER_SECONDS, self._close_if_idle))
+            if self._spare and self._linger is not None:
+                self._linger.cancel()
+                self._timers.remove(self._linger)
+            self._linger = self._loop.call_later(_LINGER_SECONDS, self._close_if_idle)
+            self._timers.append(self._linger)
 
     def _close_if_idle(self) -> None:
         if self.idle:
