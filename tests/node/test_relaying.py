@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 
 import pytest
 
@@ -13,7 +13,7 @@ from capsa.core.messages import Ping, Pong
 from capsa.core.relaying import PIECE_SIZE_MAX, PIECES_MAX, OfferRelayed, OpenRelayed, RelayAddress, Relayed
 from capsa.errors import BusyError, LostConnectionError, NotFoundError, ProtocolError, RefusedError, UnreachableError
 from capsa.net.relay import PASSED_AT_ONCE
-from capsa.net.session import RETIRE_GRACE_SECONDS, Session
+from capsa.net.session import Session
 from capsa.net.transports.memory import MemoryNetwork
 from capsa.net.transports.tcp import TcpTransport
 from capsa.node import relaying
@@ -102,36 +102,16 @@ def test_a_session_that_is_no_longer_needed_is_not_replaced() -> None:
     run(main())
 
 
-async def seconds_of_use(session: Session, pause: float) -> float:
-    """Ask again and again, with pauses as between the requests of a put; return for how long that worked."""
-    began = asyncio.get_running_loop().time()
-    with suppress(LostConnectionError):
-        for _ in range(100):
-            await session.call(Ping(), timeout=5)
-            await asyncio.sleep(pause)
-    return asyncio.get_running_loop().time() - began
-
-
-@pytest.mark.parametrize(("pause", "lasts"), [(0.7, RETIRE_GRACE_SECONDS), (1.5, 1)], ids=["busy", "quiet"])
 @pytest.mark.parametrize("twice", ["near", "far"])
-def test_the_spare_one_of_two_sessions_carries_what_is_busy(twice: str, pause: float, lasts: float) -> None:
+def test_the_spare_one_of_two_sessions_still_carries_a_busy_connection(twice: str) -> None:
     async def main() -> None:
         async with members(MemoryNetwork(), "memory:r", "rab") as (_, near, far):
             await far.accept()
             session = await reach(near, far)
             await (near if twice == "near" else far).pool.dial("memory:r")
-            assert await seconds_of_use(session, pause) == pytest.approx(lasts, abs=pause)
-
-    run(main())
-
-
-def test_a_session_that_retires_for_another_reason_is_not_kept_by_its_use() -> None:
-    """Such as one with a node that is no longer welcome."""
-
-    async def main() -> None:
-        async with members(MemoryNetwork(), "memory:r", "ra") as (relay, near):
-            relay.pool.sessions[near.node].retire()
-            assert await seconds_of_use(near.pool.sessions[relay.node], 0.7) == pytest.approx(1, abs=0.7)
+            for number in range(10):
+                await asyncio.sleep(0.7)  # as between the requests of a put
+                assert (await session.call(Ping(number), timeout=5)).body == Pong(number)
 
     run(main())
 

@@ -187,10 +187,11 @@ class Session:
     def retire(self, *, spare: bool = False) -> None:
         """Take no new work, and end once idle, after `RETIRE_GRACE_SECONDS` at the latest.
 
-        A `spare` one, which another session replaces, does not end between two requests that follow each other closely.
+        One that retires only as a `spare`, since another replaces it, does not end between two close requests.
         """
+        self._spare = spare and (self._spare or not self.retiring)
         if not self.retiring and not self.closed:
-            self.retiring, self._spare = True, spare
+            self.retiring = True
             self._timers.append(self._loop.call_later(RETIRE_GRACE_SECONDS, self.close))
             self._close_if_retired()
 
