@@ -14,7 +14,7 @@ from tests.releases.capsas import FIRST, released
 
 pytestmark = pytest.mark.big
 
-REFUSED = 7
+FEWER_COPIES, REFUSED = 4, 7
 EARLY, LATE = noise(3_000_000, "early"), noise(3_000_000, "late")
 
 
@@ -69,10 +69,9 @@ def test_a_stolen_laptop_gets_nothing_and_the_network_goes_on(room: Path) -> Non
         assert code == REFUSED
         assert "eve" in said[-1]["error"]["message"]
         ann.ask("rotate", "--finish", "--yes")
-        eve.down()
-        eve.up()
-        assert eve.alive() <= {"eve"}
-        ann.sees("ann", "ben", "cat", "dan")
+        _try_each_direction(eve, room)
+        for host in (ann, ben, cat, dan):
+            host.sees("ann", "ben", "cat", "dan")
         ann.ask("get", "early", "-o", room / "again")
         assert (room / "again").read_bytes() == EARLY
 
@@ -85,6 +84,20 @@ def _try_each_way_in(laptop: Host, invite: str, addresses: list[str]) -> None:
     other = laptop.home.with_name("thief")
     code, _ = laptop.run("join", "--name", "thief", stdin=invite, home=other)
     assert code == REFUSED
+
+
+def _try_each_direction(eve: Host, room: Path) -> None:
+    """Let the old node dial, and then be dialled too.
+
+    A member that dials it must greet it to learn that it is still old, and looks alive to it for that moment.
+    """
+    eve.down()
+    eve.up("--listen", "none")
+    assert eve.alive() <= {"eve"}
+    eve.down()
+    eve.up()
+    code, said = eve.run("put", write(room / "too late", noise(1000, "too late")), "--as", "too late")
+    assert (code, said[-1]["copies"]["durable"]) == (FEWER_COPIES, 1)
 
 
 def _addresses(host: Host) -> list[str]:
