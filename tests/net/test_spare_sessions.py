@@ -64,7 +64,7 @@ def test_it_lasts_while_it_is_busy_and_no_longer_than_its_grace(dials: str, paus
 
 
 def test_its_use_does_not_keep_it_once_it_has_another_reason_to_retire() -> None:
-    """Such as that its peer is no longer a member."""
+    """A revoked peer, for example, cannot keep it open by asking."""
 
     async def main() -> None:
         async with spare_session("aa") as session:

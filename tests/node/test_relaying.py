@@ -110,7 +110,7 @@ def test_the_spare_one_of_two_sessions_still_carries_a_busy_connection(twice: st
             session = await reach(near, far)
             await (near if twice == "near" else far).pool.dial("memory:r")
             for number in range(10):
-                await asyncio.sleep(0.7)  # as between the requests of a put
+                await asyncio.sleep(0.7)  # virtual time: the pause between two requests of a put
                 assert (await session.call(Ping(number), timeout=5)).body == Pong(number)
 
     run(main())
