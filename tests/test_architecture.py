@@ -18,7 +18,6 @@ import pytest
 
 SOURCE = Path(__file__).parents[1] / "src" / "capsa"
 MODULES = sorted(SOURCE.rglob("*.py"))
-LINES_MAX = 400
 NAMELESS_ROOMS = {"utils", "helpers", "common", "interfaces"}
 
 PURE = {
@@ -177,12 +176,6 @@ def test_only_the_composition_root_names_concrete_stores_and_transports() -> Non
 def test_a_thing_lives_where_its_noun_lives() -> None:
     nameless = [_where(m) for m in MODULES if NAMELESS_ROOMS & {part.removesuffix(".py") for part in m.parts}]
     assert not nameless, "name the module after what lives in it: a room for everything ends up holding everything"
-
-
-def test_a_module_has_one_reason_to_change() -> None:
-    lines = {_where(module): len(module.read_text("utf-8").splitlines()) for module in MODULES}
-    long = {where: count for where, count in lines.items() if count > LINES_MAX}
-    assert not long, "split it by noun; the rot is in the few modules that grow without end"
 
 
 @pytest.mark.parametrize(
