@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import socket
+from contextlib import closing
+from email.utils import parsedate_to_datetime
+from http.client import HTTPConnection
 from typing import Any
 
 import pytest
@@ -97,3 +100,30 @@ def test_the_trash_is_listed_in_parts(site: Site) -> None:
         told = site.call("GET", f"/trash?prefix=bin/&limit=1&after={told['next']}").json
         parts.append([entry["key"] for entry in told["removed"]])
     assert parts == [["bin/a", "bin/a"], ["bin/b"], ["bin/c"]]
+
+
+def test_answers_have_a_date_and_no_file_is_newer(site):
+    site.file("PUT", "future", b"abc", "?modified=2999-01-01T00:00:00Z")
+    headers = site.file("HEAD", "future").headers
+    assert parsedate_to_datetime(headers["last-modified"]) <= parsedate_to_datetime(headers["date"])
+    assert site.ask("GET", FILES).headers["date"]
+
+
+def test_the_unit_of_a_range_may_have_capitals(site):
+    site.file("PUT", "letters", b"abc")
+    assert site.file("GET", "letters", Range="Bytes=0-1").body == b"ab"
+
+
+def test_a_connection_goes_on_after_the_head_of_a_stream(site):
+    with closing(HTTPConnection(site.place, timeout=60)) as connection:
+        for name, media_type in (("events", "text/event-stream"), ("traffic", "text/event-stream"), ("keys", "appl")):
+            connection.request("HEAD", f"/api/v1/{name}", headers={"Authorization": f"Bearer {site.token}"})
+            with connection.getresponse() as answer:
+                assert (answer.status, answer.headers["content-type"].startswith(media_type)) == (200, True)
+
+
+def test_a_look_at_a_link_does_not_use_it_up(site):
+    path = site.call("POST", "/logins").json["path"]
+    look = site.ask("HEAD", path)
+    assert (look.status, look.headers["set-cookie"]) == (200, None)
+    assert (site.ask("GET", path).status, site.ask("HEAD", path).status) == (200, 403)

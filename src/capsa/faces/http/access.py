@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 import socket
 from collections.abc import Collection
+from email.utils import formatdate
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -17,10 +18,11 @@ from starlette.types import Message, Receive, Scope, Send
 from capsa.errors import CapsaError
 from capsa.faces.http.logins import Logins
 from capsa.faces.http.problems import problem, refuse
+from capsa.faces.http.strictness import SAFE_METHODS
+from capsa.runtime import Clock
 
 _PROTECTED: Final = ("/api/", "/metrics")
 _OPEN: Final = ("/api/v1/openapi.json",)
-_SAFE: Final = ("GET", "HEAD", "OPTIONS")
 _HEADERS: Final = {
     "x-content-type-options": "nosniff",
     "referrer-policy": "no-referrer",
@@ -32,7 +34,7 @@ _HEADERS: Final = {
 class Access:
     """Refuses what comes by another name, from another site, or from a stranger."""
 
-    def __init__(self, app: Starlette, logins: Logins, cookie: str, hosts: Collection[str] = ()) -> None:
+    def __init__(self, app: Starlette, logins: Logins, cookie: str, clock: Clock, hosts: Collection[str] = ()) -> None:
         """Stand before `app`; browsers show the cookie of this name.
 
         `hosts` are names of web servers that pass requests on.
@@ -40,6 +42,7 @@ class Access:
         self.app = app
         self._logins = logins
         self._cookie = cookie
+        self._clock = clock
         self._hosts = frozenset(hosts)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -53,7 +56,8 @@ class Access:
         async def send_guarded(message: Message) -> None:
             if message["type"] == "http.response.start":
                 there = {name for name, _ in message["headers"]}
-                extra = [(name.encode(), value.encode()) for name, value in _HEADERS.items()]
+                headers = {**_HEADERS, "date": formatdate(self._clock.now(), usegmt=True)}
+                extra = [(name.encode(), value.encode()) for name, value in headers.items()]
                 message["headers"] = [*message["headers"], *(one for one in extra if one[0] not in there)]
             await send(message)
 
@@ -64,7 +68,7 @@ class Access:
         if not _is_own_name(headers.get("host", ""), self._hosts):
             hint = "Use its IP address, or localhost; http_hosts in capsa.toml allows other names."
             return problem(421, "This node is not known by that name.", hint)
-        if scope["method"] not in _SAFE and not _is_own_page(headers):
+        if scope["method"] not in SAFE_METHODS and not _is_own_page(headers):
             return problem(403, "Another web site sent this request.", "Use the node's own page.")
         if scope["path"].startswith(_PROTECTED) and scope["path"] not in _OPEN and not self._knows(scope, headers):
             refusal = problem(401, "Only the owner may do this.", "Run 'capsa web', or send the token.", "locked")

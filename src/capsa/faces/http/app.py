@@ -66,7 +66,8 @@ def make_site(
     )
     app.router.redirect_slashes = False
     app.state.logins, app.state.cookie, app.state.hosts = logins, cookie, hosts
-    return Access(app, logins, cookie, hosts)
+    app.state.clock = SystemClock()
+    return Access(app, logins, cookie, app.state.clock, hosts)
 
 
 def _hosts_of(root: Path) -> Collection[str]:

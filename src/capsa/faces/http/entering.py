@@ -43,6 +43,8 @@ async def make_login(call: Call) -> LoginLink:
 
 async def log_in(call: Call) -> Response:
     """Let the browser in that followed a link of `capsa web`."""
+    if call.request.method == "HEAD":  # programs that look at a link before a person follows it must not use it up
+        return HTMLResponse(_ENTER, 200 if _logins(call).is_code(call.query.code) else 403, headers=_HEADERS)
     value = _logins(call).use_code(call.query.code)
     if value is None:
         if "text/html" in call.request.headers.get("accept", ""):  # a person: the page opens, or tells the way in

@@ -6,7 +6,7 @@ import codecs
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
-from datetime import datetime
+from datetime import UTC, datetime
 from email.utils import format_datetime
 from functools import partial
 from typing import Final
@@ -18,11 +18,13 @@ from starlette.responses import Response, StreamingResponse
 
 from capsa.api import AsyncStoredFile, PutArguments
 from capsa.api.results import File, Listing, RemovedFile, StoredFile
+from capsa.core.names import as_key
 from capsa.errors import ChangedError, NotFoundError, SurpriseError, UsageError
 from capsa.faces.http.conditions import Conditions, conditions_of, etag
 from capsa.faces.http.operations import Call, Operation, as_json
 from capsa.faces.http.problems import problem
 from capsa.faces.http.ranges import parse_range
+from capsa.faces.http.strictness import CONDITIONS
 
 _PIECE: Final = 256 * 1024
 _LARGE: Final = 1024 * 1024
@@ -111,11 +113,11 @@ async def get_file(call: Call) -> Response:
     """Send a file, or the part that is asked for; for `HEAD`, only what is known of it."""
     query: Which = call.query
     file = await call.client.look_up(call.key, version=query.version, at=query.at)
-    headers = _headers(file, download=query.download)
+    headers = _headers(file, call.request.app.state.clock.now(), download=query.download)
     conditions = conditions_of(call.request)
-    if conditions.is_same(file.version):
-        return Response(status_code=304, headers={"etag": headers["etag"]})
-    if not conditions.hold(file.version):
+    if conditions.is_same(file):
+        return Response(status_code=304, headers={name: headers[name] for name in ("etag", "cache-control")})
+    if not conditions.hold(file):
         raise SurpriseError(call.key)
     same = partial(call.client.open, call.key, version=file.version)  # a newer one may come before it is opened
     return await send_content(
@@ -179,15 +181,14 @@ async def put_file(call: Call) -> Response:
     query: Keep = call.query
     if "content-range" in call.request.headers:  # RFC 9110, 14.5: else the part would be taken for the whole
         raise UsageError("A file cannot be stored in parts like this.", "Send all of it, or see /api/v1/uploads.")
-    conditions = conditions_of(call.request)
-    await _check_conditions(call, conditions)  # before the file is sent, and again when it is recorded
+    expected = await check_conditions(call, call.key, conditions_of(call.request))  # before the file is sent
     if (size := int(call.request.headers.get("content-length", 0))) >= _LARGE:
         await call.client.check_room(size)
     cut_off = ChangedError("The upload was cut off, and nothing was stored.", "Send the file again.")
     stored = await call.client.write(
         *(call.key, content_of(call.request, cut_off)),
         modified=query.modified,
-        expected=conditions.hold if conditions else None,
+        expected=expected,
         **query.options,
     )
     response = as_json(stored, 200 if stored.unchanged else 201)
@@ -195,26 +196,36 @@ async def put_file(call: Call) -> Response:
     return response
 
 
-async def _check_conditions(call: Call, conditions: Conditions) -> None:
-    if conditions:
-        version = None
-        with suppress(NotFoundError):
-            version = (await call.client.look_up(call.key)).version
-        if not conditions.hold(version):
-            raise SurpriseError(call.key)
+async def check_conditions(call: Call, key: str, conditions: Conditions) -> Callable[[str | None], bool] | None:
+    """Raise `SurpriseError` unless they hold for a key; return what checks them again when a change is recorded."""
+    if not conditions:
+        return None
+    file = await _look_up(call, key)
+    if not conditions.hold(file):
+        raise SurpriseError(key)
+    return partial(conditions.still_hold, None if file is None else file.version)
+
+
+async def _look_up(call: Call, key: str) -> File | None:
+    with suppress(NotFoundError):
+        return await call.client.look_up(key)
+    return None
 
 
 async def remove_file(call: Call) -> Removed:
     """Remove a file, one version of it, or a folder; what was removed can be restored for seven days."""
     query: Remove = call.query
-    conditions = conditions_of(call.request)
-    await _check_conditions(call, conditions)  # of a folder, too, which has no version
-    removed = await call.client.remove(
-        *(call.key,),
-        version=query.version,
-        recursive=query.recursive,
-        expected=conditions.hold if conditions else None,
-    )
+    if not as_key(call.key):  # a script's variable may have been empty
+        raise UsageError("This address names no file or folder, so nothing was removed.", "Give its key.")
+    if query.recursive and query.version is not None:
+        raise UsageError("A folder has no versions, so nothing was removed.", "Give version or recursive, not both.")
+    expected = await check_conditions(call, call.key, conditions_of(call.request))
+    recursive = query.recursive and expected is None
+    if query.recursive and not recursive:
+        file = await _look_up(call, call.key)
+        if file is None or file.kind == "folder":
+            raise UsageError("Conditions cannot be heeded for a folder.", "Remove its files one by one.")
+    removed = await call.client.remove(call.key, version=query.version, recursive=recursive, expected=expected)
     return Removed(tuple(removed))
 
 
@@ -227,11 +238,11 @@ async def content_of(request: Request, cut_off: ChangedError) -> AsyncIterator[b
         raise cut_off from None
 
 
-def _headers(file: File, *, download: bool) -> dict[str, str]:
+def _headers(file: File, now: float, *, download: bool) -> dict[str, str]:
     return {
         **content_headers(file.key.rpartition("/")[2], file.media_type, download=download),
         "etag": etag(file.version),
-        "last-modified": format_datetime(file.mtime, usegmt=True),
+        "last-modified": format_datetime(min(file.mtime, datetime.fromtimestamp(now, UTC)), usegmt=True),
     }
 
 
@@ -252,7 +263,7 @@ def content_headers(name: str, media_type: str, *, download: bool) -> dict[str, 
 
 
 _FILE: Final = "/api/v1/files/{key:path}"
-_SAME: Final = (304, "The file is still the one with this ETag.")
+_SAME: Final = (304, "The file is still the one that the sender has.")
 
 OPERATIONS: Final = (
     Operation("GET", "/api/v1/files", "List files and folders, in order.", list_files, query=Browse, returns=Listing),
@@ -260,14 +271,14 @@ OPERATIONS: Final = (
         *("GET", _FILE, "Fetch a file, or a part of it.", get_file),
         query=Which,
         gives="*/*",
-        headers=("Range", "If-Range", "If-Match", "If-None-Match"),
+        headers=("Range", "If-Range", *CONDITIONS, "If-Modified-Since"),
         also=((206, "The part that was asked for."), _SAME),
     ),
     Operation(
         *("HEAD", _FILE, "Tell the size, type and ETag of a file.", get_file),
         query=Which,
         gives="*/*",
-        headers=("If-Match", "If-None-Match"),
+        headers=(*CONDITIONS, "If-Modified-Since"),
         also=(_SAME,),
     ),
     Operation(
@@ -276,10 +287,10 @@ OPERATIONS: Final = (
         returns=StoredFile,
         status=201,
         sends_file=True,
-        headers=("If-Match", "If-None-Match"),
+        headers=CONDITIONS,
         also=((200, "It was stored already, with these bytes."),),
     ),
     Operation(
-        "DELETE", _FILE, "Remove a file or a folder.", remove_file, query=Remove, returns=Removed, headers=("If-Match",)
+        "DELETE", _FILE, "Remove a file or a folder.", remove_file, query=Remove, returns=Removed, headers=CONDITIONS
     ),
 )

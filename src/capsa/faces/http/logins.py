@@ -44,12 +44,16 @@ class Logins:
             del self._codes[next(iter(self._codes))]
         self._codes[code] = self._clock.now() + CODE_SECONDS
 
+    def is_code(self, code: str) -> bool:
+        """Whether this code would let a browser in."""
+        now = self._clock.now()
+        return now < self._codes.get(code, 0.0) <= now + CODE_SECONDS
+
     def use_code(self, code: str) -> str | None:
         """Return a cookie in exchange for a code; None if it was used, or is too old."""
-        until = self._codes.pop(code, 0.0)
-        if not self._clock.now() < until <= self._clock.now() + CODE_SECONDS:
-            return None
-        return self.make_cookie()
+        cookie = self.make_cookie() if self.is_code(code) else None
+        self._codes.pop(code, None)
+        return cookie
 
     def make_cookie(self) -> str:
         """Return a cookie that is good for `SESSION_SECONDS`."""

@@ -23,6 +23,8 @@ _HEADERS: Final = {
     "Range": "The part to send, as `bytes=FIRST-LAST`. Of several, none is chosen: the whole file is sent.",
     "If-Match": "Go on only if the newest version has one of these ETags.",
     "If-None-Match": "Go on only if the newest version has none of these ETags; `*`: only if there is no file.",
+    "If-Unmodified-Since": "Go on only if the file's time is not later than this.",
+    "If-Modified-Since": "Send the file only if its time is later than this.",
     "Upload-Complete": "`?1` if these are the last bytes.",
     "Upload-Offset": "The number of bytes that were sent before these.",
     "If-Range": "Send the part only if the file still has this ETag, else the whole file.",
@@ -39,6 +41,8 @@ def describe_api(operations: Sequence[Operation]) -> dict[str, Any]:
     told = [one for one in (Problem, *types) if one not in (None, Nothing)]
     references, schemas = msgspec.json.schema_components(told, ref_template=_PREFIX + "{name}")
     names = {one: reference["$ref"].removeprefix(_PREFIX) for one, reference in zip(told, references, strict=True)}
+    for taken in {operation.takes for operation in operations} - {Nothing}:
+        schemas[names[taken]]["additionalProperties"] = False
     paths: dict[str, dict[str, Any]] = {}
     for operation in operations:
         path = _PLACE.sub(r"{\1}", operation.path)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from itertools import groupby
 from typing import Any, Final, TypeAlias
@@ -13,11 +13,13 @@ from urllib.parse import unquote_to_bytes
 import msgspec
 from msgspec import Struct
 from starlette.requests import ClientDisconnect, Request
-from starlette.responses import Response
+from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
+from starlette.types import Message, Receive
 
 from capsa.api import AsyncClient
 from capsa.errors import UsageError
+from capsa.faces.http.strictness import SAFE_METHODS, check_head, decode_strictly
 
 BODY_MAX: Final = 1024 * 1024
 """Bytes of a JSON request."""
@@ -57,6 +59,8 @@ class Operation(Struct, frozen=True):
     `returns` is the type of a JSON answer, `gives` the media type of another one. `sends_file`: the request's body is
     the content of a file, else JSON as `takes` says. `headers` are those of requests that matter, and `also` are
     further statuses that are no errors, and what they mean. `open` ones need no login.
+
+    One that changes something refuses all parameters, fields and conditions that it does not declare here.
     """
 
     method: str
@@ -89,7 +93,7 @@ def _route(path: str, operations: tuple[Operation, ...], client: AsyncClient) ->
     async def answer(request: Request) -> Response:
         if request.method == "OPTIONS":
             return Response(status_code=204, headers={"allow": ", ".join(sorted(route.methods or ()))})
-        return await _answer(by_method[request.method], client, request)
+        return await _answer(by_method[request.method], client, Request(request.scope, _whole(request)))
 
     route = Route(path, answer, methods=methods)
     route.path_regex = re.compile(route.path_regex.pattern, re.DOTALL)  # else a key with a line break is no path
@@ -98,13 +102,39 @@ def _route(path: str, operations: tuple[Operation, ...], client: AsyncClient) ->
 
 async def _answer(operation: Operation, client: AsyncClient, request: Request) -> Response:
     _check_text(request)
+    changes = request.method not in SAFE_METHODS
+    if changes:
+        check_head(request, operation.query, operation.headers)
     query = _understood(lambda: msgspec.convert(_query_of(request), operation.query, strict=False))
     body = None
-    if operation.takes is not Nothing:
+    if changes and not operation.sends_file:
         data = await _read(request)
-        body = _understood(lambda: msgspec.json.decode(data or b"{}", type=operation.takes))
+        body = _understood(lambda: decode_strictly(data or b"{}", operation.takes))
     result = await operation.handler(Call(client, request, query, body))
+    if request.method == "HEAD" and isinstance(result, StreamingResponse):
+        result.body_iterator = _nothing()  # the connection takes no other request until the stream has ended
     return result if isinstance(result, Response) else as_json(result, operation.status)
+
+
+async def _nothing() -> AsyncIterator[bytes]:
+    yield b""
+
+
+def _whole(request: Request) -> Receive:
+    """Return what receives a body; one of another length than was announced ends as if its client had left."""
+    announced = request.headers.get("content-length")
+    arrived = 0
+
+    async def receive() -> Message:
+        nonlocal arrived
+        message = await request.receive()
+        if announced is not None and message["type"] == "http.request":
+            arrived += len(message.get("body", b""))
+            if arrived > int(announced) or (arrived < int(announced) and not message.get("more_body")):
+                return {"type": "http.disconnect"}
+        return message
+
+    return receive
 
 
 def _query_of(request: Request) -> dict[str, str]:
@@ -138,7 +168,7 @@ async def _read(request: Request) -> bytes:
                 if len(data) > BODY_MAX:
                     raise TooLongError(f"This request has more than {BODY_MAX:,} bytes.", "Only files may be larger.")
     except (TimeoutError, ClientDisconnect):
-        raise UsageError(f"This request did not end within {_BODY_SECONDS} s.", "Send it again.") from None
+        raise UsageError(f"This request did not arrive whole within {_BODY_SECONDS} s.", "Send it again.") from None
     return bytes(data)
 
 

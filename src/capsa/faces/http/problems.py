@@ -12,11 +12,13 @@ from starlette.responses import Response
 from capsa import errors
 from capsa.errors import CapsaError
 from capsa.faces.http.operations import TooLongError, as_json
+from capsa.faces.http.strictness import PackedError
 
 _log = logging.getLogger(__name__)
 
 _STATUSES: Final[tuple[tuple[type[CapsaError], int], ...]] = (
     (TooLongError, 413),
+    (PackedError, 415),
     (errors.UsageError, 400),
     (errors.NotFoundError, 404),
     (errors.SurpriseError, 412),
@@ -61,6 +63,8 @@ def refuse(error: CapsaError) -> Response:
     response = as_json(told, told.status, "application/problem+json")
     if told.status == 503:
         response.headers["retry-after"] = str(_RETRY_SECONDS)
+    elif told.status == 415:
+        response.headers["accept-encoding"] = "identity"  # RFC 9110, 12.5.3
     return response
 
 

@@ -1,14 +1,20 @@
-"""HTTP on one connection, with bounds that uvicorn lacks: on the size of a request's head, and on its time."""
+"""HTTP on one connection, with bounds that uvicorn lacks: on the size of a request's head, and on its time.
+
+Offers to change to another protocol are declined, and the request is served as it is (RFC 9110, 7.8).
+"""
 
 from __future__ import annotations
 
 import asyncio
 import socket
+from email.utils import formatdate
 from typing import Any, Final
 
+import httptools
 import msgspec
 from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol, RequestResponseCycle
 
+from capsa.api.runtime import SystemClock
 from capsa.faces.http.problems import Problem
 
 HEAD_MAX: Final = 64 * 1024
@@ -17,8 +23,11 @@ HEAD_SECONDS: Final = 20.0
 """How long a connection may be open without a request: until a head is complete, or while a refused body comes."""
 UNSENT_MAX: Final = 256 * 1024
 """Bytes that the system keeps for a reader that is slow; by default some megabytes."""
-_PROBES: Final = (("TCP_KEEPIDLE", 60), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 4))
-"""How a client is noticed that left without a word, such as a phone out of reach: its upload would wait for ever."""
+_PROBES: Final = (("TCP_KEEPIDLE", 60), ("TCP_KEEPALIVE", 60), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 4))
+"""How a client is noticed that left without a word, such as a phone out of reach: its upload would wait for ever.
+
+`TCP_KEEPALIVE` is what macOS calls `TCP_KEEPIDLE`.
+"""
 _RETRY: Final = b"retry-after: 10\r\n"
 
 
@@ -56,7 +65,11 @@ class BoundedProtocol(HttpToolsProtocol):
     def data_received(self, data: bytes) -> None:
         """Parse what came, and see whether it led anywhere."""
         was_in_head = self._in_head
-        super().data_received(data)
+        self._unset_keepalive_if_required()
+        try:
+            self._parse(memoryview(data))
+        except (httptools.HttpParserError, httptools.HttpParserUpgrade):  # the latter of CONNECT
+            self._refuse(400, "This is not a valid HTTP request.", "See the API's page in the manual.")
         if self.transport.is_closing():
             return
         if self._is_idle():
@@ -73,13 +86,30 @@ class BoundedProtocol(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         """Leave the rest to the request's answer."""
-        self._in_head = False
-        self._expect_nothing()
-        super().on_headers_complete()
+        if not self.parser.should_upgrade():
+            self._in_head = False
+            self._expect_nothing()
+            super().on_headers_complete()
 
-    def send_400_response(self, msg: str) -> None:
-        """Refuse what is no HTTP."""
-        self._refuse(400, "This is not a valid HTTP request.", "See the API's page in the manual.")
+    def on_message_complete(self) -> None:
+        """End the body, unless the parser has only stopped at an offer."""
+        if not self.parser.should_upgrade():
+            super().on_message_complete()
+
+    def _parse(self, data: memoryview) -> None:
+        """Feed the parser. It skips the body behind an `Upgrade`: a new one gets that request without the offer."""
+        while data:
+            try:
+                self.parser.feed_data(data)
+            except httptools.HttpParserUpgrade as offer:
+                data = data[offer.args[0] :]
+            else:
+                return
+            first = b"%b %b HTTP/%b" % (self.parser.get_method(), self.url, self.parser.get_http_version().encode())
+            lines = [b"%b: %b" % (name, value) for name, value in self.headers if name != b"upgrade"]
+            self.parser = httptools.HttpRequestParser(self)
+            self.parser.set_dangerous_leniencies(lenient_data_after_close=True)  # as uvicorn's own
+            self.parser.feed_data(b"\r\n".join([first, *lines, b"", b""]))
 
     def _is_idle(self) -> bool:
         cycle: RequestResponseCycle | None = self.cycle  # None until there is a request
@@ -98,6 +128,7 @@ class BoundedProtocol(HttpToolsProtocol):
         """End the connection; say why, unless another answer is under way, or none is awaited."""
         if not self.transport.is_closing() and self._is_idle() and (self._in_head or status != 408):
             body = msgspec.json.encode(Problem(title, status, hint, "usage"))
-            head = b"content-type: application/problem+json\r\nconnection: close\r\ncontent-length: %d\r\n%b\r\n"
-            self.transport.write(STATUS_LINE[status] + head % (len(body), _RETRY if status == 503 else b"") + body)
+            head = b"content-type: application/problem+json\r\nconnection: close\r\ncontent-length: %d\r\n" % len(body)
+            head += b"date: %b\r\n" % formatdate(SystemClock().now(), usegmt=True).encode()
+            self.transport.write(STATUS_LINE[status] + head + (_RETRY if status == 503 else b"") + b"\r\n" + body)
         self.transport.close()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-_ONE: Final = re.compile(r"bytes=\s*([0-9]{0,19})-([0-9]{0,19})\s*", re.ASCII)
+_ONE: Final = re.compile(r"bytes=\s*([0-9]{0,19})-([0-9]{0,19})\s*", re.ASCII | re.IGNORECASE)
 
 
 def parse_range(text: str, size: int) -> range | None:

@@ -12,7 +12,6 @@ import asyncio
 from datetime import datetime
 from typing import Annotated, Final
 
-import msgspec
 from msgspec import Meta, Struct
 from starlette.requests import ClientDisconnect, Request
 
@@ -22,6 +21,7 @@ from capsa.errors import ChangedError, UsageError
 from capsa.faces.http.files import Keep
 from capsa.faces.http.operations import Call, Operation, TooLongError
 from capsa.faces.http.problems import Problem, told_as
+from capsa.faces.http.strictness import decode_strictly
 from capsa.faces.http.uploads import uploads_of
 
 FILES_MAX: Final = 1000
@@ -88,8 +88,8 @@ def _split(data: bytearray) -> list[NewFile]:
     """Return the files that were sent."""
     end = data.find(b"\n")
     try:
-        listed = msgspec.json.decode(memoryview(data)[: max(end, 0)], type=list[SmallFile])
-    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
+        listed = decode_strictly(bytes(data[: max(end, 0)]), list[SmallFile])
+    except ValueError as error:
         raise UsageError(f"The first line does not list the files: {error}.", "See the API's page.") from None
     if len(listed) > FILES_MAX:
         raise UsageError(f"These are more than {FILES_MAX:,} files.", "Send fewer at once.")

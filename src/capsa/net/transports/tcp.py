@@ -33,6 +33,7 @@ _SLOW_SECONDS: Final = 0.25
 """A line is slow if the longer queue would take more than this to leave, at the rate at which the last write did."""
 _WHERE_KNOWN: Final = (
     *(("TCP_KEEPIDLE", 30), ("TCP_KEEPINTVL", 10), ("TCP_KEEPCNT", 6)),
+    ("TCP_KEEPALIVE", 30),  # what macOS calls TCP_KEEPIDLE
     ("TCP_NOTSENT_LOWAT", _UNSENT_MAX),
 )
 
