@@ -6,7 +6,7 @@ A mistyped parameter or a condition that is not looked at would make it do more 
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from functools import cache
 from typing import Any, Final, TypeVar
 
@@ -23,7 +23,7 @@ CONDITIONS: Final = ("If-Match", "If-None-Match", "If-Unmodified-Since")
 """The headers by which a request that changes something insists on what is stored."""
 _NAME_SHOWN: Final = 40
 
-_describe: Final = cache(inspect.type_info)
+_describe: Final[Callable[[Any], inspect.Type]] = cache(inspect.type_info)
 
 
 class PackedError(UsageError):
