@@ -45,6 +45,8 @@ http {{
 def test_a_site_passes_on_what_browsers_and_programs_ask(room: Path) -> None:
     text = MANUAL.read_text("utf-8")
     [location] = re.findall(r"```nginx\n(.*?)```", text, re.DOTALL)
+    [with_port] = re.findall(r"`(\$host:8443)`", text)
+    location = location.replace("$host;", f"{with_port};")
     [setting] = re.findall(r"```toml\n(.*?)```", text, re.DOTALL)
     home, certificate = room / "ann", make_certificate(room)
     capsa.create_home(home, name="Ann", copies=0)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import socket
@@ -160,3 +161,66 @@ def test_an_upload_that_is_cut_leaves_nothing_behind(site: Site) -> None:
     while blocks() > before:
         pass
     assert site.file("GET", "cut").status == 404
+
+
+def begin_timeless(site, key):
+    state = site.call("POST", "/uploads", {"key": key, "size": 6}).json
+    return state["id"], state["offset"]
+
+
+def sha256(data):
+    return hashlib.sha256(data).hexdigest()
+
+
+def test_an_upload_without_a_time_is_found_again_by_its_first_bytes(site):
+    first, _ = begin_timeless(site, "found")
+    send(site, first, 0, b"abc")
+    assert begin_timeless(site, "found")[1] == 3  # this answer is lost
+    second, offset = begin_timeless(site, "found")
+    assert send(site, second, offset, b"d", Upload_SHA256=sha256(b"abc")).json["offset"] == 4
+    assert send(site, first, 4, b"xx").status == 404  # its file may go on otherwise
+    assert send(site, second, 4, b"ef").json["stored"]["size"] == 6
+    assert site.file("GET", "found").body == b"abcdef"
+
+
+@pytest.mark.parametrize("proof", [{}, {"Upload_SHA256": sha256(b"NEW")}], ids=["no digest", "other bytes"])
+def test_two_files_of_one_key_and_size_are_never_spliced(site, proof):
+    key = f"spliced-{len(proof)}"
+    first, _ = begin_timeless(site, key)
+    send(site, first, 0, b"old")
+    second, offset = begin_timeless(site, key)
+    refused = send(site, second, offset, b"ONE", **proof)
+    assert (refused.status, refused.headers["upload-offset"]) == (409, "0")
+    assert begin_timeless(site, key)[1] == 0  # a program that only starts again gets through
+    for upload, offset, rest, whole in ((second, 0, b"NEWONE", b"NEWONE"), (first, 3, b"one", b"oldone")):
+        assert send(site, upload, offset, rest).status == 200
+        assert site.file("GET", key).body == whole
+
+
+@pytest.mark.parametrize("size", [0, 3])
+def test_an_upload_is_not_stored_before_its_request_has_ended(site, size):
+    upload = begin(site, "longer", size)
+    host, port = site.place.split(":")
+    with socket.create_connection((host, int(port)), timeout=60) as line:
+        head = f"PATCH /api/v1/uploads/{upload} HTTP/1.1\r\nHost: {site.place}\r\nUpload-Offset: 0\r\n"
+        line.sendall(f"{head}Authorization: Bearer {site.token}\r\nContent-Length: 4\r\n\r\n{'abc'[:size]}".encode())
+        for number in range(3):  # these would be stored after it
+            site.file("PUT", "meanwhile", b"%d of %d" % (number, size))
+        line.sendall(b"d")
+        assert line.recv(12) == b"HTTP/1.1 400"
+    assert site.file("GET", "longer").status == 404
+
+
+def test_an_upload_heeds_its_conditions_at_its_beginning_and_at_its_end(site):
+    new = {"key": "insisted", "size": 1, "modified": TIME}
+    site.file("PUT", "insisted", b"1", f"?modified={TIME}")
+    assert site.call("POST", "/uploads", new, If_None_Match="*").status == 412
+    plain = site.call("POST", "/uploads", new).json["id"]
+    for number in range(2):
+        there = site.file("HEAD", "insisted").headers
+        condition = [{"If_Unmodified_Since": there["last-modified"]}, {"If_Match": there["etag"]}][number]
+        upload = site.call("POST", "/uploads", new, **condition).json["id"]
+        assert upload != plain
+        site.file("PUT", "insisted", b"other %d" % number)
+        assert send(site, upload, 0, b"x").status == 412
+        assert site.file("GET", "insisted").body == b"other %d" % number

@@ -15,11 +15,13 @@ from starlette.responses import HTMLResponse, Response
 from capsa.api.homes import Home
 from capsa.api.keys.kits import are_words_of, note_tried, tried_at
 from capsa.api.runtime import SystemClock
+from capsa.api.settings import read_settings
 from capsa.core.ids import format_id
-from capsa.errors import RefusedError, UsageError
+from capsa.errors import RefusedError, UsageError, from_os_error
 from capsa.faces.http.operations import Call, Operation
 from capsa.faces.kit_page import draw_kit, text_code
-from capsa.faces.service.homes import can_be_installed, installed_service
+from capsa.faces.service.homes import can_be_installed, installed_service, service_of
+from capsa.faces.service.managers import manager_of
 
 _CODE_TEXT_MAX: Final = 4000
 """Characters that a QR code can hold: ISO/IEC 18004."""
@@ -107,21 +109,28 @@ async def draw_code(call: Call) -> DrawnCode:
 
 
 async def start_alone(call: Call) -> ToDo:
-    """Install the service. It ends this node and starts its own, which answers at the same address."""
+    """Install the service. It ends this node and starts its own, with the settings that the home remembers."""
     root = _root(call)
     if call.body.node != format_id(Home.open(root).node):
         raise UsageError("This is not the id of this node.", "See 'node' in its status.")
     if not await asyncio.to_thread(can_be_installed, root):
         raise RefusedError("This computer starts no services for you.", "Start capsa yourself, with 'capsa web'.")
-    host, port = call.request.scope["server"]
-    await asyncio.to_thread(_install, root, f"{host}:{port}")
+    try:
+        await asyncio.to_thread(_install, root)
+    except OSError as error:
+        raise from_os_error(error, "The service cannot be installed") from None
     return ToDo(tried_at(root), starts_alone=True, can_start_alone=True)
 
 
-def _install(root: Path, http: str) -> None:
-    """Begin to install the service, in a process that goes on when this one has ended."""
+def _install(root: Path) -> None:
+    """Install the service here, where a failure can be told; start it by a process that outlasts this node."""
+    installed = installed_service(root)
+    if installed is not None and installed.state().running:  # it would be ended, and with it what is to start it
+        return
+    read_settings(root)  # this node is not ended for one that cannot start
+    manager_of(service_of(root)).install()
     subprocess.Popen(
-        [sys.executable, "-P", "-m", "capsa", "--home", str(root), "service", "install", "--", "--http", http],
+        [sys.executable, "-P", "-m", "capsa", "--home", str(root), "service", "install"],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,

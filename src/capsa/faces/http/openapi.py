@@ -27,6 +27,7 @@ _HEADERS: Final = {
     "If-Modified-Since": "Send the file only if its time is later than this.",
     "Upload-Complete": "`?1` if these are the last bytes.",
     "Upload-Offset": "The number of bytes that were sent before these.",
+    "Upload-SHA256": "Of the bytes before these, in hexadecimal: to go on with an upload found without a time.",
     "If-Range": "Send the part only if the file still has this ETag, else the whole file.",
 }
 _ABOUT: Final = (

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import logging
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from datetime import datetime
-from typing import Final
+from typing import Final, TypeAlias
 
 from msgspec import Struct
 
 from capsa.api import AsyncClient, PutArguments
 from capsa.api.results import StoredFile
 from capsa.errors import BusyError, CapsaError, ChangedError, NotFoundError, UsageError
+from capsa.faces.http.conditions import Conditions
 from capsa.runtime import Entropy, TaskOwner
 
 UPLOADS_MAX: Final = 16
@@ -23,22 +25,26 @@ TOGETHER_MAX: Final = 3
 WAITING_SECONDS: Final = 3600.0
 """How long an upload waits for its next bytes, and then an outcome to be asked for."""
 
+Expected: TypeAlias = Callable[[str | None], bool]
+
 _log = logging.getLogger(__name__)
 
 
 class Wanted(Struct, frozen=True):
-    """A file that is to be stored: its key, its bytes, and when it was modified."""
+    """A file that is to be stored: its key, its bytes, when it was modified, and on which conditions."""
 
     key: str
     size: int
     modified: datetime | None = None
+    conditions: Conditions = Conditions()
 
 
 class OffsetError(ChangedError):
     """The bytes that were sent do not follow those that arrived before."""
 
     def __init__(self, offset: int, wrong: int) -> None:
-        super().__init__(f"This upload goes on at byte {offset:,}.", "Send the bytes from there on.")
+        proof = "" if offset else " To go on with an earlier upload, send Upload-SHA256 of the bytes before."
+        super().__init__(f"This upload goes on at byte {offset:,}.", f"Send the bytes from there on.{proof}")
         self.offset = offset
         self.wrong = wrong
 
@@ -46,7 +52,7 @@ class OffsetError(ChangedError):
 class Upload:
     """A file that arrives in one request, or in several."""
 
-    def __init__(self, identifier: str, wanted: Wanted, options: PutArguments) -> None:
+    def __init__(self, identifier: str, wanted: Wanted, options: PutArguments, expected: Expected | None) -> None:
         self.id = identifier
         self.wanted = wanted
         self.options = options
@@ -55,11 +61,19 @@ class Upload:
         self.outcome: StoredFile | CapsaError | None = None
         self.requests = 0
         """Those that are being answered."""
+        self.was_sent_to = False
+        self._expected = expected
+        self._digest = hashlib.sha256() if wanted.modified is None else None
+        """Of the bytes that arrived, where nothing else tells this file from another."""
         self._putting: asyncio.Task[None] | None = None
         self._pieces: asyncio.Queue[bytes | CapsaError] = asyncio.Queue(1)
         self._receiving = asyncio.Lock()
         self._request: asyncio.Timeout | None = None
         """Ends the request whose bytes are being received."""
+
+    def begins_with(self, size: int, sha256: str) -> bool:
+        """Whether exactly these bytes have arrived, by their digest in hexadecimal digits."""
+        return self._digest is not None and (self.offset, self._digest.hexdigest()) == (size, sha256.lower())
 
     async def receive(self, offset: int, sent: AsyncIterator[bytes]) -> None:
         """Take the bytes of a request, which begin at `offset`; `OffsetError` if others are missing.
@@ -80,21 +94,34 @@ class Upload:
                 self._request = None
 
     async def _receive(self, sent: AsyncIterator[bytes]) -> None:
+        last = b""  # it would have the file stored: it waits until the request is known to have no more
         async for piece in sent:
             if self.outcome is not None:
                 return
-            if len(piece) > self.wanted.size - self.offset:
+            left = self.wanted.size - self.offset - len(last)
+            if len(piece) > left:
                 self.end(UsageError(f"{self.wanted.key} has more bytes than was said.", "Begin again with its size."))
                 return
-            if piece:
-                await self._pieces.put(piece)
-                self.offset += len(piece)
+            if len(piece) < left:
+                await self._take(piece)
+            elif piece:
+                last = piece
+        await self._take(last)
+
+    async def _take(self, piece: bytes) -> None:
+        if piece and self.outcome is None:
+            await self._pieces.put(piece)
+            self.offset += len(piece)
+            if self._digest is not None:
+                self._digest.update(piece)
 
     async def put(self, client: AsyncClient) -> None:
         """Store the file as it arrives."""
         wanted = self.wanted
         try:
-            stored = await client.write(wanted.key, self._arriving(), modified=wanted.modified, **self.options)
+            stored = await client.write(
+                wanted.key, self._arriving(), modified=wanted.modified, expected=self._expected, **self.options
+            )
         except CapsaError as error:
             self._settle(error)
         except Exception:  # noqa: BLE001 - it belongs to the request that asks for the outcome
@@ -154,23 +181,53 @@ class Uploads(TaskOwner):
         """Yield the uploads that have not ended."""
         return (one for one in self._uploads.values() if one.outcome is None)
 
-    def begin(self, wanted: Wanted, options: PutArguments) -> Upload:
+    def begin(self, wanted: Wanted, options: PutArguments, expected: Expected | None = None) -> Upload:
         """Return the upload of this file that was begun before, or a new one.
 
-        Only the time when it was modified tells that a file is the same: without one, each upload is new. Where there
-        are too many, the one that waited longest makes way; `BusyError` if none waits.
+        Only the time when it was modified tells that a file is the same: without one, each upload is new, and may
+        `take_over` from an earlier one. Where there are too many, the one that waited longest makes way; `BusyError` if
+        none waits.
         """
-        for upload in self:
-            if wanted.modified is not None and (upload.wanted, upload.options) == (wanted, options):
-                return upload
+        if wanted.modified is not None and (same := self._alike(wanted, options)):
+            return same[0]
         if len(list(self)) >= UPLOADS_MAX:
             self._make_way(unfinished=True)
         if len(self._uploads) >= UPLOADS_MAX + OUTCOMES_MAX:
             self._make_way(unfinished=False)
-        upload = Upload(self._entropy.take(16).hex(), wanted, options)
+        upload = Upload(self._entropy.take(16).hex(), wanted, options, expected)
         self._uploads[upload.id] = upload
         self._let_wait(upload)
         return upload
+
+    def offer(self, upload: Upload) -> int:
+        """Return where an upload that was just begun can go on: behind what the latest one like it has, if that waits.
+
+        That may be the beginning of another file. A sender that does not prove otherwise is refused once, and its own
+        upload is the latest from then on.
+        """
+        earlier = [one for one in self._alike(upload.wanted, upload.options) if one.was_sent_to]
+        return earlier[-1].offset if earlier and not earlier[-1].requests else upload.offset
+
+    def take_over(self, upload: Upload, offset: int, sha256: str) -> Upload:
+        """Return the earlier upload that waits with exactly these bytes, under the id of the empty one; else that.
+
+        The earlier id ends: the rest of its sender's file may be another.
+        """
+        if upload.offset or upload.requests or upload.outcome is not None or not offset:
+            return upload
+        for earlier in self._alike(upload.wanted, upload.options):
+            if not earlier.requests and earlier.begins_with(offset, sha256):
+                self.forget(upload.id)
+                self._stop_waiting(earlier)
+                del self._uploads[earlier.id]
+                earlier.id = upload.id
+                self._uploads[earlier.id] = earlier
+                self._let_wait(earlier)
+                return earlier
+        return upload
+
+    def _alike(self, wanted: Wanted, options: PutArguments) -> list[Upload]:
+        return [one for one in self if (one.wanted, one.options) == (wanted, options)]
 
     def _make_way(self, *, unfinished: bool) -> None:
         for identifier in self._expiries:
@@ -196,13 +253,17 @@ class Uploads(TaskOwner):
         """Add bytes that begin at `offset`; after the last, wait for the outcome. Raises as `Upload.receive`."""
         if self._tasks is None:
             raise BusyError("The node is ending.", "Try again when it runs.")
-        upload.begin(self._tasks, self._client)
+        tasks = self._tasks
+        upload.was_sent_to = True
+        if upload.wanted.size:  # an empty file is stored at once: only when no bytes came for it
+            upload.begin(tasks, self._client)
         self._stop_waiting(upload)
         upload.requests += 1
         try:
             if upload.outcome is None:
                 await upload.receive(offset, sent)
             if upload.offset == upload.wanted.size:
+                upload.begin(tasks, self._client)
                 await upload.wait()
         finally:
             upload.requests -= 1

@@ -6,6 +6,9 @@ answers with the upload's id and offset: 0, or where the same file stopped befor
 last one says `stored`. After an error of the network, `GET` says where to go on; a 409 says so, too, in
 `Upload-Offset`. After a 404 begin anew: what is stored already is not stored twice. Send two or three files at once.
 
+Key and size alone do not tell a file from another. Without a time, the answer has a new id and the offset of the
+earlier upload, and the first `PATCH` from there proves by `Upload-SHA256` that the bytes before it are its file's.
+
 Files of less than 1 MiB go together, up to 1,000 and 8 MiB at once, as `together` says: a request for each takes as
 long as for a hundred.
 
@@ -18,14 +21,17 @@ from datetime import datetime
 from typing import Annotated, Final, cast
 
 from msgspec import Meta, Struct, field
+from msgspec.structs import replace
 from starlette.responses import Response
 
 from capsa.api.results import StoredFile
 from capsa.core.names import check_new_key
 from capsa.errors import CapsaError, ChangedError, UsageError
-from capsa.faces.http.files import Keep, content_of
+from capsa.faces.http.conditions import conditions_of
+from capsa.faces.http.files import Keep, check_conditions, content_of
 from capsa.faces.http.operations import Call, Operation, as_json
 from capsa.faces.http.problems import Problem
+from capsa.faces.http.strictness import CONDITIONS
 from capsa.faces.http.unfinished import WAITING_SECONDS, OffsetError, Upload, Uploads, Wanted
 
 _DIGITS_MAX: Final = 15
@@ -72,8 +78,10 @@ async def list_uploads(call: Call) -> UploadList:
 async def begin_upload(call: Call) -> Response:
     """Begin an upload, or find the one of the same file that was begun before."""
     new: NewUpload = call.body
-    wanted = Wanted(check_new_key(new.key), new.size, new.modified)
-    return _answer(uploads_of(call).begin(wanted, new.options), 201)
+    wanted = Wanted(check_new_key(new.key), new.size, new.modified, conditions_of(call.request))
+    expected = await check_conditions(call, wanted.key, wanted.conditions)
+    upload = uploads_of(call).begin(wanted, new.options, expected)
+    return _answer(upload, 201, uploads_of(call).offer(upload))
 
 
 async def get_upload(call: Call) -> Response:
@@ -87,6 +95,10 @@ async def append_to_upload(call: Call) -> Response:
     offset = call.request.headers.get("upload-offset", "")
     if not (offset.isascii() and offset.isdecimal() and len(offset) <= _DIGITS_MAX):
         raise UsageError("It is not said where these bytes belong.", "Send the header Upload-Offset.")
+    if call.request.headers.get("upload-complete", "?0") not in ("?0", "?1"):
+        raise UsageError("The header Upload-Complete cannot be understood.", "Write ?1 or ?0.")
+    if (sha256 := call.request.headers.get("upload-sha256")) is not None:
+        upload = uploads_of(call).take_over(upload, int(offset), sha256)
     broken = ChangedError("The connection broke.", "Ask how far the upload is, and go on there.")
     try:
         await uploads_of(call).append(upload, int(offset), content_of(call.request, broken))
@@ -135,11 +147,12 @@ def _headers(upload: Upload) -> dict[str, str]:
     }
 
 
-def _answer(upload: Upload, status: int) -> Response:
+def _answer(upload: Upload, status: int, offset: int | None = None) -> Response:
     if isinstance(upload.outcome, CapsaError):
         raise upload.outcome
-    response = as_json(_state(upload), status)
-    response.headers.update(_headers(upload))
+    state = _state(upload) if offset is None else replace(_state(upload), offset=offset)
+    response = as_json(state, status)
+    response.headers.update({**_headers(upload), "upload-offset": str(state.offset)})
     return response
 
 
@@ -150,13 +163,14 @@ OPERATIONS: Final = (
         takes=NewUpload,
         returns=UploadState,
         status=201,
+        headers=CONDITIONS,
     ),
     Operation("GET", "/api/v1/uploads/{id}", "Tell how far an upload is.", get_upload, returns=UploadState),
     Operation(
         *("PATCH", "/api/v1/uploads/{id}", "Add bytes to an upload.", append_to_upload),
         returns=UploadState,
         sends_file=True,
-        headers=("Upload-Offset", "Upload-Complete"),
+        headers=("Upload-Offset", "Upload-Complete", "Upload-SHA256"),
     ),
     Operation("DELETE", "/api/v1/uploads/{id}", "End an upload, and store nothing.", end_upload, status=204),
 )
