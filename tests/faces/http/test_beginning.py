@@ -2,8 +2,17 @@
 
 from __future__ import annotations
 
+import os
 import re
 
+import pytest
+
+import capsa
+from capsa.api.settings import read_settings
+from capsa.faces.cli.demo.processes import NodeProcess
+from capsa.faces.service.homes import service_of
+from capsa.faces.service.managers import manager_of
+from tests.faces.cli.commands.test_service import managers  # noqa: F401 - a fixture
 from tests.faces.http.conftest import Site
 
 
@@ -29,3 +38,24 @@ def test_an_invite_is_drawn_as_a_code(site: Site) -> None:
 
 def test_a_service_is_installed_only_for_who_names_this_node(site: Site) -> None:
     assert site.call("POST", "/service", {"node": "x"}).status == 400
+
+
+@pytest.mark.big
+def test_the_service_keeps_the_nodes_address_and_a_failure_is_told(managers, tmp_path):  # noqa: F811
+    home, started = tmp_path / "ann", managers.folder / "started"
+    capsa.create_home(home, name="Ann", copies=0)
+    os.mkfifo(started)
+    (managers.folder / "on-start").write_text('echo > "$FAKE/started"')
+    unit = manager_of(service_of(home)).file
+    unit.parent.mkdir(parents=True)
+    unit.write_text("written by hand")
+    with NodeProcess.started(home, "--listen", "none", "--http", "localhost:0") as node:
+        site = Site(home, str(node.http))
+        this = {"node": site.call("GET", "/status").json["node"]}
+        refused = site.call("POST", "/service", this)
+        assert (refused.status, refused.json["title"]) == (409, f"{unit} was not written by capsa.")
+        unit.unlink()
+        assert site.call("POST", "/service", this).status == 202
+        started.read_text()
+    assert "--http" not in unit.read_text()
+    assert read_settings(home).http == "localhost:0"
