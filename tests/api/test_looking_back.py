@@ -54,13 +54,14 @@ def test_snapshots_are_listed_and_forgotten(tmp_path: Path) -> None:
     capsa.create_home(tmp_path / "ann", copies=0)
     with capsa.Client(tmp_path / "ann") as home:
         home.write("a", b"1")
-        first, second = home.snapshot(), home.snapshot(name="second")
-        assert home.snapshots() == [first, second]
+        first, second, third = home.snapshot(), home.snapshot(name="second"), home.snapshot()
+        assert home.snapshots() == [first, second, third]
         assert home.forget_snapshots(keep=KeepRules(last=1), preview=True) == [first]
         assert home.forget_snapshots(first.id) == [first]
-        assert home.snapshots() == [second]
+        assert home.snapshots() == [second, third]
         with pytest.raises(NotFoundError, match="There is no snapshot"):
             home.forget_snapshots(first)
         with pytest.raises(UsageError, match="not said which"):
             home.forget_snapshots()
         assert home.read("a", at="second") == b"1"
+        assert home.forget_snapshots(second.id) == [second]

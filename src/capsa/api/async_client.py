@@ -259,7 +259,8 @@ class AsyncClient(OpenHome):
     ) -> list[Snapshot]:
         """Forget some snapshots, by default all, but for those that the rules `keep`; return which.
 
-        What nothing else shows goes into the trash. `chosen` may be ids. With `preview`, they are only named.
+        Rules spare snapshots that have a name. What nothing else shows goes into the trash. `chosen` may be ids. With
+        `preview`, they are only named.
         """
         return await snapshots.forget_chosen(await self._unlocked(), chosen, keep, preview=preview)
 

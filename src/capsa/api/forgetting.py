@@ -12,14 +12,9 @@ from capsa.core.snapshots.rules import KeepRules, apply_rules
 
 
 async def forget_by_rules(connection: HomeConnection, rules: KeepRules, prefix: str) -> int:
-    """Forget the snapshots of a folder that this device made and no rule keeps; return how many.
-
-    Those with a name were made by a person, or share a folder: they stay.
-    """
+    """Forget the snapshots of a folder that this device made and no rule keeps; return how many."""
     own = [
-        one
-        for one in await find_snapshots(connection)
-        if (one.device, one.prefix, one.name) == (connection.home.node, prefix, "")
+        one for one in await find_snapshots(connection) if (one.device, one.prefix) == (connection.home.node, prefix)
     ]
     going = [one.snapshot for one in apply_rules(rules, own, connection.clock.now()) if not one.reasons]
     if going:

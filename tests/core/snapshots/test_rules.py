@@ -68,6 +68,18 @@ def test_what_others_have_a_cap_of_is_kept_and_does_not_count() -> None:
     assert kept(KeepRules(last=1), [*nights(3), shared]) == [nights(1)[0], shared]
 
 
+def test_a_snapshot_with_a_name_is_kept_and_takes_no_place_of_another() -> None:
+    old, new = Snapshot(NOW - 900 * DAY, "before the upgrade"), Snapshot(NOW - 5, "after it")
+    judged = apply_rules(KeepRules(daily=1), [old, *nights(2), new], NOW, BERLIN)
+    assert [one.reasons for one in judged] == [("has a name",), (), ("daily",), ("has a name",)]
+
+
+@pytest.mark.parametrize("rule", KeepRules.__struct_fields__)
+def test_a_negative_rule_forgets_nothing(rule) -> None:
+    with pytest.raises(UsageError, match="cannot keep -1"):
+        apply_rules(KeepRules(**{rule: -1}), nights(3), NOW, BERLIN)
+
+
 def test_devices_and_prefixes_are_kept_apart() -> None:
     snapshots = [Snapshot(NOW, prefix=prefix, device=device) for prefix in ("", "a") for device in (b"1", b"2")]
     assert kept(KeepRules(last=1), snapshots * 2) == snapshots
@@ -79,9 +91,9 @@ def test_without_a_rule_nothing_is_forgotten() -> None:
 
 
 def test_snapshots_of_one_second_count_as_one_day() -> None:
-    same = [Snapshot(0, str(number), number=number) for number in range(5)]
-    assert [one.name for one in kept(KeepRules(last=3), same)] == ["2", "3", "4"]
-    assert [one.name for one in kept(KeepRules(daily=3), same)] == ["0", "4"]
+    same = [Snapshot(0, number=number) for number in range(5)]
+    assert [one.number for one in kept(KeepRules(last=3), same)] == [2, 3, 4]
+    assert [one.number for one in kept(KeepRules(daily=3), same)] == [0, 4]
     assert kept(KeepRules(within=1), same) == same
 
 
@@ -97,7 +109,7 @@ SNAPSHOTS = st.lists(
     st.builds(
         Snapshot,
         created=st.integers(0, 900).map(lambda hours: NOW - hours * 5000),
-        name=st.uuids().map(str),
+        name=st.sampled_from(["", "", "", "named"]),
         device=st.sampled_from([b"1", b"2"]),
         number=st.integers(0, 40),
     ),
@@ -118,6 +130,7 @@ def test_the_newest_stay_and_rules_that_are_applied_again_forget_no_more(
     left = kept(rules, snapshots)
     newest = {one.device: one for one in sorted(snapshots, key=lambda one: (one.created, one.number))}
     assert all(one in left for one in newest.values())
+    assert all(one in left for one in snapshots if one.name)
     assert kept(rules, left) == left
 
 

@@ -6,7 +6,7 @@ Unlike restic:
 
 - Snapshots that are dated in the future, by a clock that was ahead, are all kept until that time, and no rule counts
   them. restic counts them, so that a week of a wrong clock costs a week of true days.
-- Snapshots that were made to share a folder are kept until they are named: others have caps of them.
+- Snapshots that have a name are all kept, and no rule counts them: a person made them, or others have caps of them.
 - A pause that is longer than the time of `keep-within` does not count for it: maybe the clock jumped ahead, and restic
   would forget all that was before.
 - Days are those of the computer that applies the rule. restic takes those of the one that made a snapshot.
@@ -89,23 +89,31 @@ def parse_keep_within(text: str) -> int:
 def apply_rules(
     rules: KeepRules, snapshots: Sequence[S], now: float, zone: tzinfo | None = None
 ) -> tuple[Kept[S], ...]:
-    """Return all snapshots in their order, each with the rules that keep it; `UsageError` without a rule."""
+    """Return all snapshots in their order, each with the rules that keep it; `UsageError` without a sound rule."""
     if not rules:
         raise UsageError("No rule says which snapshots to keep.", "Give one, such as --keep-daily 30.")
+    if (least := min(asdict(rules).values())) < 0:  # restic's -1 keeps all
+        raise UsageError(f"A rule cannot keep {least} snapshots.", f"Give {KEEP_ALL} to keep all.")
     groups: defaultdict[tuple[bytes, str], list[int]] = defaultdict(list)
     for index, snapshot in enumerate(snapshots):
         groups[snapshot.device, snapshot.prefix].append(index)
     reasons: dict[int, list[str]] = {index: [] for index in range(len(snapshots))}
     for group in groups.values():
-        own = [index for index in group if snapshots[index].name != SHARED]
-        past = [index for index in own if snapshots[index].created <= now]
-        for index in set(group) - set(past):
-            reasons[index].append("dated in the future" if index in own else "others can read it")
+        for index in group:
+            reasons[index] += _spared(snapshots[index], now)
+        past = [index for index in group if not reasons[index]]
         past.sort(key=lambda index: (snapshots[index].created, snapshots[index].number), reverse=True)
         newest_first = [snapshots[index] for index in past]
         for place, reason in [*_kept_by_count(rules, newest_first, zone), *_kept_within(rules.within, newest_first)]:
             reasons[past[place]].append(reason)
     return tuple(Kept(snapshot, tuple(reasons[index])) for index, snapshot in enumerate(snapshots))
+
+
+def _spared(snapshot: Dated, now: float) -> list[str]:
+    """Return why no rule applies to a snapshot; nothing if rules do."""
+    if snapshot.name:
+        return ["others can read it" if snapshot.name == SHARED else "has a name"]
+    return ["dated in the future"] if snapshot.created > now else []
 
 
 def _kept_by_count(rules: KeepRules, newest_first: Sequence[Dated], zone: tzinfo | None) -> Iterator[tuple[int, str]]:

@@ -65,22 +65,22 @@ def test_a_folder_is_had_as_it_was(network: Network, tmp_path: Path) -> None:
 def test_snapshots_are_forgotten_by_name_or_by_rules(network: Network, tmp_path: Path) -> None:
     for number in range(4):
         put(network, tmp_path / "rules", {"file": "x" * 1000 * (number + 1)})
-        run_well(network.ann, "snapshot", "rules", "--name", f"rule {number}")
+        run_well(network.ann, "snapshot", "rules", *(() if number else ("--name", "rule 0")))
     assert run(network.ann, "forget", "--prefix", "rules").code == 2
     assert run(network.ann, "forget", "rule 7").code == 3
+    spared = run_well(network.ann, "forget", "--prefix", "rules", "--keep-last", "3").documents[0]
+    assert (spared["name"], spared["forgotten"], spared["kept_by"]) == ("rule 0", False, ["has a name"])
     run_well(network.ann, "forget", "rule 0")
     history = [(line["version"], line["size"]) for line in run_well(network.ann, "history", "rules/file").documents]
     assert history == [(4, 4000), (3, 3000), (2, 2000)]
 
     rules = ("forget", "--prefix", "rules", "--keep-last", "2")
     *tried, summary = run_well(network.ann, *rules, "--dry-run").documents
-    assert [(line["name"], line["kept_by"]) for line in tried] == [
-        *(("rule 1", []), ("rule 2", ["last"]), ("rule 3", ["last"]))
-    ]
+    assert [(line["bytes"], line["kept_by"]) for line in tried] == [(2000, []), (3000, ["last"]), (4000, ["last"])]
     assert summary == {"would_forget": 1, "would_free": 2000}
     assert len(run_well(network.ann, "snapshots", "rules").documents) == 3
     assert [line["forgotten"] for line in run_well(network.ann, *rules).documents] == [True, False, False]
-    assert [line["name"] for line in run_well(network.ann, "snapshots", "rules").documents] == ["rule 2", "rule 3"]
+    assert [line["bytes"] for line in run_well(network.ann, "snapshots", "rules").documents] == [3000, 4000]
     assert [line["version"] for line in run_well(network.ann, "history", "rules/file").documents] == [4, 3]
 
 

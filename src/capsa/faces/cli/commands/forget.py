@@ -24,7 +24,7 @@ _PERIODS: Final = {"hourly": "hours", "daily": "days", "weekly": "weeks", "month
 EXPLANATION: Final = (
     "Give names or times (to the minute) of snapshots, or rules that say which to keep. A rule keeps the last snapshot "
     "of each hour, day and so on, for the last N that have one; a snapshot stays if any rule keeps it. The rules apply "
-    "to each folder and each computer by itself. N may be 'unlimited'.\n\n"
+    "to each folder and each computer by itself, and spare snapshots that have a name. N may be 'unlimited'.\n\n"
     "Versions of files that only these snapshots showed go into the bin for seven days, unless they are current or "
     "retained. Versions that never were in a snapshot stay."
 )
@@ -75,7 +75,8 @@ def _below(prefix: str | None, found: Sequence[Found]) -> Sequence[Found]:
     if prefix is None:
         return found
     keys = ("",) if prefix == "." else spellings(prefix.rstrip("/"))
-    return [one for one in found if one.prefix in keys]
+    # Two folders may differ only in their normal form: the first spelling that has snapshots is meant.
+    return next((some for key in keys if (some := [one for one in found if one.prefix == key])), [])
 
 
 def _rules_of(options: Namespace) -> KeepRules:
