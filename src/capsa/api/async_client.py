@@ -219,7 +219,7 @@ class AsyncClient(OpenHome):
     ) -> list[RemovedFile]:
         """Remove a file, one version of it, or all under a prefix; for seven days `restore` can bring it back.
 
-        `expected` is called as by `write`, for a single file.
+        Only the prefix `.` means everything. `expected` is called as by `write`; a folder has no version.
         """
         connection = await self._unlocked()
         return await catalog.remove(connection, key, version=_text(version), recursive=recursive, expected=expected)

@@ -25,14 +25,15 @@ from capsa.client.bins.restoring import RestoreRequest
 from capsa.client.catalog import Expected
 from capsa.client.copies import each_copies
 from capsa.client.proving import find_copies
+from capsa.client.removal import Removed, Remover
 from capsa.client.verifying import VerifiedVersion
 from capsa.client.versions import number_versions, pick_removed, version_id
-from capsa.core.caps import format_cap
+from capsa.core.caps import format_cap, looks_like_cap
 from capsa.core.names import check_new_key, prefix_spellings, spellings
 from capsa.core.pages import Kind
 from capsa.core.quantities import parse_duration
 from capsa.core.restore import Selection
-from capsa.errors import NotFoundError, RefusedError
+from capsa.errors import NotFoundError, RefusedError, SurpriseError, UsageError
 
 _NAMED_MAX: Final = 1000
 """Keys that a `Verification` names."""
@@ -90,13 +91,19 @@ async def remove(
 ) -> list[RemovedFile]:
     """Remove a file, one version of it, or all under a prefix; raises the first error after the rest is done.
 
-    With `recursive`, `expected` does not matter.
+    `expected` is asked about the key itself, also with `recursive`: a folder has no version.
     """
+    Selection.check_named(key)
+    if looks_like_cap(key):  # a secret: it is not repeated
+        raise UsageError("This is a cap, but a key is needed.", "See 'capsa ls' for the keys.")
+    if recursive and version is not None:
+        raise UsageError("--version is for one file.", "Remove versions one file at a time.")
     remover = connection.files().remover
     contents = await connection.contents()
     if recursive:
         selection = Selection(await contents.spelling(Selection.spellings(key)))
-        outcomes = [one async for one in remover.remove_under(selection)]
+        outcomes = [] if expected is None else await _remove_if_expected(remover, selection.key, expected)
+        outcomes += [one async for one in remover.remove_under(selection)]
         if not outcomes:
             raise NotFoundError(
                 f"Nothing is stored under {selection.key or 'this home'}.", "'capsa ls' lists all files."
@@ -108,6 +115,14 @@ async def remove(
         if outcome.error is not None:
             raise outcome.error
     return [RemovedFile(one.key, one.versions, one.size) for one in outcomes]
+
+
+async def _remove_if_expected(remover: Remover, key: str, expected: Expected) -> list[Removed]:
+    """Remove the file of a key, if there is one; `SurpriseError` unless the key is as `expected`."""
+    [outcome] = [one async for one in remover.remove([key], None, expected)]
+    if isinstance(outcome.error, SurpriseError):
+        raise outcome.error
+    return [outcome] if outcome.error is None else []
 
 
 async def list_trash(connection: HomeConnection, prefix: str, after: str) -> AsyncIterator[TrashEntry]:

@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 from capsa.core.typedpaths import with_tilde
+from capsa.errors import UsageError
 from capsa.node.home import Home
 
 __all__ = ["Home", "home_folder"]
@@ -13,6 +14,8 @@ __all__ = ["Home", "home_folder"]
 
 def home_folder(home: str | os.PathLike[str] | None) -> Path:
     """Return the folder given, else the one in `CAPSA_HOME`, else the platform's place for data; absolute."""
+    if home == "":  # a variable that is not set: the default home is not meant
+        raise UsageError("The name of the home is empty.", "Name a folder, or give None for the usual one.")
     named = os.fspath(home) if home is not None else os.environ.get("CAPSA_HOME")
     if named:
         return Path(with_tilde(named)).expanduser().absolute()

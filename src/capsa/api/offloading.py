@@ -26,8 +26,8 @@ async def offload_each(
 
     A prefix without files yields one that failed. Raises `UsageError` for an empty key or a cap.
     """
-    if not all(key.strip("/") for key in keys):  # as of a script whose variable is not set
-        raise UsageError("A key is empty.", "Write . after -r for everything.")
+    for key in keys:
+        Selection.check_named(key)
     if any(looks_like_cap(key) for key in keys):  # a secret: it is not repeated
         raise UsageError("This is a cap, but a key is needed.", "See 'capsa ls' for the keys.")
     contents = await connection.contents()

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing
 from datetime import datetime
 from typing import TypedDict
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.browsing import LIMIT_MAX
 from capsa.api.connection import HomeConnection
+from capsa.api.keywords import check_keywords
 from capsa.api.publications import means_published
 from capsa.api.results import File, Listing, file_of, moment
 from capsa.api.searching_published import find_published
@@ -19,7 +22,7 @@ from capsa.client.finding.index import NameIndex
 from capsa.client.finding.resolving import Found, Resolver, Standing
 from capsa.core.catalog.reading import KeyRange
 from capsa.core.finding.bounds import parse_since
-from capsa.core.finding.patterns import parse_pattern, parse_words
+from capsa.core.finding.patterns import Pattern, parse_name, parse_pattern, parse_words
 from capsa.core.finding.selecting import Hit, Query, Scope, Selector
 from capsa.core.messages import LIST_MAX
 from capsa.core.names import SEPARATOR, prefix_spellings
@@ -79,9 +82,13 @@ async def find(
 
     Raises `UsageError`, and `NotFoundError` if there is no such snapshot.
     """
+    check_keywords(options, FindArguments.__annotations__)
     contents = await connection.contents()
     prefix = await contents.spelling(prefix_spellings(options.get("prefix", "")), prefix=True)
-    query = _query(pattern, prefix, options, connection.clock.now())
+    query = _query(prefix, options, connection.clock.now())
+    if pattern := pattern or ("*" if query.type == "folder" else ""):
+        named = await _name_in_use(connection, contents, pattern, Query(scope=query.scope, keys=KeyRange.under(prefix)))
+        query = replace(query, pattern=named or parse_pattern(pattern))
     if await means_published(contents, prefix):
         async for found in find_published(connection, prefix, query, every=details):
             yield found
@@ -98,15 +105,22 @@ async def find(
             yield found
 
 
-def _query(pattern: str, prefix: str, options: FindArguments, now: float) -> Query:
+async def _name_in_use(connection: HomeConnection, contents: Contents, text: str, among: Query) -> Pattern | None:
+    """Return what finds a text as a name, if it looks like a pattern but a file or folder is called so."""
+    if (name := parse_name(text)) is None:
+        return None
+    query = replace(among, pattern=name, scope=Scope.CURRENT if among.scope is Scope.NEWEST else among.scope)
+    async with aclosing(_each_hits(connection, contents, query)) as hits:
+        return name if await anext(hits, None) else None
+
+
+def _query(prefix: str, options: FindArguments, now: float) -> Query:
     deleted, every, at = options.get("deleted", False), options.get("all_versions", False), options.get("at", "")
     if deleted + every + bool(at) > 1:
         raise UsageError("Only one of deleted files, all versions and a snapshot can be asked for.")
     keys, kind = KeyRange.under(prefix), options.get("type", "").lower()
-    if kind == "folder":
-        pattern = pattern or "*"
     return Query(
-        parse_pattern(pattern) if pattern else None,
+        None,
         Scope.DELETED if deleted else Scope.ALL if every or at else Scope.NEWEST,
         keys.after(options["after"]) if options.get("after") else keys,
         kind,
@@ -117,7 +131,7 @@ def _query(pattern: str, prefix: str, options: FindArguments, now: float) -> Que
     )
 
 
-async def _each_hits(connection: HomeConnection, contents: Contents, query: Query) -> AsyncIterator[list[Hit]]:
+async def _each_hits(connection: HomeConnection, contents: Contents, query: Query) -> AsyncGenerator[list[Hit], None]:
     index = NameIndex(connection.home.root, connection.keys, connection.workers, contents)
     selector = Selector(query)
     async for part, types in index.parts(query.keys):

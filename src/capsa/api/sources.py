@@ -124,6 +124,6 @@ def _size_of(path: str) -> int:
 def _status(path: str) -> os.stat_result | None:
     """Return what a path leads to; None if that is unknown: what is wrong is told when its turn comes."""
     try:
-        return Path(path).stat()
+        return os.stat(path)  # noqa: PTH116 - an empty Path is the current folder
     except OSError:
         return None

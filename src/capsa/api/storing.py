@@ -16,6 +16,7 @@ from msgspec.structs import replace as replace_options
 
 from capsa.api.arriving import arriving
 from capsa.api.connection import HomeConnection
+from capsa.api.keywords import check_keywords
 from capsa.api.put_run import PutRun
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, stored_file_of
 from capsa.api.sources import PutSources, homes_at, is_folder, job_of, key_of
@@ -75,8 +76,9 @@ class NewFile(Struct, frozen=True):
     modified: datetime | None = None
 
 
-def make_put_options(now: float, options: PutArguments) -> PutOptions:
-    """Return what a put is asked for; `UsageError` on those that no file can have."""
+def make_put_options(now: float, options: PutArguments, known: type = PutArguments) -> PutOptions:
+    """Return what a put is asked for; `UsageError` on those that no file can have, or that are not `known`."""
+    check_keywords(options, known.__annotations__)
     until, slack = _until(options.get("retain"), now)
     copies = options.get("copies")
     if copies is not None and not 0 <= copies <= COPIES_MAX:
@@ -219,14 +221,14 @@ async def put_folder(
     of `mirror`. Raises `RefusedError` after all others if too much would.
     """
     snapshot, mirror = options.get("snapshot", False), _limit_of(options.get("mirror", False))
-    put_options = make_put_options(connection.clock.now(), options)
+    put_options = make_put_options(connection.clock.now(), options, PutFolderArguments)
     path = os.fspath(folder)
     if not is_folder(path):
         raise UsageError(f"{path} is not a folder.", "Use put for a file.")
     sources = PutSources(
         [path],
         None if key is None else check_new_key(key),
-        Exclusions(exclude, [path]),
+        Exclusions([exclude] if isinstance(exclude, str) else exclude, [path]),
         Borders(homes_at(connection.home.root), made_up_devices()),
     )
     run = PutRun(sources, put_options if mirror is None else replace_options(put_options, new_version=True))

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.names import SEPARATOR, Spellings, as_key, spellings, usual
-from capsa.errors import RefusedError
+from capsa.errors import RefusedError, UsageError
 
 PART_SUFFIX: Final = ".capsa-part"
 """The end of the name of a file that is being fetched; such names begin with a dot."""
@@ -48,6 +48,12 @@ class Selection(Struct, frozen=True):
     def spellings(text: str) -> Spellings:
         """Return the keys that `text` may stand for, as `names.spellings` does for a single file."""
         return spellings(text.removesuffix(SEPARATOR)) if as_key(text) else ("",)
+
+    @staticmethod
+    def check_named(text: str) -> None:
+        """Raise `UsageError` for what a script's empty variable leaves of a name: only `.` asks for everything."""
+        if text != _HERE and not as_key(text).strip(SEPARATOR):
+            raise UsageError("A key is empty.", "Write . after -r for everything.")
 
     @property
     def prefix(self) -> str:

@@ -78,3 +78,26 @@ def test_patterns_that_match_only_what_others_leave_out_are_not_idle(here: Path)
 def test_what_is_no_pattern_is_refused_at_once() -> None:
     with pytest.raises(UsageError):
         Exclusions(["[[:alpha:]]"], ["photos"])
+
+
+@pytest.mark.parametrize("way", ["NAME", "/NAME", "NAME/", "./NAME"])
+@pytest.mark.parametrize("name", ["scan[1]", "scan?", "[2024-01] scan", "scan[1"])
+def test_a_name_in_the_folder_wins_over_a_pattern(here, way, name) -> None:
+    (here / "photos" / name).mkdir()
+    rules = Exclusions([way.replace("NAME", name)], ["photos"]).of("photos")
+    assert rules.exclude(name, is_folder=True)
+    assert not rules.exclude("scan1", is_folder=True)
+
+
+@pytest.mark.parametrize("pattern", ["./photos/[2024]/*.tmp", "[2024]/*.tmp"])
+def test_a_pattern_goes_on_in_a_folder_with_brackets(here, pattern) -> None:
+    (here / "photos" / "[2024]").mkdir()
+    rules = Exclusions([pattern], ["photos"]).of("photos")
+    assert rules.exclude("[2024]/a.tmp", is_folder=False)
+    assert not rules.exclude("2/a.tmp", is_folder=False)
+
+
+def test_a_pattern_stays_one_and_finds_its_own_name_further_down(here) -> None:
+    (here / "photos" / "*.key").touch()
+    rules = Exclusions(["*.key", "scan[1]"], ["photos"]).of("photos")
+    assert all(rules.exclude(path, is_folder=False) for path in ("a.key", "scan1", "sub/scan[1]"))

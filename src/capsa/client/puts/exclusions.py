@@ -24,9 +24,11 @@ class Exclusions:
 
     def __init__(self, patterns: Sequence[str], folders: Sequence[str]) -> None:
         """Parse patterns for `folders`, as they were typed; `UsageError` if one is invalid."""
-        self._left = {given: Rules.of([given]) for given in patterns}
+        self._left = dict.fromkeys(patterns)
         self._patterns = tuple(patterns)
         self._tops = {folder: _tops(folder) for folder in folders} if patterns else {}
+        for folder in self._tops:  # an invalid one is refused before anything is stored
+            self.of(folder)
 
     @property
     def idle(self) -> list[str]:
@@ -51,17 +53,42 @@ class Exclusions:
         sign, path = (_NOT, given[1:]) if given.startswith(_NOT) else ("", given)
         path = os.path.expanduser(path) if path.startswith("~/") else path  # noqa: PTH111 - the rest is a pattern
         if not path.startswith((_HERE, "../", os.sep)) and not _goes_on(folder, path):
-            yield given
+            yield from (sign + one for one in _readings(folder, path))
             return
         places = _places(path)
         below = {top: _below(tops, places) for top, tops in self._tops.items()}
         if rest := below[folder]:
-            literal = _SPECIAL.sub(r"\\\g<0>", rest) if os.path.lexists(path) else rest
-            yield f"{sign}/{literal}{os.sep if path.endswith(os.sep) else ''}"
+            yield f"{sign}/{_escape_existing(folder, rest)}{os.sep if path.endswith(os.sep) else ''}"
         elif path.startswith(_HERE) and not any(rest is not None for rest in below.values()):
-            yield f"{sign}/{path.removeprefix(_HERE)}"  # so `./` means the folder that is stored
+            yield f"{sign}/{_escape_existing(folder, path.removeprefix(_HERE))}"  # so `./` means the stored folder
         if path.startswith(os.sep):  # in gitignore(5) it begins at that folder
-            yield given
+            yield from (sign + one for one in _readings(folder, path))
+
+
+def _readings(folder: str, pattern: str) -> list[str]:
+    """Return what a pattern with brackets or a question mark stands for: a name that is in the folder wins.
+
+    Else it also stands for that name further down. Stars alone always make a pattern: a file called `*.key` must not
+    let all keys be stored.
+    """
+    if "[" not in pattern and "?" not in pattern:
+        return [pattern]
+    if (named := _escape_existing(folder, pattern)) != pattern:
+        return [named]
+    return [pattern, _escape(pattern)]
+
+
+def _escape_existing(folder: str, pattern: str) -> str:
+    """Return a pattern in which the first parts, as far as they exist in a folder, mean only themselves."""
+    parts = pattern.split(os.sep)  # noqa: PTH206 - slashes at either end have a meaning
+    there = 0
+    while there < len(parts) and os.path.lexists(Path(folder, *parts[: there + 1])):
+        there += 1
+    return os.sep.join([*map(_escape, parts[:there]), *parts[there:]])  # noqa: PTH118
+
+
+def _escape(name: str) -> str:
+    return _SPECIAL.sub(r"\\\g<0>", name)
 
 
 def _goes_on(folder: str, path: str) -> bool:

@@ -10,6 +10,7 @@ import unicodedata
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.core.names import SEPARATOR
 from capsa.errors import UsageError
@@ -75,25 +76,34 @@ def parse_pattern(text: str) -> Pattern:
     """Return what finds a shell pattern, or else words; `UsageError`.
 
     A pattern with a slash, other than one at its end, is compared with whole keys, as gitignore(5) has it; one that
-    ends with a slash finds folders.
+    ends with a slash finds folders. A pattern also finds the name that is spelt as it is.
     """
-    capitals = text != text.lower()
     if not _WILD.search(text):
-        return _of_words(text, capitals=capitals)
+        return _of_words(text, capitals=text != text.lower())
+    name = _of_name(text)
+    parts = name.literal.split(SEPARATOR)
+    regexes = [_of_part(part) for part in parts]
+    literal = max((run for _, runs in regexes for run in runs if run in name.literal), key=len, default="")
+    regex = _joined(parts, [regex for regex, _ in regexes])
+    return replace(name, literal=literal, regex=re.compile(f"{regex}|{re.escape(name.literal)}"))
+
+
+def parse_name(text: str) -> Pattern | None:
+    """Return what finds a text with brackets or a question mark as the name that it may be; else None.
+
+    Stars alone always make a pattern: a file called `*.jpg`, left by a script, must not hide all pictures.
+    """
+    return _of_name(text) if "[" in text or "?" in text else None
+
+
+def _of_name(text: str) -> Pattern:
     _check(text)
+    capitals = text != text.lower()
     folded = (without_marks(text) if capitals else plain(text)).removeprefix("./")
     bare = folded.rstrip(SEPARATOR)
-    parts = [part for part in bare.split(SEPARATOR) if part]
-    by_name = SEPARATOR not in bare
-    regexes = [_of_part(part) for part in parts]
-    literal = max((run for _, runs in regexes for run in runs), key=len, default="")
-    return Pattern(
-        literal,
-        capitals,
-        regex=re.compile(_joined(parts, [regex for regex, _ in regexes])),
-        by_name=by_name,
-        only_folders=bare != folded,
-    )
+    literal = SEPARATOR.join(part for part in bare.split(SEPARATOR) if part)
+    regex = re.compile(re.escape(literal))
+    return Pattern(literal, capitals, regex=regex, by_name=SEPARATOR not in bare, only_folders=bare != folded)
 
 
 def _of_words(text: str, *, capitals: bool) -> Pattern:

@@ -16,6 +16,8 @@ def home_root(options: Namespace) -> Path:
 
     Raises `UsageError` for a user without a home folder, as in many containers, where neither is given.
     """
+    if options.home == "":  # a script's variable is not set: another home is not meant
+        raise UsageError("--home is empty.", "Name a folder, or leave out --home.")
     if options.home:
         return _expanded(options.home)
     if (usual := usual_home()) is not None:

@@ -63,9 +63,8 @@ class _Asked(Struct, frozen=True):
         """Read the options; raise `UsageError` if they make no sense together."""
         typed, version = options.keys, options.version
         key = None if options.key is None else typed_new_key(options.key, folder=options.recursive)
-        if not all(key.strip("/") for key in typed):
-            # as of a script whose variable is not set
-            raise UsageError("A key is empty.", "Write . after -r for everything.")
+        for one in typed:
+            Selection.check_named(one)
         if any(looks_like_cap(one) for one in typed):  # a secret: it is not repeated
             raise UsageError("This is a cap, but a key is needed.", "'capsa bin list' shows keys.")
         several = len(set(typed)) > 1

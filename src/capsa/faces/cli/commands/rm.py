@@ -81,9 +81,8 @@ class _Asked(Struct, frozen=True):
     def of(cls, options: Namespace) -> _Asked:
         """Read the options; raise `UsageError` if they make no sense together."""
         typed, version = options.keys, options.version
-        if not all(key.strip("/") for key in typed):
-            # as of a script whose variable is not set: with -r it would be everything
-            raise UsageError("A key is empty.", "Write . after -r for everything.")
+        for key in typed:
+            Selection.check_named(key)
         if any(looks_like_cap(key) for key in typed):  # a secret: it is not repeated
             raise UsageError("This is a cap, but a key is needed.", "See 'capsa ls' for the keys.")
         if version is not None and (options.recursive or len(set(typed)) > 1):

@@ -1,0 +1,15 @@
+"""Check keyword arguments that Python cannot: those that a function takes as `**options`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from capsa.errors import UsageError
+
+
+def check_keywords(given: Iterable[str], known: Collection[str]) -> None:
+    """Raise `UsageError` for a name that is not `known`: it may be a condition, or a mistyped protection."""
+    for name in given:
+        if name not in known:
+            hint = f"Its options are {', '.join(sorted(known))}." if known else "Leave it out."
+            raise UsageError(f"This call has no option {name!r}.", hint)
