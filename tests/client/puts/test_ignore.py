@@ -39,6 +39,23 @@ def of_file(content: str, folder: str = "", rules: Rules = NO_RULES) -> Rules:
         ("a b", ["a b", "c/a b"], ["a", "b"]),
         ("café", ["café", "x/café"], ["cafe"]),
         ("caf\N{LATIN SMALL LETTER E}\N{COMBINING ACUTE ACCENT}", ["caf\N{LATIN SMALL LETTER E WITH ACUTE}"], ["cafe"]),
+        ("Icon[\r]", ["Icon\r"], ["Icon"]),
+        ("Icon\r\r", ["Icon\r"], ["Icon"]),
+        ("f\t", ["f\t"], ["f"]),
+        (" f", [" f"], ["f"]),
+        ("f\\  ", ["f "], ["f", "f  "]),
+        ("f\\\\ ", ["f\\"], ["f\\ "]),
+        ("*.[[:digit:]]", ["log.1"], ["log.a", "log.:", "log.1]"]),
+        ("[![:upper:][:punct:]x-z]", ["a", "1"], ["A", "-", "y"]),
+        ("[]-]", ["]", "-"], ["a"]),
+        ("[z-a]", ["z"], ["a", "m"]),
+        ("a/b[!x]c", ["a/byc"], ["a/b/c"]),
+        ("a[/b]c", ["abc"], ["a/c", "d/abc"]),
+        ("**.orig", ["a.orig", "d/a.orig"], ["orig"]),
+        ("a/**b", ["a/b", "a/xb"], ["a/x/b"]),
+        ("a//", [], ["a", "a/"]),
+        ("caf??", ["café"], ["cafe"]),
+        ("a*", ["a\nb"], ["b\na"]),
         ("#foo", [], ["foo", "#foo"]),
         ("", [], ["a", "a/"]),
     ],
@@ -73,12 +90,12 @@ def test_inner_files_come_after_outer_ones_and_the_command_line_after_all() -> N
     top = of_file("*.log\n/top\n", rules=rules)
     outer = of_file("!*.log\n/top\n", "a", top)
     inner = of_file("*.log\n!x.tmp\n", "a/b", outer)
-    paths = {
-        top: ("x.log", "top"),
-        outer: ("a/x.log", "a/top"),
-        inner: ("a/b/x.log", "a/b/given.log", "a/b/x.tmp", "a/b/top"),
-    }
-    said = {path: rules.exclude(path, is_folder=False) for rules in paths for path in paths[rules]}
+    asked = [
+        (top, ("x.log", "top")),
+        (outer, ("a/x.log", "a/top")),
+        (inner, ("a/b/x.log", "a/b/given.log", "a/b/x.tmp", "a/b/top")),
+    ]
+    said = {path: rules.exclude(path, is_folder=False) for rules, paths in asked for path in paths}
     assert said == {
         "x.log": True,
         "a/x.log": False,
@@ -91,10 +108,11 @@ def test_inner_files_come_after_outer_ones_and_the_command_line_after_all() -> N
     }
 
 
-@pytest.mark.parametrize("pattern", ["!", "/", "//", "foo\\", "foo[", "[z-a]", "[[:alpha:]]"])
-def test_what_is_no_pattern_is_named_with_its_place(pattern: str) -> None:
-    with pytest.raises(UsageError, match=r"^photos/\.capsaignore, line 3, is not a valid pattern"):
-        NO_RULES.within("photos", f"*.o\n\n{pattern}\n".encode(), "photos/.capsaignore")
+@pytest.mark.parametrize("pattern", ["!", "/", "//", "foo\\", "foo[", "[!]", "[[:alfa:]]"])
+def test_what_is_no_pattern_matches_nothing_in_a_file_and_is_refused_as_an_option(pattern: str) -> None:
+    rules = of_file(f"*.o\n\n{pattern}\n*.a\n")
+    names = ["x.o", "x.a", "foo", "a", pattern.strip("/") or "b"]
+    assert [name for name in names if rules.exclude(name, is_folder=True)] == ["x.o", "x.a"]
     with pytest.raises(UsageError, match=r"^--exclude .* is not a valid pattern"):
         Rules.of(["good", pattern])
 
@@ -102,10 +120,21 @@ def test_what_is_no_pattern_is_named_with_its_place(pattern: str) -> None:
 def test_a_file_of_patterns_has_a_bound_and_is_text() -> None:
     line = b"#" * (IGNORE_SIZE_MAX - 4)
     assert NO_RULES.within("", line + b"\nfoo", "there").exclude("foo", is_folder=False)
-    with pytest.raises(UsageError, match="there has more than 65536 bytes"):
+    with pytest.raises(UsageError, match="there has more than 1048576 bytes"):
         NO_RULES.within("", line + b"\n food", "there")
-    with pytest.raises(UsageError, match="there is not UTF-8 text"):
-        NO_RULES.within("", b"caf\xe9\n", "there")
+    with pytest.raises(UsageError, match="there is not plain text"):  # git would exclude everything
+        NO_RULES.within("", b"secret\n" + "*.log\n".encode("utf-16-le"), "there")
+
+
+def test_bytes_that_are_not_utf_8_match_the_same_bytes() -> None:
+    rules = NO_RULES.within("s\udcfc\u00df", b"# f\xfcr Ann\n/caf\xe9\n", "there")
+    assert rules.exclude("s\udcfc\u00df/caf\udce9", is_folder=False)
+    assert not rules.exclude("s\udcfc\u00df/café", is_folder=False)
+
+
+@pytest.mark.parametrize("pattern", ["*a" * 60 + "*b", "**/a*/" * 30 + "b", "**/" * 60 + "b", "*a*a/" * 59 + "b"])
+def test_an_evil_pattern_does_not_take_years(pattern: str) -> None:
+    assert not of_file(pattern).exclude("/".join(["a" * 200] * 60), is_folder=False)
 
 
 def test_without_patterns_nothing_is_excluded() -> None:

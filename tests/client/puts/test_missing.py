@@ -67,7 +67,7 @@ def test_what_is_excluded_now_is_not_missing(tree: Path) -> None:
     assert missing(tree, known, Rules.of(["*.tmp", "/b/"])) == ["t/old/y"]
     (tree / ".capsaignore").write_text("old/\n*.tmp\n")
     assert missing(tree, known) == ["t/b/c", "t/b/d/e"]
-    (tree / ".capsaignore").write_text("[\n")  # then nothing of the folder is stored
+    (tree / ".capsaignore").write_text("\0")  # then nothing of the folder is stored
     assert missing(tree, known) == []
 
 

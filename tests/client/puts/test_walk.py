@@ -382,7 +382,7 @@ def test_files_have_the_stamp_that_they_have_when_opened(tree: Path) -> None:
 def test_excluded_folders_are_not_entered(tree: Path) -> None:
     fill(tree, "keep/x", "skip/bad", "skip/deep/y")
     (tree / "skip" / "bad\n").write_text("would be told")
-    (tree / "skip" / ".capsaignore").write_text("!*\n[z-a]\n")
+    (tree / "skip" / ".capsaignore").write_text("!*\n\0\0")
     assert found(tree, Rules.of(["skip/"])) == {"t/keep/x": "file"}
 
 
@@ -403,16 +403,16 @@ def test_the_files_of_a_tree_say_what_is_left_out(tree: Path) -> None:
     assert "t/a/keep.log" not in found(tree, Rules.of(["*.log"]))
 
 
-def _bad_pattern(path: Path) -> None:
-    path.write_text("*.o\n[z-a]\n")
+def _two_encodings(path: Path) -> None:
+    path.write_bytes(b"*.o\n" + "*.log\n".encode("utf-16"))
 
 
 def _too_long(path: Path) -> None:
-    path.write_bytes(b"x\n" * 40_000)
+    path.write_bytes(b"x\n" * 600_000)
 
 
 def _not_text(path: Path) -> None:
-    path.write_bytes(b"caf\xe9\n")
+    path.write_bytes(b"\x89PNG\r\n\x1a\n\0\0\0\r")
 
 
 def _link(path: Path) -> None:
@@ -423,7 +423,7 @@ def _pipe(path: Path) -> None:
     os.mkfifo(path)
 
 
-@pytest.mark.parametrize("make", [_bad_pattern, _too_long, _not_text, _link, _pipe])
+@pytest.mark.parametrize("make", [_two_encodings, _too_long, _not_text, _link, _pipe])
 def test_nothing_is_stored_of_a_folder_whose_exclusions_cannot_be_told(
     tree: Path, make: Callable[[Path], None]
 ) -> None:

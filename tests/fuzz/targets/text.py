@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.client.phrases import phrase_of, read_phrase
+from capsa.client.puts.ignore import NO_RULES
 from capsa.core.caps import Cap, format_cap, parse_cap
 from capsa.core.cards import format_card, format_invite, parse_card, parse_invite
 from capsa.core.decoding import decode_text
@@ -40,6 +41,10 @@ CAP: Final = Cap(IDS[0], seed("key"))
 def typed(data: bytes) -> str:
     """Text as Python gets it from a command line, where what is no UTF-8 comes as lone surrogates."""
     return data.decode(errors="surrogateescape")
+
+
+def _ignore_file(data: bytes) -> None:
+    NO_RULES.within("", data, ".capsaignore").exclude("a/b/Icon.1", is_folder=True)
 
 
 def _armoured(scheme: str, read_and_write: Callable[[str], str]) -> Callable[[bytes], None]:
@@ -178,6 +183,7 @@ TARGETS: Final = [
         lambda: [b"Icon\r", b"caf\xe9.txt", "e\u0301\U0010fe0d\U0010fe2f".encode(), b"a\\xff\\u202e"],
         4_000,
     ),
+    Target("ignore file", _ignore_file, lambda: [b"Icon[\r]\r\n!/a/**/*.[![:digit:]x-z]\\ \n#\n?/\n"], 500),
     Target("address", _address, lambda: [b"tcp://[2001:db8::1]:4747", b"tcp://example.org:4747"], 4_000),
     Target("moment", _moment, lambda: [b"Tue, 15 Dec 2026 03:00:12 +0100", b"3 days ago 11:59 pm"], 2_000),
     Target("keystore", _keystore, _keystores, 2_000),

@@ -98,9 +98,9 @@ def walk(folder: str, prefix: str, rules: Rules = NO_RULES, *, borders: Borders 
 
     Jobs come in the order of their keys, except that an empty folder comes where its files would. `folder` itself may
     be a link. Each folder has a job, too, for its time and permissions, unless its key would be empty. A folder with
-    only excluded or skipped files is stored as an empty one. An invalid `.capsaignore` is reported, and nothing of its
-    folder is stored, since that may include what should be excluded. Folders outside the `borders` are skipped. Holds
-    one listing for each level of the tree.
+    only excluded or skipped files is stored as an empty one. A `.capsaignore` that cannot be read is reported, and
+    nothing of its folder is stored, since that may include what should be excluded. Folders outside the `borders` are
+    skipped. Holds one listing for each level of the tree.
     """
     return _Walk(borders, Mounts(folder), len(prefix) + 1 if prefix else 0).run(folder, prefix, rules)
 

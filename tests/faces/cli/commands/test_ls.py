@@ -40,7 +40,7 @@ NOT_NEEDED = {
         "capsa.faces.cli.drawing.terminal",
     },
     "libraries of others": {
-        *("apsw", "fractions", "mimetypes", "mnemonic", "noise", "pathspec", "platformdirs", "puremagic"),
+        *("apsw", "fractions", "mimetypes", "mnemonic", "noise", "platformdirs", "puremagic"),
         *("importlib.metadata", "segno", "sqlite3", "tomllib", "unittest", "xml"),
     },
 }

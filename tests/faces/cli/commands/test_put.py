@@ -124,7 +124,7 @@ def test_as_is_a_prefix_for_a_folder_and_a_key_for_a_file(capsa: Capsa, photos: 
         (["photos/1.jpg", "--exclude", "x"], "-r"),
         (["-r", "photos", "photos/1.jpg", "--as", "x"], "--as"),
         (["-r", "photos", "--as", "x/../y"], "x/../y"),
-        (["-r", "photos", "--exclude", "[z-a]"], "[z-a]"),
+        (["-r", "photos", "--exclude", "[a-z"], "[a-z"),
         (["-r", "-"], "--as"),
         (["photos/1.jpg", ""], "path is empty"),
         (["-r", ""], "path is empty"),
