@@ -12,6 +12,7 @@ Use it from here, or as `capsa.Client` and so on:
 | find its node, or run one | `connection`, `running_node`, `nodes`; `settings` reads `capsa.toml` |
 | put | `storing`, `put_run` for many files, `sources`, `replacing` |
 | get | `fetching`, `reading` for open files |
+| copy and move | `moves` |
 | make snapshots, and look back | `snapshots`, `looking_back` |
 | list, remove, restore | `catalog`, `browsing`, `finding`; `searching` by name, type, date and size; `usage` adds up |
 | see, invite and revoke others | `network`, `members`, `node_status`, `losing`, `doctor` |
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
     from capsa.api.reading import AsyncStoredFile
     from capsa.api.results import (
         Balance,
+        CopiedFile,
         Copies,
         Event,
         EvictedOwner,
@@ -69,6 +71,7 @@ __all__ = [
     "Balance",
     "Change",
     "Client",
+    "CopiedFile",
     "Copies",
     "DiskUsage",
     "Event",

@@ -7,13 +7,25 @@ from collections.abc import AsyncIterable, AsyncIterator, Sequence
 from datetime import datetime
 from typing import BinaryIO, Unpack
 
-from capsa.api import browsing, catalog, fetching, holding, looking_back, offloading, searching, snapshots, storing
+from capsa.api import (
+    browsing,
+    catalog,
+    fetching,
+    holding,
+    looking_back,
+    moves,
+    offloading,
+    searching,
+    snapshots,
+    storing,
+)
 from capsa.api.connection import HomeConnection
 from capsa.api.holding import Holders
 from capsa.api.looking_back import Change, When
 from capsa.api.open_home import OpenHome
 from capsa.api.reading import AsyncStoredFile
 from capsa.api.results import (
+    CopiedFile,
     FailedFile,
     FetchedFile,
     File,
@@ -208,6 +220,47 @@ class AsyncClient(OpenHome):
     async def share(self, key: str, *, at: When | None = None) -> str:
         """Return the cap of a file: a secret by which anybody in the network can read it, as it is now, or was `at`."""
         return await catalog.share(await self._looking_back(at, key), key)
+
+    async def copy(
+        self,
+        source: str,
+        target: str,
+        *,
+        version: str | int | None = None,
+        new_version: bool = False,
+        merge: bool = False,
+        expected: Expected | None = None,
+    ) -> list[CopiedFile]:
+        """Copy a file, one `version` of it, or a folder; privacy and the number of copies stay, and no data is sent.
+
+        `target` is the new name; with a slash at its end, the folder to go into. `RefusedError` is raised, and nothing
+        is copied, if it is a folder that exists, unless `merge` is given, or if a key holds other bytes, unless
+        `new_version` is given, which merges, too. `expected` is called for the target as by `write`. A copy has no
+        older versions, and is not retained.
+        """
+        connection = await self._unlocked()
+        route = await moves.find_route(
+            connection, source, target, move=False, new_version=new_version, merge=merge, version=_text(version)
+        )
+        return [moves.copied_file_of(one) async for one in moves.carry(connection, route, expected)]
+
+    async def move(
+        self,
+        source: str,
+        target: str,
+        *,
+        new_version: bool = False,
+        merge: bool = False,
+        expected: Expected | None = None,
+    ) -> list[CopiedFile]:
+        """Rename a file or a folder, as `copy` copies it; all versions move, and caps that were handed out stay valid.
+
+        Nothing is moved if a file is retained (`RefusedError`), or if the target is the source or lies in it
+        (`UsageError`).
+        """
+        connection = await self._unlocked()
+        route = await moves.find_route(connection, source, target, move=True, new_version=new_version, merge=merge)
+        return [moves.copied_file_of(one) async for one in moves.carry(connection, route, expected)]
 
     async def remove(
         self,

@@ -125,6 +125,8 @@ class Client:
     holders = _waits_for(AsyncClient.holders)
     history = _waits_for(AsyncClient.history)
     share = _waits_for(AsyncClient.share)
+    copy = _waits_for(AsyncClient.copy)
+    move = _waits_for(AsyncClient.move)
     remove = _waits_for(AsyncClient.remove)
     trash = _each_of(AsyncClient.trash, together=_TOGETHER)
     restore = _waits_for(AsyncClient.restore)

@@ -92,6 +92,16 @@ class StoredFile(Struct, frozen=True):
         return f"StoredFile(key={self.key!r}, size={self.size}, unchanged={self.unchanged}, copies={self.copies!r})"
 
 
+class CopiedFile(StoredFile, frozen=True):
+    """A file that was copied or moved from the key `source` to `key`, with so many `versions`."""
+
+    source: str = ""
+    versions: int = 1
+
+    def __repr__(self) -> str:
+        return f"CopiedFile(source={self.source!r}, key={self.key!r}, versions={self.versions}, copies={self.copies!r})"
+
+
 class FetchedFile(Struct, frozen=True):
     """A file that was fetched, and where it is now; `unchanged`: it was there already."""
 

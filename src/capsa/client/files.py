@@ -18,6 +18,7 @@ from capsa.client.catalog import Catalog, NewVersion, exists_already
 from capsa.client.copies import ask_copies
 from capsa.client.current import Owner
 from capsa.client.link import HomeLink
+from capsa.client.moves import Mover
 from capsa.client.puts.changes import ChangeDetector, FileStatus, What
 from capsa.client.puts.jobs import Batches, Job, Keeping, Preview, Progress, PutOptions, Stored, uncounted
 from capsa.client.puts.journal import Journal, SeenFile
@@ -80,6 +81,7 @@ class Files:
             clock=clock,
             entropy=entropy,
         )
+        self.mover = Mover(recorder, self.journal, roots, workers=workers, entropy=entropy, shape=shape)
         self._sender = Sender(link, self._signer, self.journal, workers=workers, clock=clock, shape=shape)
 
     async def put(

@@ -47,6 +47,12 @@ def media_type_of(name: str, head: bytes) -> str:
     return _by_name(name) or _by_content(head) or DEFAULT_MEDIA_TYPE
 
 
+def media_type_after(old_name: str, name: str, media_type: str) -> str:
+    """Return the media type of a file that is renamed: that of its new extension, if this is another known one."""
+    by_name = _by_name(name)
+    return by_name if by_name is not None and by_name != _by_name(old_name) else media_type
+
+
 def extension_of(media_type: str) -> str:
     """Return the usual extension of a media type with its dot, or nothing if it has none."""
     if media_type == DEFAULT_MEDIA_TYPE:

@@ -43,8 +43,12 @@ def number_versions(view: KeyView) -> list[Numbered]:
 
 
 def number_removed(view: KeyView) -> list[Numbered]:
-    """Return the removed versions of a key, newest first, with the numbers that they had."""
-    return _numbered(view, view.removed)
+    """Return the removed versions of a key, newest first, with the numbers that they had; not those that moved."""
+    return _numbered(view, _binned(view))
+
+
+def _binned(view: KeyView) -> list[VersionEntry]:
+    return [version for version in view.removed if not view.has_moved(version)]
 
 
 def _numbered(view: KeyView, versions: Iterable[VersionEntry]) -> list[Numbered]:
@@ -78,10 +82,13 @@ def pick_removed(view: KeyView, wanted: str | None) -> VersionEntry:
     if not view.removed:
         what = "is stored, and not in the bin" if view.versions else "was never stored, or this home does not know it"
         raise NotFoundError(f"{view.key} {what}.", _SEE_BIN)
+    binned = _binned(view)
+    if not binned:
+        raise NotFoundError(f"{view.key} was moved, and is not in the bin.", "'capsa find' finds files by name.")
     if wanted is None:
-        return view.removed[0]
+        return binned[0]
     named = _named(view, wanted, _BIN)
-    removed = [entry for entry in named if entry in view.removed]
+    removed = [entry for entry in named if entry in binned]
     if not removed:
         what = "was not removed" if named else "does not exist"
         raise NotFoundError(f"Version {wanted} of {view.key} {what}.", _SEE_BIN)

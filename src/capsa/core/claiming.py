@@ -52,13 +52,15 @@ class Adopt(Message, frozen=True, array_like=True):
 
     Those of the items at the indexes in `elsewhere` need not be at home: unless they are, one more other node than the
     item's `copies` has each. Nothing is sent to nodes that have them. So an item gets the `copies` of its version,
-    whichever device stored that. Without `wait`, all this is done after the reply.
+    whichever device stored that. Without `wait`, all this is done after the reply. Claims that are `listed` are
+    for the catalog, not for a snapshot: those of them in `elsewhere` are offloaded, whatever is at home.
     """
 
     code = 232
     part: Blob
     elsewhere: Indexes = ()
     wait: bool = True
+    listed: bool = False
 
 
 class BatchClaims(Message, frozen=True, array_like=True):

@@ -1,6 +1,7 @@
-"""The node's side of a snapshot: tell which blocks claims cover, and take new claims on what is stored already.
+"""The node's side of snapshots, copies and moves: tell which blocks claims cover, and claim stored blocks again.
 
-Such claims are open, stale or due in no table (`capsa.node.claims.lifecycle`): only their maker releases them.
+The claims of snapshots are open, stale or due in no table (`capsa.node.claims.lifecycle`): only their maker releases
+them.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from capsa.core.claims import ClaimPart
 from capsa.core.commands import Committed
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX, Message
+from capsa.core.offloading import freed_blocks
 from capsa.errors import IntegrityError, NotFoundError, ProtocolError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
@@ -41,6 +43,7 @@ class Claiming:
         self._segments = storage.segments
         self._copies = storage.state.copies
         self._offloaded = storage.state.offloaded
+        self._attendance = peers.attendance
         self._gossiper = peers.gossiper
         self._replicator = copying.replicator
         self._workers = workers
@@ -105,12 +108,15 @@ class Claiming:
             raise RefusedError("This home stores only claims of its own owner.")
         if any(index >= len(part.items) for index in message.elsewhere):
             raise ProtocolError("A command names items that its claim part does not have.")
-        batches = {item.claim[:BATCH_SIZE] for item in part.items}
-        await self._workers.run(Lane.DISK, self._offloaded.add_batches, batches)
+        if not message.listed:
+            batches = {item.claim[:BATCH_SIZE] for item in part.items}
+            await self._workers.run(Lane.DISK, self._offloaded.add_batches, batches)
         await self._store.claim(part)  # from now on nothing of it is deleted here
         missing = set(await self._store.missing([block for block, _, _ in part.blocks]))
         lacking = {item.claim for item in part.items if not missing.isdisjoint(item.ids)}
-        elsewhere = lacking & {part.items[index].claim for index in message.elsewhere}
+        elsewhere = {part.items[index].claim for index in message.elsewhere}
+        if not message.listed:
+            elsewhere &= lacking
         if damaged := lacking - elsewhere:
             lost = {block for block, _, item in part.blocks if item.claim in damaged}
             await self._store.quarantine(sorted(lost & missing))  # they are fetched as damaged blocks are
@@ -118,6 +124,9 @@ class Claiming:
             await self._gossiper.catch_up()  # a node that has just started knows of nobody who has copies
         replicate = self._replicator.replicate if message.wait else self._replicator.replicate_later
         durable = await replicate(part, elsewhere)
+        if message.listed and elsewhere:  # unlike a snapshot's, these come home if too few others have them
+            sizes = {claim: tuple(freed_blocks(part, {claim}, self._config.page_size).values()) for claim in elsewhere}
+            await self._workers.run(Lane.DISK, self._offloaded.add, part.digest, sizes, self._attendance.holders())
         found = [count - (item.claim in damaged) for item, count in zip(part.items, durable, strict=True)]
         return Committed(tuple(found)), ()
 

@@ -80,6 +80,8 @@ class Resolver:
         for hit, version in zip(hits, versions, strict=True):
             if version is not None and version.dot in shown:
                 found.append(Found(hit, Standing.SNAPSHOT, version, snapshot=shown[version.dot]))
+            elif hit.removed and version is not None and views[hit.key].has_moved(version):
+                continue  # it is found under its new key
             elif hit.removed:
                 found.append(self._removed(hit, version, None if version is None else left[version.root]))
             else:

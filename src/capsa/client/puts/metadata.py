@@ -15,12 +15,22 @@ from capsa.client.puts.jobs import Keeping, Stored
 from capsa.client.puts.journal import Journal, SeenFile
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import keep_small
+from capsa.core.caps import Cap
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.ids import BlockId
 from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
 from capsa.core.packing import batched
-from capsa.core.pages import INLINE_SIZE_MAX, MODE_MAX, MTIME_MAX_NS, MTIME_MIN_NS, Root, Shape, parse_root
+from capsa.core.pages import (
+    INLINE_SIZE_MAX,
+    MODE_MAX,
+    MTIME_MAX_NS,
+    MTIME_MIN_NS,
+    Root,
+    Shape,
+    parse_root,
+    with_former_roots,
+)
 from capsa.core.private import SECRET_SIZE
 from capsa.core.sealing import unseal
 from capsa.core.tree import SealedPage, seal_page
@@ -136,10 +146,19 @@ class MetadataUpdater:
         return [self._seal_one(change, roots[change.version.claim]) for change in changes]
 
     def _seal_one(self, change: MetadataChange, before: Root) -> SealedPage:
-        """Encrypt the new root like the old one: a private file stays private."""
-        root = replace(before, mtime_ns=change.fingerprint.mtime_ns, mode=change.fingerprint.mode & MODE_MAX)
-        private = seal_page(self._convergence, before).id != change.version.root
-        return seal_page(self._entropy.take(SECRET_SIZE) if private else self._convergence, root)
+        found = change.fingerprint
+        root = with_former_roots(before, (), mtime_ns=found.mtime_ns, mode=found.mode & MODE_MAX)
+        return seal_like(self._convergence, self._entropy, root, before, change.version.cap)
+
+
+def is_private(convergence: bytes, root: Root, cap: Cap) -> bool:
+    """Whether the root page that a cap opens was encrypted under a secret of its own."""
+    return seal_page(convergence, root).id != cap.root
+
+
+def seal_like(convergence: bytes, entropy: Entropy, root: Root, before: Root, cap: Cap) -> SealedPage:
+    """Encrypt a root page like the one `before` it, which `cap` opens: a private file stays private."""
+    return seal_page(entropy.take(SECRET_SIZE) if is_private(convergence, before, cap) else convergence, root)
 
 
 def _dressed(change: MetadataChange, page: SealedPage) -> VersionEntry:

@@ -36,6 +36,10 @@ class Dot(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
     index: Annotated[int, Meta(ge=0, le=2**32 - 1)]
 
 
+MOVED: Final = Dot(NodeId(bytes(ID_SIZE)), 0, 0)
+"""Names no entry. A removal that begins with it says that its versions live on under another key."""
+
+
 class VersionEntry(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False):
     """One stored version of a file.
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
-from capsa.core.catalog.entries import Dot, Entry, NewerEntry, RemovalEntry, StoredEntry, VersionEntry
+from capsa.core.catalog.entries import MOVED, Dot, Entry, NewerEntry, RemovalEntry, StoredEntry, VersionEntry
 from capsa.core.catalog.pages import PageRef, Steps
 from capsa.core.catalog.reading import Cursor, KeyRange
 from capsa.core.encoding import encode
@@ -76,6 +76,10 @@ class KeyView(Struct, frozen=True):
     def current(self) -> VersionEntry | None:
         """Return the version that a reader of the key gets; None if all were removed."""
         return self.versions[0] if self.versions else None
+
+    def has_moved(self, version: VersionEntry) -> bool:
+        """Whether a removed version went to another key, and so is not in the bin."""
+        return any(one.removes[0] == MOVED and version.dot in one.removes for one in self.removals)
 
 
 def _age(entry: Entry) -> tuple[int, Dot, bytes]:
