@@ -49,3 +49,15 @@ def test_the_queue_of_the_system_is_short_while_the_line_is_slow(rates: list[int
 
     run(write())
     assert line.options[socket.TCP_NOTSENT_LOWAT] == queued * 1024
+
+
+def test_silence_is_probed_as_soon_where_the_option_has_the_name_of_macos(monkeypatch):
+    monkeypatch.delattr(socket, "TCP_KEEPIDLE", raising=False)
+    monkeypatch.setattr(socket, "TCP_KEEPALIVE", 0x10, raising=False)
+    line = Line()
+
+    async def connect():
+        TcpConnection(SimpleNamespace(connected=lambda connection: None), str).connection_made(line)
+
+    run(connect())
+    assert line.options[0x10] == 30

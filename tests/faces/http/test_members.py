@@ -22,10 +22,10 @@ def test_members_are_listed_as_by_the_command(site: Site) -> None:
 
 def test_only_what_a_whole_id_names_is_revoked(site: Site) -> None:
     [ann] = site.call("GET", "/members").json["members"]
-    for path in ("", "/preview"):
+    for path, more in (("", {"devices": []}), ("/preview", {})):
         for name in ("Ann", ann["owner"][:12], "", None):
-            assert site.call("POST", f"/revocations{path}", {"id": name, "devices": []}).status == 400
-        assert site.call("POST", f"/revocations{path}", {"id": "a" * 52, "devices": []}).status == 404
+            assert site.call("POST", f"/revocations{path}", {"id": name, **more}).status == 400
+        assert site.call("POST", f"/revocations{path}", {"id": "a" * 52, **more}).status == 404
         refused = site.call("POST", f"/revocations{path}", {"id": ann["owner"], "devices": []})
         assert (refused.status, refused.json["title"]) == (409, "You cannot revoke yourself.")
     assert site.call("POST", "/revocations", {"id": ann["owner"]}).status == 400
