@@ -13,7 +13,7 @@ find "$root/usr/lib" -name '*.so*' -type f -exec chmod 644 {} +
 ln -s ../lib/capsa/capsa "$root/usr/bin/capsa"
 capsa=$root/usr/lib/capsa/capsa
 maintainer=$(sed -n 's/^Maintainer: //p' "$here/control")
-version=$("$capsa" --version | cut -d ' ' -f 2)
+version=$(sh "$here/version.sh" "$("$capsa" --version | cut -d ' ' -f 2)")
 
 "$capsa" man -o "$root/usr/share/man/man1" > /dev/null
 gzip -9n "$root"/usr/share/man/man1/*

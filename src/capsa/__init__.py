@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from capsa.api import AsyncClient, Client, create_home, join, recover, run_node
 
-__version__ = "0.1.0"
+__version__ = "0.3.0.dev0"
 __all__ = ["AsyncClient", "Client", "__version__", "create_home", "join", "recover", "run_node"]
 
 

@@ -1,4 +1,4 @@
-"""A stolen laptop in a network of six machines, one with the first release, whose lines fail, slow down and move."""
+"""A stolen laptop in a network of six machines, one with capsa 0.1.0, whose lines fail, slow down and move."""
 
 from __future__ import annotations
 

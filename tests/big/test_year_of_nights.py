@@ -137,7 +137,7 @@ def test_a_year_of_nights_comes_back_on_a_new_computer(room: Path, monkeypatch: 
 
 
 def _check_first_release(there: Nights) -> None:
-    """A device of the first release lists and gets the current view."""
+    """A device of capsa 0.1.0 lists and gets the current view."""
     first = released(FIRST, there.folder / "first")
     environment = {**os.environ, **first.environment, VARIABLE: str(there.clock), "CAPSA_PASSPHRASE": ""}
     run_well(there.home("ann"), "kit", "-o", str(kit := there.folder / "kit.txt"))

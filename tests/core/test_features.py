@@ -52,7 +52,7 @@ def test_a_newer_form_waits_for_all_who_must_read_it(
 
 
 def test_a_later_statement_of_features_is_read_and_one_that_cannot_be_is_passed_on_among_the_statements() -> None:
-    """Nodes of the first release know no such kind, and pass on all of it there."""
+    """Nodes of capsa 0.1.0 know no such kind, and pass on all of it there."""
     gossip = Gossip(encode_signed(CAST.founding), Roster.evaluate)
     gossip.absorb(Sync(statements=tuple(map(encode_signed, CAST.statements))))
     further = sign(CAST.device("ann"), "features", CAST.network, b"\x93\x91\xa3new\x05\xa4more")
@@ -63,7 +63,7 @@ def test_a_later_statement_of_features_is_read_and_one_that_cannot_be_is_passed_
 
 
 def test_what_a_device_said_it_can_goes_with_it() -> None:
-    """Nodes of the first release keep unknown kinds of present members alone: they would be told again and again."""
+    """Nodes of capsa 0.1.0 keep unknown kinds of present members alone: they would be told again and again."""
     gossip = Gossip(encode_signed(CAST.founding), Roster.evaluate)
     gossip.absorb(Sync(statements=tuple(map(encode_signed, [*CAST.statements, says("ben", 1, "new")]))))
     assert set(said_features(gossip.statements())) == {BEN}

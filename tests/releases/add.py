@@ -1,7 +1,7 @@
-"""Makes the homes of a release, by its own code: `python -m tests.releases.add COMMIT`.
+"""Makes the homes of a release, by its own code: `python -m tests.releases.add VERSION`, once `COMMITS` names it.
 
 Ann has a laptop and a desktop, and Ben is the other member. What lies in their homes once all nodes have ended goes
-into `homes/COMMIT.tar.xz`, with the kits that Ann printed; what must come out of it for ever, into `homes/COMMIT.json`:
+into `homes/VERSION.tar.xz`, with the kits that Ann printed; what must come out of it, into `homes/VERSION.json`:
 
     phrase, passphrases   what opens Ann's homes
     tree                  what `get -r` makes of all that is stored
@@ -9,6 +9,13 @@ into `homes/COMMIT.tar.xz`, with the kits that Ann printed; what must come out o
     versions              the SHA-256 of each version of letter.txt, the first one first
     removed               the SHA-256 of what lies in the bin, by key
     short                 the keys of what Ben lacks, who was away in the end
+
+From 0.2.0 on:
+
+    snapshots             what `snapshots` says of each, and as `tree` what `get -r --at` makes of it
+    offloaded             the keys of what the laptop stored, and only the other two hold
+    published             by the path under which Ben reads a folder of Ann's, what `get -r` makes of it
+    secrets               how often the network got a new secret; the kits are from before
 
 Neither file is ever made again. The nodes listen in 127.83.0.0/16, which nothing else uses: who opens a copy dials them
 in vain. Linux has all of 127.0.0.0/8; elsewhere the loopback interface has to be given the three addresses first.
@@ -32,7 +39,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from capsa.faces.cli.demo.processes import NodeProcess, command, stop_all
-from tests.releases.capsas import Capsa, released, until
+from tests.releases.capsas import COMMITS, Capsa, released, until
 from tests.releases.homes import BEN, DESKTOP, HOMES, LAPTOP, tree
 
 _PASSPHRASES: Final = {LAPTOP: "ein Gefäß aus Holz", DESKTOP: "scrolls in a round case", BEN: ""}
@@ -40,10 +47,13 @@ _RETAINED_UNTIL: Final = "2100-01-31"
 """Still to come for all who open this."""
 _SETTINGS: Final = 'preallocation = 0\nsegment_size = "64KiB"\n'
 """Several segments, which take no more room than they need."""
-_LEFT_OUT: Final = {"lock", "reserve", *(f"{name}.log" for name in _PASSPHRASES)}
+_LEFT_OUT: Final = {"lock", "reserve", "http.address", *(f"{name}.log" for name in _PASSPHRASES)}
 """The next process of a home makes them anew."""
 _MODIFIED_SECONDS: Final = 1_700_000_000
 _CHUNKED_SIZE: Final = 70_000
+_OFFLOADED_SIZE: Final = 132_000
+"""Files of up to 128 KiB stay at home."""
+_PACKING_LIST: Final = b"Boots\n"
 _SMALL_CHUNKS: Final = """
 import sys
 from capsa.core import pages
@@ -98,6 +108,12 @@ class _Homes:
 
     def has_binned(self, name: str) -> bool:
         return bool(self.ask(name, "status")["bin"]["blocks"])
+
+    def fetch(self, name: str, prefix: str, *words: str) -> dict[str, dict[str, Any]]:
+        """Return what `get -r` makes of a prefix."""
+        with tempfile.TemporaryDirectory() as out:
+            self.ask(name, "get", "-r", prefix, *words, "-o", Path(out) / "back")
+            return tree(Path(out) / "back")
 
 
 def _make_network(homes: _Homes, folder: Path) -> str:
@@ -154,6 +170,48 @@ def _store(homes: _Homes, work: Path) -> tuple[list[str], dict[str, str]]:
     return versions, {cut.name: _hash(cut), draft.name: _hash(draft)}
 
 
+def _take_snapshots(homes: _Homes, work: Path) -> list[dict[str, Any]]:
+    """Let each device keep a folder as it is; in between, one of its files is changed, and one removed."""
+    notes = work / "notes"
+    notes.mkdir()
+    (notes / "plan.txt").write_text("By train.\n")
+    (notes / "list.txt").write_bytes(_PACKING_LIST)
+    homes.ask(LAPTOP, "put", "-r", notes)
+    homes.ask(LAPTOP, "snapshot", "notes", "--name", "before the trip")
+    (notes / "plan.txt").write_text("By boat.\n")
+    homes.ask(LAPTOP, "put", "-r", notes, "--new-version")
+    homes.ask(LAPTOP, "rm", "notes/list.txt")
+    homes.ask(DESKTOP, "snapshot", "notes", "--name", "after the trip")
+    return [
+        {**line, "tree": homes.fetch(LAPTOP, line["prefix"], "--at", line["name"])}
+        for line in homes.lines(LAPTOP, "snapshots")
+    ]
+
+
+def _offload(homes: _Homes, work: Path) -> list[str]:
+    """Leave a file to the desktop and to Ben; return its key."""
+    film = work / "far.bin"
+    film.write_bytes(random.Random(3).randbytes(_OFFLOADED_SIZE))
+    homes.ask(LAPTOP, "put", film, "--copies", "1")
+    assert homes.ask(LAPTOP, "offload", film.name)["offloaded"]
+    return [film.name]
+
+
+def _publish(homes: _Homes) -> dict[str, dict[str, Any]]:
+    """Let Ben read a folder; return what he gets."""
+    homes.ask(LAPTOP, "publish", "photos", "--name", "pictures", "--yes")
+    until(lambda: any("path" in line for line in homes.lines(BEN, "ls", "@")), "Ben to learn of the folder")
+    return {"@Ann/pictures": homes.fetch(BEN, "@Ann/pictures")}
+
+
+def _rotate(homes: _Homes) -> int:
+    """Give all three a new secret; return its number."""
+    changed = homes.ask(LAPTOP, "rotate")
+    assert changed["taken"] == 2, changed
+    homes.meet()
+    return int(changed["number"])
+
+
 def _store_without_ben(homes: _Homes, work: Path) -> tuple[list[str], dict[str, str]]:
     """As `_store`, of what Ben has not heard of: the keys that he lacks, and what was removed."""
     note = work / "note.txt"
@@ -178,6 +236,12 @@ def make(capsa: Capsa, folder: Path) -> dict[str, Any]:
         versions, removed = _store(homes, work)
         for form in ("txt", "html"):
             homes.ask(LAPTOP, "kit", "-o", folder / f"kit.{form}")
+        later = {
+            "snapshots": _take_snapshots(homes, work),
+            "offloaded": _offload(homes, work),
+            "published": _publish(homes),
+            "secrets": _rotate(homes),
+        }
         short, removed_last = _store_without_ben(homes, work)
         homes.ask(LAPTOP, "get", "-r", ".", "-o", work / "back")
         told = {
@@ -186,8 +250,9 @@ def make(capsa: Capsa, folder: Path) -> dict[str, Any]:
             "tree": tree(work / "back"),
             "listed": homes.lines(LAPTOP, "ls"),
             "versions": versions,
-            "removed": {**removed, **removed_last},
+            "removed": {**removed, **removed_last, "notes/list.txt": sha256(_PACKING_LIST).hexdigest()},
             "short": short,
+            **later,
         }
     finally:
         homes.stop()
@@ -214,13 +279,13 @@ def pack(folder: Path) -> bytes:
     return lzma.compress(packed.getvalue(), preset=9 | lzma.PRESET_EXTREME)
 
 
-def main(commit: str) -> None:
-    """Add the homes of a commit to those that are kept."""
-    packed, listed = HOMES / f"{commit}.tar.xz", HOMES / f"{commit}.json"
+def main(version: str) -> None:
+    """Add the homes of a release to those that are kept."""
+    packed, listed = HOMES / f"{version}.tar.xz", HOMES / f"{version}.json"
     if packed.exists() or listed.exists():
         sys.exit(f"{packed} is there already, and is never made again.")
     with tempfile.TemporaryDirectory() as place, tempfile.TemporaryDirectory() as code:
-        told = make(released(commit, Path(code)), Path(place))
+        told = make(released(COMMITS[version], Path(code)), Path(place))
         HOMES.mkdir(exist_ok=True)
         packed.write_bytes(pack(Path(place)))
         listed.write_text(json.dumps(told, indent=1) + "\n", encoding="utf-8")

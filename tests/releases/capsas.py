@@ -16,8 +16,12 @@ from typing import Any, Final
 from capsa.errors import CapsaError
 from capsa.faces.cli.demo.processes import NodeProcess, Outcome, run
 
-FIRST: Final = "d1cf689efe743c817e4d07e23fdfde595b16aaf4"
-"""The first release: every later capsa opens its homes, and works in one network with its nodes."""
+COMMITS: Final = {
+    "0.1.0": "d1cf689efe743c817e4d07e23fdfde595b16aaf4",
+    "0.2.0": "7a2149c98f02f2db0c9919503f7859ee7e592667",
+}
+"""The releases: every later capsa opens their homes, and works in one network with their nodes."""
+FIRST: Final = "0.1.0"
 _GIVE_UP_SECONDS: Final = 120.0
 _REPOSITORY: Final = Path(__file__).parents[2]
 
@@ -66,8 +70,9 @@ def unpack(archive: bytes, folder: Path) -> None:
         tar.extractall(folder)
 
 
-def released(commit: str, folder: Path) -> Capsa:
-    """Lay out the code of a commit in a folder. Needs the history of this repository: `AssertionError` without it."""
+def released(version: str, folder: Path) -> Capsa:
+    """Lay out the code of a release, or of any commit, in a folder; `AssertionError` without git's history."""
+    commit = COMMITS.get(version, version)
     archive = subprocess.run(
         ["git", "-C", str(_REPOSITORY), "archive", "--format=tar", commit, "src"], capture_output=True, check=False
     )
@@ -77,7 +82,7 @@ def released(commit: str, folder: Path) -> Capsa:
     )
     unpack(archive.stdout, folder)
     code = folder / "src"
-    capsa = Capsa(commit[:7], {"PYTHONPATH": str(code)})
+    capsa = Capsa(version, {"PYTHONPATH": str(code)})
     # Else a test of the old code would pass by the new.
     told = subprocess.run(
         [sys.executable, "-c", "import capsa; print(capsa.__file__)"],

@@ -18,7 +18,7 @@ LAPTOP, DESKTOP, BEN = "laptop", "desktop", "ben"
 def manifest(release: str) -> dict[str, Any]:
     """Return what must come out of a release's homes (`tests.releases.add` says what that is)."""
     told: dict[str, Any] = json.loads((HOMES / f"{release}.json").read_text(encoding="utf-8"))
-    return told
+    return {"snapshots": [], "offloaded": [], "published": {}, "secrets": 0, **told}
 
 
 def lay_out(release: str, folder: Path) -> None:

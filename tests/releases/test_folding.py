@@ -1,4 +1,4 @@
-"""A device of today takes over the catalog of one of the first release, which goes on as if nothing had happened."""
+"""A device of today takes over the catalog of one of capsa 0.1.0, which goes on as if nothing had happened."""
 
 from __future__ import annotations
 

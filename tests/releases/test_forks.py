@@ -1,4 +1,4 @@
-"""Devices of the first release list what both copies of a home stored, once today's capsa has joined it."""
+"""Devices of capsa 0.1.0 list what both copies of a home stored, once today's capsa has joined it."""
 
 from __future__ import annotations
 
@@ -40,4 +40,4 @@ def test_a_device_of_the_first_release_lists_what_both_copies_of_a_home_stored(t
             until(partial(network.lists, name, set(files)), f"{name} to list what both copies stored")
         assert all(same(network, "desktop", key, file) for key, file in files.items())
         network.put("ann", files["a"], "--as", "e")
-        until(partial(network.lists, "desktop", {*files, "e"}), "the device of the first release to list the newest")
+        until(partial(network.lists, "desktop", {*files, "e"}), "the device of capsa 0.1.0 to list the newest")

@@ -1,4 +1,4 @@
-"""What today's node says of the network, values of later versions among it, heard by the code of the first release."""
+"""What today's node says of the network, values of later versions among it, heard by the code of capsa 0.1.0."""
 
 from __future__ import annotations
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import sys
 from collections.abc import Iterator
 from functools import partial
 from hashlib import sha256
@@ -12,9 +13,9 @@ from typing import Any, Final
 
 import pytest
 
+from capsa import Client
 from capsa.client.phrases import phrase_of, read_phrase
-from capsa.core.cards import parse_card
-from capsa.core.ids import to_base32
+from capsa.core.cards import format_card, make_card, parse_card
 from capsa.faces.cli import main
 from capsa.faces.cli.demo.processes import NodeProcess, Outcome, stop_all
 from capsa.faces.cli.exits import Exit
@@ -52,10 +53,41 @@ def test_a_home_of_a_release_is_read(
 
     listed = {line["key"]: line for line in ask("ls")}
     assert list(listed) == [line["key"] for line in wanted["listed"]]
-    assert all(line.items() <= listed[line["key"]].items() for line in wanted["listed"])
-    ask("get", "-r", ".", "-o", tmp_path / "out")
-    assert tree(tmp_path / "out") == wanted["tree"]
+    for line in wanted["listed"]:
+        found = listed[line["key"]]
+        if "offline" in (line.get("copies") or ()):  # which holders still count depends on how long ago that was
+            assert line.pop("copies")["wanted"] == found["copies"]["wanted"]
+        assert line.items() <= found.items()
+
+    here = {path: facts for path, facts in wanted["tree"].items() if path not in wanted["offloaded"]}
+    with Client(home) as laptop:
+        for prefix in {path.partition("/")[0] for path in here} if wanted["offloaded"] else ["."]:
+            list(laptop.get_folder(prefix, tmp_path / "out"))
+        assert tree(tmp_path / "out") == here
+        numbers = range(1, len(wanted["versions"]) + 1)
+        assert [sha256(laptop.read("letter.txt", version=n)).hexdigest() for n in numbers] == wanted["versions"]
+        assert [file.key for file in laptop.trash() if file.state == "whole"] == sorted(wanted["removed"])
+        snapshots = laptop.snapshots()
+        assert [(one.name, one.prefix, one.files) for one in snapshots] == [
+            (one["name"], one["prefix"], one["files"]) for one in wanted["snapshots"]
+        ]
+        for one, told in zip(snapshots, wanted["snapshots"], strict=True):
+            list(laptop.get_folder(one.prefix, tmp_path / one.name, at=one))
+            assert tree(tmp_path / one.name) == told["tree"]
     assert is_kept(before, home)
+
+
+@pytest.mark.parametrize("release", [release for release in RELEASES if manifest(release)["offloaded"]])
+def test_what_a_release_offloaded_or_published_is_read_at_its_holder(release: str, tmp_path: Path) -> None:
+    lay_out(release, tmp_path)
+    wanted = manifest(release)
+    caps = {line["key"]: line["cap"] for line in wanted["listed"]}
+    with Client(tmp_path / BEN, passphrase="") as ben:
+        for key in wanted["offloaded"]:
+            assert sha256(ben.read(caps[key])).hexdigest() == wanted["tree"][key]["sha256"]
+    [(path, published)] = wanted["published"].items()
+    assert main(["--home", str(tmp_path / BEN), "get", "-r", path, "-o", str(tmp_path / "out")]) == Exit.DONE
+    assert tree(tmp_path / "out") == published
 
 
 @pytest.mark.parametrize("release", RELEASES)
@@ -78,9 +110,9 @@ class Family:
         self._passphrases: dict[str, str] = self.wanted["passphrases"]
         self.names = list(self._passphrases)
         self.nodes: list[NodeProcess] = []
-        # A network of their own: two tests that open the same homes at once must not meet.
-        for name in self.names:
-            (self.home(name) / "keys" / "network").write_text(to_base32(sha256(bytes(folder)).digest()))
+        # An address of their own: two tests that open the same homes at once must not meet.
+        own = "127.84.{}.{}".format(*(1 + byte % 254 for byte in sha256(bytes(folder)).digest()[:2]))
+        self._listen = f"tcp://{own if sys.platform == 'linux' else '127.0.0.1'}:0"
 
     def home(self, name: str) -> Path:
         return self._folder / name
@@ -120,7 +152,7 @@ class Family:
 
     def _start(self, name: str) -> None:
         there = [word for node in self.nodes for word in ("--peer", node.listen[0])]
-        self.nodes.append(TODAY.up(self.home(name), *there))
+        self.nodes.append(TODAY.up(self.home(name), *there, listen=self._listen))
 
     def _meet(self) -> None:
         for name in self.names:
@@ -157,7 +189,7 @@ def test_what_a_release_removed_comes_back_and_what_it_stored_stays(family: Fami
     assert {line["key"]: line["state"] for line in family.ask(LAPTOP, "bin", "list")} == dict.fromkeys(removed, "whole")
     assert family.run(LAPTOP, "bin", "restore", *removed).code == Exit.FEWER_COPIES
     for key, digest in removed.items():
-        out = family.home(f"restored-{key}")
+        out = family.home(f"restored-{Path(key).name}")
         family.ask(LAPTOP, "get", key, "-o", out)
         assert sha256(out.read_bytes()).hexdigest() == digest
     assert versions(family, LAPTOP) == family.wanted["versions"]
@@ -183,6 +215,12 @@ def test_the_members_of_a_release_go_on(family: Family) -> None:
         [told] = family.ask(name, "status")
         assert (told["admitted"], told["underreplicated"], told["damaged"]) == (True, 0, 0)
 
+    for key in wanted["offloaded"]:
+        assert family.ask(LAPTOP, "info", key)[0]["offloaded"]
+        family.ask(LAPTOP, "get", key, "-o", family.home(key))
+        assert sha256(family.home(key).read_bytes()).hexdigest() == wanted["tree"][key]["sha256"]
+    assert family.ask(BEN, "rotate")[0]["number"] == wanted["secrets"] + 1
+
     family.ask(LAPTOP, "unlock")
     assert TODAY.run(family.home(LAPTOP), "ls").code == Exit.DONE
     note = family.home("new.txt")
@@ -193,6 +231,23 @@ def test_the_members_of_a_release_go_on(family: Family) -> None:
     found = recovered(family, BEN)
     assert found.pop("new.txt")["sha256"] == sha256(note.read_bytes()).hexdigest()
     assert found == wanted["tree"]
+    for told in wanted["snapshots"]:
+        family.ask("phone", "get", "-r", told["prefix"], "--at", told["name"], "-o", family.home(told["name"]))
+        assert tree(family.home(told["name"])) == told["tree"]
+
+
+@pytest.mark.full
+def test_the_kit_of_a_release_brings_all_back(family: Family) -> None:
+    """Also where the network got a new secret after it was printed."""
+    family.up()
+    kit = family.home("kit.txt")
+    printed = parse_card(kit.read_text(encoding="utf-8"))
+    today = parse_card(family.ask(BEN, "card")[0]["card"])
+    assert (printed.secret != today.secret) == bool(family.wanted["secrets"])
+    moved = make_card(printed.founding_statement, printed.secret, today.members)  # the nodes listen elsewhere
+    family.ask("phone", "recover", format_card(moved), "--kit", kit)
+    family.ask("phone", "get", "-r", ".", "-o", family.home("out"))
+    assert tree(family.home("out")) == family.wanted["tree"]
 
 
 @pytest.mark.full

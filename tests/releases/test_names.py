@@ -1,4 +1,4 @@
-"""Names that are no text, as the first release finds them: keys and names like others."""
+"""Names that are no text, as capsa 0.1.0 finds them: keys and names like others."""
 
 from __future__ import annotations
 

@@ -58,7 +58,7 @@ def raise_segment_version(home: Path) -> None:
 @pytest.mark.full
 def test_the_first_release_leaves_a_home_alone_that_was_updated(tmp_path: Path) -> None:
     first = released(FIRST, tmp_path / "code")
-    lay_out(FIRST[:7], tmp_path)
+    lay_out(FIRST, tmp_path)
     home = tmp_path / BEN
     assert first.run(home, "ls").code == Exit.DONE
     assert TODAY.run(home, "ls").code == Exit.DONE
@@ -77,7 +77,7 @@ def test_the_first_release_leaves_a_home_alone_that_was_updated(tmp_path: Path) 
     ids=["home", "state", "index", "segment"],
 )
 def test_a_home_of_a_later_version_is_left_alone(tmp_path: Path, raise_version: Callable[[Path], None]) -> None:
-    lay_out(FIRST[:7], tmp_path)
+    lay_out(FIRST, tmp_path)
     home = tmp_path / BEN
     assert TODAY.run(home, "ls").code == Exit.DONE
     raise_version(home)

@@ -1,4 +1,4 @@
-"""A new secret of the network while a node of the first release is a member: it takes part until that is finished."""
+"""A new secret of the network while a node of capsa 0.1.0 is a member: it takes part until that is finished."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Nodes of the first release and of today in one network: real processes of both, in either role."""
+"""Nodes of each release and of today in one network: real processes of both, in either role."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from typing import Any, Final
 import pytest
 
 from capsa.faces.cli.demo.processes import NodeProcess, stop_all
-from tests.releases.capsas import FIRST, TODAY, Capsa, released, until
+from tests.releases.capsas import COMMITS, TODAY, Capsa, released, until
 
 _SIZE: Final = 2_500_000
 """Three chunks."""
 
 
-@pytest.fixture(scope="module")
-def first(tmp_path_factory: pytest.TempPathFactory) -> Capsa:
-    return released(FIRST, tmp_path_factory.mktemp("first"))
+@pytest.fixture(scope="module", params=COMMITS)
+def old(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Capsa:
+    return released(request.param, tmp_path_factory.mktemp("released"))
 
 
 class Network:
@@ -104,8 +104,8 @@ def same(network: Network, name: str, key: str, source: Path, *words: str) -> bo
 
 @pytest.mark.full
 @pytest.mark.parametrize("founder", ["old", "new"])
-def test_old_and_new_nodes_keep_and_bring_back_each_others_files(tmp_path: Path, first: Capsa, founder: str) -> None:
-    one, other = (first, TODAY) if founder == "old" else (TODAY, first)
+def test_old_and_new_nodes_keep_and_bring_back_each_others_files(tmp_path: Path, old: Capsa, founder: str) -> None:
+    one, other = (old, TODAY) if founder == "old" else (TODAY, old)
     with mixed_network(tmp_path, one, other) as network:
         files = {name: make_file(tmp_path / f"{name}.bin", seed) for seed, name in enumerate(("ann", "ben", "cleo"))}
         for name, file in files.items():
@@ -126,8 +126,8 @@ def test_old_and_new_nodes_keep_and_bring_back_each_others_files(tmp_path: Path,
 
 @pytest.mark.full
 @pytest.mark.parametrize("founder", ["old", "new"])
-def test_an_owner_recovers_with_the_other_version_and_uses_both(tmp_path: Path, first: Capsa, founder: str) -> None:
-    one, other = (first, TODAY) if founder == "old" else (TODAY, first)
+def test_an_owner_recovers_with_the_other_version_and_uses_both(tmp_path: Path, old: Capsa, founder: str) -> None:
+    one, other = (old, TODAY) if founder == "old" else (TODAY, old)
     with mixed_network(tmp_path, one, other) as network:
         file, changed = make_file(tmp_path / "film.mkv", 1), make_file(tmp_path / "cut.mkv", 2)
         phrase = tmp_path / "phrase.txt"
@@ -173,8 +173,8 @@ def test_an_owner_recovers_with_the_other_version_and_uses_both(tmp_path: Path, 
 
 
 @pytest.mark.full
-def test_members_update_one_after_another(tmp_path: Path, first: Capsa) -> None:
-    with mixed_network(tmp_path, first, first) as network:
+def test_members_update_one_after_another(tmp_path: Path, old: Capsa) -> None:
+    with mixed_network(tmp_path, old, old) as network:
         file = make_file(tmp_path / "film.mkv", 1)
         network.put("ann", file)
         for number, name in enumerate(("ben", "ann", "cleo")):
@@ -189,9 +189,9 @@ def test_members_update_one_after_another(tmp_path: Path, first: Capsa) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("node", ["old", "new"])
-def test_commands_work_beside_a_node_of_the_other_version(tmp_path: Path, first: Capsa, node: str) -> None:
+def test_commands_work_beside_a_node_of_the_other_version(tmp_path: Path, old: Capsa, node: str) -> None:
     """As after an update, until the node is started again."""
-    one, other = (first, TODAY) if node == "old" else (TODAY, first)
+    one, other = (old, TODAY) if node == "old" else (TODAY, old)
     with mixed_network(tmp_path, one, other) as network:
         network.capsas["ann"] = other
         file, changed = make_file(tmp_path / "film.mkv", 1), make_file(tmp_path / "cut.mkv", 2)
@@ -211,9 +211,9 @@ def test_commands_work_beside_a_node_of_the_other_version(tmp_path: Path, first:
 
 
 @pytest.mark.full
-def test_newer_holders_make_copies_for_an_older_home_that_is_gone(tmp_path: Path, first: Capsa) -> None:
+def test_newer_holders_make_copies_for_an_older_home_that_is_gone(tmp_path: Path, old: Capsa) -> None:
     """Also on an older node: it takes what any member sends it."""
-    with mixed_network(tmp_path, first, TODAY) as network:
+    with mixed_network(tmp_path, old, TODAY) as network:
         network.join("dan", TODAY, host="ann")
         for name in ("ben", "dan"):
             network.stop(name)
@@ -232,12 +232,12 @@ def test_newer_holders_make_copies_for_an_older_home_that_is_gone(tmp_path: Path
 
 
 @pytest.mark.full
-def test_an_older_node_takes_part_in_transfers_at_full_speed(tmp_path: Path, first: Capsa) -> None:
+def test_an_older_node_takes_part_in_transfers_at_full_speed(tmp_path: Path, old: Capsa) -> None:
     """With so many bytes, newer nodes send batches to all, and large records to each other."""
-    with mixed_network(tmp_path, TODAY, first) as network:
+    with mixed_network(tmp_path, TODAY, old) as network:
         film = make_file(tmp_path / "film.mkv", 1, 80_000_000)
         network.put("ann", film)
         cap = network.ask("ann", "share", "film.mkv")["cap"]
-        network.join("dan", first, host="ann")
+        network.join("dan", old, host="ann")
         network.meet()
         assert same(network, "dan", cap, film)

@@ -1,4 +1,4 @@
-"""Whom newer formats wait for: real nodes of the first release, until they are updated."""
+"""Whom newer formats wait for: real nodes of capsa 0.1.0, until they are updated."""
 
 from __future__ import annotations
 

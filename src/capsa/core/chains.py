@@ -33,7 +33,7 @@ def new_chain(keys: OwnerKeys, network: NetworkId, seed: bytes, created: int) ->
     """Return a new device that only heads name, and the statements that make it the owner's.
 
     Its key, from the random `seed`, is needed for these alone: heads are signed by the owner. So nothing keeps it, and
-    nobody can run a node with it. It claims to read all formats, since nodes of the first release wait for each device.
+    nobody can run a node with it. It claims to read all formats, since nodes of capsa 0.1.0 wait for each device.
     """
     key = DeviceKey(seed)
     statements = (

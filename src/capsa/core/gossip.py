@@ -335,7 +335,7 @@ class _Room:
 
 
 def _grown(records: Iterable[Record], heads: Iterable[Head]) -> list[bytes]:
-    """Return those with fields of a later version, which nodes of the first release would refuse."""
+    """Return those with fields of a later version, which nodes of capsa 0.1.0 would refuse."""
     return [r.signed for r in records if r.grown] + [h.signed for h in heads if h.grown]
 
 

@@ -100,7 +100,7 @@ class Sync(Message, frozen=True, array_like=True):
     The marks are complete for one shard out of `shards`: the things whose name (digest, node id) begins with two bytes
     that leave `shard` when divided by `shards`.
 
-    `others` are values in forms that nodes of the first release would refuse, along with all that comes beside them;
+    `others` are values in forms that nodes of capsa 0.1.0 would refuse, along with all that comes beside them;
     those leave the field out: None. `sums` tell whether two nodes keep the same (`capsa.core.listing`).
     """
 

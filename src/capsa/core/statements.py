@@ -115,7 +115,7 @@ class Certificate(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Features(msgspec.Struct, frozen=True, array_like=True):
-    """The formats beyond the first release that a device can read (`capsa.core.features`); the newest one counts."""
+    """The formats beyond capsa 0.1.0 that a device can read (`capsa.core.features`); the newest one counts."""
 
     names: Annotated[tuple[Name, ...], Meta(max_length=FEATURES_MAX)]
     created: Seconds
@@ -164,7 +164,7 @@ class NodeRecord(msgspec.Struct, frozen=True, array_like=True):
 
 
 class AwayRecord(NodeRecord, frozen=True, array_like=True):
-    """The record of a node that will be away until a Unix time. Nodes of the first release never get it."""
+    """The record of a node that will be away until a Unix time. Nodes of capsa 0.1.0 never get it."""
 
     away_until: Seconds
 

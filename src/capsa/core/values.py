@@ -39,7 +39,7 @@ from capsa.errors import FormatError, SignatureError
 _KINDS_OF_THE_FIRST_RELEASE: Final = frozenset(
     (KIND_FOUNDING, KIND_GRANT, KIND_ADMISSION, KIND_REVOCATION, KIND_CERTIFICATE, KIND_RECORD, KIND_HEAD)
 )
-"""Nodes of the first release refuse a whole list if one of these has an unknown form; other kinds they pass on."""
+"""Nodes of capsa 0.1.0 refuse a whole list if one of these has an unknown form; other kinds they pass on."""
 
 
 class Statement(Struct, frozen=True):
@@ -56,7 +56,7 @@ class Statement(Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """A verified node record and its verbatim bytes. `grown`: it has fields that the first release lacks."""
+    """A verified node record and its verbatim bytes. `grown`: it has fields that capsa 0.1.0 lacks."""
 
     node: NodeId
     values: NodeRecord
@@ -67,8 +67,8 @@ class Record:
 class Unread(Struct, frozen=True):
     """A value with a valid signature that is not understood.
 
-    Statements of features count as unread, too: the first release does not know their kind, and all nodes must keep the
-    same. `as_statement`: nodes of the first release keep it, too, and pass it on among the statements.
+    Statements of features count as unread, too: capsa 0.1.0 does not know their kind, and all nodes must keep the
+    same. `as_statement`: nodes of capsa 0.1.0 keep it, too, and pass it on among the statements.
     """
 
     signed: Signed
@@ -80,7 +80,7 @@ Value: TypeAlias = Statement | Record | Head | Unread
 
 
 def read_value(blob: bytes, network: NetworkId) -> Value:
-    """Return the value in `blob`, unread if it is a statement of a kind that the first release does not know.
+    """Return the value in `blob`, unread if it is a statement of a kind that capsa 0.1.0 does not know.
 
     Raises `FormatError` if it is malformed or does not belong in gossip, `SignatureError` if it is invalid.
     """

@@ -325,5 +325,5 @@ def test_a_joiner_whom_nobody_answered_becomes_a_member_at_up(tmp_path: Path) ->
 def test_it_runs_as_a_module_and_as_a_command() -> None:
     for words in ([sys.executable, "-m", "capsa"], [str(Path(sys.executable).with_name("capsa"))]):
         done = subprocess.run([*words, "--version"], capture_output=True, check=True)
-        assert re.fullmatch(rb"capsa \d+\.\d+\.\d+\n", done.stdout)
+        assert re.fullmatch(rb"capsa \d+\.\d+\.\d+(\.dev\d+)?\n", done.stdout)
         assert re.fullmatch(rb"(commit|source) [0-9a-f]{10}(, changed)?\n", done.stderr)

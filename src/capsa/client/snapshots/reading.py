@@ -22,7 +22,7 @@ from capsa.core.snapshots.record import SnapshotRecord, State
 from capsa.errors import NotFoundError
 
 FOLDER: Final = ".capsa-snapshots"
-"""Where the files of snapshots lie: devices of the first release list them."""
+"""Where the files of snapshots lie: devices of capsa 0.1.0 list them."""
 LISTING: Final = NodeId(bytes(32))
 """Stands for the device that wrote a listing."""
 

@@ -24,6 +24,7 @@ _IPV4: Final = re.compile(r"(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?![\d.])")
 _PLAIN_HOSTS: Final = frozenset({"0.0.0.0", "[::]", "127.0.0.1", "[::1]", "localhost"})
 _SEPARATORS: Final = re.compile(r"[-_/.,:;'’=+%&|()\[\]]+")
 _NUMBER: Final = re.compile(r"[\d.,:;+%/()TZ-]{1,32}", re.ASCII)
+_VERSION: Final = re.compile(r"\d{1,3}\.\d{1,3}\.\d{1,3}\.dev\d{1,3}", re.ASCII)
 _STAND_IN: Final = re.compile(r"(?:name|host)-\d+")
 _NAMED: Final = re.compile(r"(?:^|(?<=[:,] ))[^:,]+?(?= \([a-z2-7]{12}\))|(?<=Missing copies for ).+?(?= were made)")
 """Names where the log has them (`capsa.core.diary`): of a member who is not known now, they may be common words."""
@@ -95,7 +96,7 @@ class Masker:
         scheme, separator, rest = bare.partition("://")
         if separator and scheme in self._vocabulary:
             return token if _is_place(rest) else HIDDEN
-        if bare in _OWN_FILES:
+        if bare in _OWN_FILES or _VERSION.fullmatch(bare):
             return token
         if len(bare) > _TOKEN_MAX or bare.startswith(("/", "~")) or _FILE.search(bare.lower()):
             return HIDDEN
