@@ -185,7 +185,8 @@ class NodeOffline(Struct, frozen=True):
 class KeptFolder(Struct, frozen=True):
     """A folder that the node keeps by itself under `key`: when it was stored `last`, and when it is `due` again.
 
-    `failed` files could not be stored then. `problem` says why it could not be stored since.
+    `failed` files could not be stored then. `problem` says why it could not be stored since. `slower` says why changes
+    of a watched folder are stored within the hour, not at once.
     """
 
     folder: str
@@ -194,6 +195,7 @@ class KeptFolder(Struct, frozen=True):
     due: datetime | None
     failed: int
     problem: str
+    slower: str = ""
 
 
 class Peer(Struct, frozen=True):

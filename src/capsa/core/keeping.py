@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final
@@ -22,6 +23,11 @@ _RESTLESS_S: Final = 600.0
 """A folder that is never quiet is read after this time: all but the files that change just then."""
 BUSY_S: Final = 3600.0
 """A file that never stops changing, such as a log, is read as it is after this time."""
+LOOK_THROUGH_S: Final = 2700.0
+"""A watched folder is looked through this often, whatever its watcher says: no system reports every change. The rest of
+the hour is for waiting and storing."""
+_WATCHED_S: Final = 3600.0
+"""Changes of a watched folder are to be stored within this time."""
 _REST_FACTOR: Final = 5
 """After a round, there is none for so many times as long as it took: large folders take long to look through."""
 _RETRY_S: Final = 60.0
@@ -33,7 +39,7 @@ _SNAPSHOT_S: Final = 3600.0
 class FolderRule(Struct, frozen=True):
     """A folder to keep under a key: `every` so many seconds, or `at` so many minutes after local midnight.
 
-    With `watch`, changes are stored soon, and the schedule finds what was not noticed. `named` is whether the owner
+    With `watch`, changes are stored soon, and those that were not noticed within the hour. `named` is whether the owner
     chose the key. `exclude` takes patterns of gitignore(5). With `mirror`, what is gone leaves the current view.
     """
 
@@ -111,16 +117,24 @@ def history_of(rule: FolderRule, histories: Mapping[str, FolderHistory], now: fl
 def is_overdue(rule: FolderRule, history: FolderHistory, now: float, zone: tzinfo | None = None) -> bool:
     """Whether a folder should have been stored again, and was not; without a known reason, a day is granted."""
     due = next_time(rule, history.kept, zone) if history.kept else history.since
+    if rule.watch and history.kept:
+        due = min(due, history.kept + _WATCHED_S)
     return now >= due + (0 if history.problem else DAY)
 
 
 def describe_gap(rule: FolderRule, history: FolderHistory, now: float, zone: tzinfo | None = None) -> str:
     """Say since when an overdue folder has not been stored, and why: `Photos not backed up since Tuesday: …`."""
-    why = history.problem or "the node did not run, or is still at it"
     if not history.kept:
-        return f"{rule.key} was never backed up: {why}"
+        unread = "the node is still at it, or was not restarted since the folder was added"
+        return f"{rule.key} was never backed up: {history.problem or unread}"
+    why = history.problem or "the node did not run, or is still at it"
     day = datetime.fromtimestamp(history.kept, UTC).astimezone(zone)
     return f"{rule.key} not backed up since {day:{'%A' if 0 <= now - history.kept < 6 * DAY else '%Y-%m-%d'}}: {why}"
+
+
+def describe_slower(reason: str) -> str:
+    """Say what it means that changes of a folder may go unnoticed, and why they may."""
+    return f"changes are stored within an hour, not at once: {reason}"
 
 
 def describe_failures(rule: FolderRule, history: FolderHistory) -> str:
@@ -188,10 +202,16 @@ class Pace(Struct, frozen=True):
     """Since when each round had to leave out a file that was changing."""
     rest_until: float = 0.0
     failures: int = 0
+    look_at: float = math.inf
+    """When a watched folder is looked through even if no change was noticed."""
 
     def changed(self, now: float) -> Pace:
         """Note a change."""
         return replace(self, first_change=now if self.first_change is None else self.first_change, last_change=now)
+
+    def returned(self, now: float) -> Pace:
+        """Note that the folder is watched anew: if rounds failed, it may have been away, and is tried at once."""
+        return (replace(self, rest_until=now) if self.failures else self).changed(now)
 
     def begun(self) -> Pace:
         """Note that a round begins, which sees all changes so far."""
@@ -201,19 +221,27 @@ class Pace(Struct, frozen=True):
         """Note that a round ended; `busy` files changed just then, and are still to be read."""
         rest = min(max(QUIET_S, _REST_FACTOR * (now - began)), _RESTLESS_S)
         since = (now if self.busy_since is None else self.busy_since) if busy else None
-        after = replace(self, busy_since=since, rest_until=now + rest, failures=0)
+        look_at = max(began + LOOK_THROUGH_S, now + rest)
+        after = replace(self, busy_since=since, rest_until=now + rest, failures=0, look_at=look_at)
         return after.changed(now) if busy else after
 
     def failed(self, now: float) -> Pace:
         """Note that a round stored nothing, or not all; it is tried again, ever less often."""
         rest = min(_RETRY_S * 2 ** min(self.failures, 10), _RETRY_S_MAX)
-        return replace(self.changed(now), rest_until=now + rest, failures=self.failures + 1)
+        return replace(
+            self.changed(now), rest_until=now + rest, failures=self.failures + 1, look_at=now + LOOK_THROUGH_S
+        )
 
     def next_round(self) -> float | None:
         """Return when the folder is to be read because of changes; None if there were none."""
         if self.first_change is None or self.last_change is None:
             return None
         return max(self.rest_until, min(self.last_change + QUIET_S, self.first_change + _RESTLESS_S))
+
+    def next_look(self) -> float:
+        """Return when a watched folder is to be read: because of changes, or because some may not have been noticed."""
+        changed = self.next_round()
+        return self.look_at if changed is None else min(changed, self.look_at)
 
     def quiet_s(self, now: float) -> float:
         """Return how long a file must not have changed to be read now."""

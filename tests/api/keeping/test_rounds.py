@@ -130,6 +130,8 @@ async def test_a_full_disk_is_a_problem_and_one_bad_file_is_none(
     monkeypatch.setattr("capsa.api.keeping.rounds.PutRun.put", put)
     order = order_for(home, tmp_path)
     assert await keep_once(order) == Round(files=1, failed=1, failure="It cannot be read", changed=True)
+    outcomes[1] = Stored("b", error=DiskError("caf\udce9 cannot be read."))
+    assert json.decode(json.encode(await keep_once(order)))["failure"] == "caf\\xe9 cannot be read"
     outcomes.append(Stored("c", error=NoSpaceError("The disk is full.")))
     assert (await keep_once(order)).problem == "The disk is full"
 

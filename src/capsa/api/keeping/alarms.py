@@ -46,7 +46,7 @@ class Alarms:
         self._troubles = read_troubles(root)
 
     async def run(self) -> None:
-        """Look until cancelled. If this fails, the node goes on without it."""
+        """Look until cancelled. If a look fails, the node goes on, and the next one follows."""
         loop = asyncio.get_running_loop()
         home = Home.open(self._root)
         link, before = link_to_node(home), loop.time()
@@ -60,9 +60,9 @@ class Alarms:
                     before = now
                 except CapsaError as error:
                     _log.info("the node did not say how it is: %s", error.message)
+                except Exception:  # noqa: BLE001 - the files of others matter more
+                    _log.exception("problems could not be told")
                 await asyncio.sleep(LOOK_S)
-        except Exception:  # noqa: BLE001 - the files of others matter more
-            _log.exception("problems are no longer told")
         finally:
             link.close()
 

@@ -32,6 +32,18 @@ async def start_python(order: bytes, *arguments: str, stderr: int | None = None)
     return process
 
 
+async def read_result(process: Process, silence_s: float) -> bytes:
+    """Return all that a process writes after its empty lines; `TimeoutError` if it is silent for so many seconds."""
+    assert process.stdout is not None
+    result = b""
+    while True:
+        async with asyncio.timeout(silence_s):
+            more = await process.stdout.read(1 << 16)
+        if not more:
+            return result
+        result = (result + more).lstrip()
+
+
 async def end_process(process: Process) -> None:
     """End a process, which may wait for a disk that hangs: then it is left alone."""
     if process.returncode is None:

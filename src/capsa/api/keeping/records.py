@@ -20,9 +20,10 @@ _log = logging.getLogger(__name__)
 
 
 class KeptRecords(Struct, frozen=True):
-    """The history of each folder, by its key."""
+    """By the key of each folder: its history, and why its changes are stored `slower` than at once."""
 
     folders: Mapping[str, FolderHistory] = {}
+    slower: Mapping[str, str] = {}
 
 
 def read_records(root: Path) -> KeptRecords:

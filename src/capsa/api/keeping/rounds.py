@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import os
+import select
 import sys
 import threading
+import time
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -35,6 +37,9 @@ from capsa.errors import CapsaError, ChangedError, LockedError, NoSpaceError, No
 
 _NICENESS: Final = 10
 _KEYS_LOOKED_AT: Final = 100
+_LOOK_S: Final = 60.0
+_WORK_S: Final = 0.25
+"""CPU time that counts as progress: whatever a round does takes some, and a round that hangs takes next to none."""
 
 
 async def keep_once(order: RoundOrder) -> Round:
@@ -51,7 +56,12 @@ async def keep_once(order: RoundOrder) -> Round:
     except LockedError:
         return Round(problem="run 'capsa unlock'", locked=True)
     except CapsaError as error:
-        return Round(problem=f"{error.message} {error.hint}".strip().rstrip("."))
+        return Round(problem=_as_text(f"{error.message} {error.hint}".strip()))
+
+
+def _as_text(message: str) -> str:
+    """Return a message without its full stop, and with escapes for the bytes of a name that JSON cannot carry."""
+    return message.rstrip(".").encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
 
 
 async def _open_keys(connection: HomeConnection) -> OwnerKeys:
@@ -100,7 +110,7 @@ async def _keep(connection: HomeConnection, order: RoundOrder) -> Round:
         raise full
     if first is not None and not (files or settled.busy):
         raise first
-    failure = first.message.rstrip(".") if first else ""
+    failure = _as_text(first.message) if first else ""
     left = order.history.kept_back
     done = Round(files, failed, len(settled.busy), failure=failure, changed=changed, kept_back=left)
     if not order.snapshot:
@@ -132,9 +142,13 @@ def main() -> None:
 
 
 def _end_with_node() -> None:
-    """End this process when its node does, even if that is killed: the next node begins a round of its own."""
-    while os.read(0, 1):  # not through `sys.stdin`, for which the end of Python would wait
-        pass
+    """End this process when its node does, even if that is killed; until then, write empty lines while it works."""
+    told = time.process_time()
+    with suppress(BrokenPipeError):
+        while not select.select([0], [], [], _LOOK_S)[0]:  # not `sys.stdin`, for which the end of Python would wait
+            if time.process_time() - told >= _WORK_S:
+                told = time.process_time()
+                os.write(1, b"\n")
     os._exit(1)
 
 

@@ -12,16 +12,18 @@ from capsa.errors import CapsaError
 
 def kept_folders(root: Path, now: float) -> tuple[list[KeptFolder], list[str]]:
     """Return the folders that `capsa.toml` names, and in words which are overdue or lack files, and why."""
-    from capsa.api.settings import read_settings  # here, since all clients load this module, and few ask for it
+    from capsa.api.settings import SETTINGS_FILE, read_settings  # here: all clients load this module, few ask for it
 
     try:
         rules = read_settings(root).keep or ()
-    except CapsaError:  # `up` and `doctor` tell of it
+        written = (root / SETTINGS_FILE).stat().st_mtime
+    except (CapsaError, OSError):  # `up` and `doctor` tell of it
         return [], []
     if not rules:
         return [], []
-    histories = read_records(root).folders
-    known = [(rule, history_of(rule, histories, now)) for rule in rules]
+    records = read_records(root)
+    # A node reads its settings only when it starts: it has no record of a folder that was added since.
+    known = [(rule, history_of(rule, records.folders, min(written, now))) for rule in rules]
     folders = [
         KeptFolder(
             rule.folder,
@@ -30,6 +32,7 @@ def kept_folders(root: Path, now: float) -> tuple[list[KeptFolder], list[str]]:
             moment_if(next_time(rule, history.kept) if history.kept else 0),
             history.failed,
             history.problem,
+            records.slower.get(rule.key, "") if rule.watch else "",
         )
         for rule, history in known
     ]

@@ -1,68 +1,235 @@
-"""A program: write the place of each folder that changes to stdout, until stdin ends. It uses nothing of capsa.
+"""A program: report on stdout which folders change, until stdin ends. It uses nothing of capsa.
 
-The library blocks its whole process while it enters a large folder, and a disk that hangs blocks it for good.
+It is a process of its own because a disk that hangs blocks it. Each line is JSON: the place of a folder, what happened
+(`began`, `changed` or `alive`), and why changes may go unnoticed there, if they may. Empty lines show that it runs.
 """
 
 from __future__ import annotations
 
+import ctypes
+import errno
 import json
 import os
+import select
+import struct
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Generator, Iterator
+from contextlib import closing, suppress
 from importlib import import_module
 from pathlib import Path
-from typing import Any
+from typing import Final, TypeAlias
 
-_LOOK_MS = 60_000
-_STEP_MS = 1000
-_GATHER_MS = 2000
+Report: TypeAlias = tuple[str, str]
+"""What happened, and why changes may go unnoticed."""
+Source: TypeAlias = Callable[[str, Collection[str], float], Generator[Report, None, None]]
+"""Reports on a folder without the ignored ones below it, at least every so many seconds."""
+
+BEGAN: Final = "began"
+CHANGED: Final = "changed"
+ALIVE: Final = "alive"
+ALIVE_S: Final = 60.0
+"""How often the process, and the thread of each folder, show that they do not hang."""
+RETRY_S_MAX: Final = 900.0
+_TICK_S: Final = 10.0
+_REST_FACTOR: Final = 10
+"""After a walk, there is none for so many times as long as it took."""
+_REASON_MAX: Final = 100
+"""Characters: escaped, they fit into the 4,096 bytes that a pipe takes in one piece."""
+
+# From inotify(7): DELETE_SELF, MOVE_SELF; MODIFY, ATTRIB, CLOSE_WRITE, MOVED_FROM, MOVED_TO, CREATE, DELETE.
+_SELF: Final = 0x400 | 0x800
+_EVENTS: Final = 0x2 | 0x4 | 0x8 | 0x40 | 0x80 | 0x100 | 0x200 | _SELF
+_UNMOUNT: Final = 0x2000
+_Q_OVERFLOW: Final = 0x4000
+_IGNORED: Final = 0x8000
+_ONLYDIR: Final = 0x1000000
+_DONT_FOLLOW: Final = 0x2000000
+_EXCL_UNLINK: Final = 0x4000000
+_ISDIR: Final = 0x40000000
+_EVENT: Final = struct.Struct("iIII")
+
+_MOUNTS: Final = Path("/proc/self/mountinfo")
+_KERNEL: Final = ("/proc", "/sys", "/dev")
+_REMOTE: Final = frozenset(
+    {"9p", "afs", "ceph", "cifs", "nfs", "nfs4", "smb3", "vboxsf", "virtiofs"}
+    | {"fuse.glusterfs", "fuse.gvfsd-fuse", "fuse.rclone", "fuse.s3fs", "fuse.sshfs"}
+)
+_LIMITS: Final = {
+    errno.ENOSPC: "too many folders to watch; raise fs.inotify.max_user_watches",
+    errno.EMFILE: "too many watchers or open files; raise fs.inotify.max_user_instances",
+    errno.ENFILE: "the system has too many open files",
+    errno.ENOMEM: "too little memory to watch it",
+}
 
 
-def watch_folder(make_events: Callable[..., Any], place: int, folder: str, ignored: tuple[str, ...]) -> None:
-    """Watch one folder for ever, and tell of it when that begins; one that is not there is looked for every minute.
-
-    Changes whose path begins with one of the `ignored`, without links on its way, do not count.
-    """
+def watch_folder(
+    source: Source, folder: str, ignored: Collection[str], tick_s: float = _TICK_S
+) -> Generator[Report, None, None]:
+    """Report on the folder that has this path, for ever: also on one that comes later, or takes its place."""
+    pause_s = tick_s
     while True:
+        began = time.monotonic()
         try:
-            before = _identity(folder)
-            with make_events([str(Path(folder).resolve())], False, False, 0, True, True) as events:
-                _tell(str(place))
-                while _identity(folder) == before:  # else another disk is mounted there now
-                    changes = events.watch(_GATHER_MS, _STEP_MS, _LOOK_MS, None)
-                    if isinstance(changes, set) and any(not path.startswith(ignored) for _, path in changes):
-                        _tell(str(place))
-        except FileNotFoundError:
-            time.sleep(_LOOK_MS / 1000)
-        except OSError as error:
-            _tell(f"{folder}: {error}")
-            return
+            while (before := _identity(folder)) is None:  # a round says why it cannot be read
+                yield ALIVE, ""
+                time.sleep(tick_s)
+            with closing(source(os.path.realpath(folder), list(map(os.path.realpath, ignored)), tick_s)) as reports:
+                for report in reports:
+                    yield report
+                    if _identity(folder) != before:
+                        break
+            yield CHANGED, ""
+        except Exception as error:  # noqa: BLE001 - whatever it is, the folder is watched anew
+            reason = _LIMITS.get(getattr(error, "errno", 0)) or f"watching it failed ({error})"
+            pause_s = tick_s if time.monotonic() - began > RETRY_S_MAX else pause_s
+            until = time.monotonic() + pause_s
+            yield ALIVE, reason
+            while time.monotonic() < until:
+                time.sleep(tick_s)
+                yield ALIVE, reason
+            pause_s = min(2 * pause_s, RETRY_S_MAX)
 
 
-def _identity(folder: str) -> tuple[int, int]:
-    found = Path(folder).stat()
-    return found.st_dev, found.st_ino
+def _identity(folder: str) -> tuple[int, int] | None:
+    """Return what tells a folder from another one in its place; None if there is none that can be read."""
+    try:
+        found = Path(folder).stat()
+    except OSError:
+        return None
+    return (found.st_dev, found.st_ino) if os.access(f"{folder}/.", os.R_OK) else None
 
 
-def _tell(text: str) -> None:
-    line = " ".join(text.split())
-    os.write(1, f"{line}\n".encode(errors="replace"))  # in one piece: several threads write
+class _Inotify:
+    """The watches on one tree. It knows no paths: whenever folders come, go or move, the tree is walked again.
+
+    Libraries give up at the first folder that cannot be read, follow links, and drop the news of a full queue.
+    """
+
+    def __init__(self) -> None:
+        self._libc = ctypes.CDLL(None, use_errno=True)
+        self.descriptor = _checked(self._libc.inotify_init1(os.O_CLOEXEC | os.O_NONBLOCK))
+        self.watches: set[int] = set()
+        self.devices: set[int] = set()
+
+    def close(self) -> None:
+        os.close(self.descriptor)
+
+    def walk(self, top: str, ignored: Collection[str]) -> Iterator[None]:
+        """Watch the folders that are in the tree now, and no others; yields after each. `OSError` at a limit."""
+        before, self.watches, self.devices = self.watches, set(), set()
+        waiting = [top]
+        while waiting:
+            try:
+                waiting += (path for path in self._enter(waiting.pop()) if path not in ignored)
+            except OSError as error:  # a round names what it cannot read, and nothing of that is to be stored
+                if error.errno in _LIMITS or not self.watches:
+                    raise
+            yield
+        for watch in before - self.watches:
+            self._libc.inotify_rm_watch(self.descriptor, watch)
+
+    def _enter(self, path: str) -> list[str]:
+        """Watch a folder, and then list those in it, so that none can appear unseen."""
+        mask = _EVENTS | _ONLYDIR | _DONT_FOLLOW | _EXCL_UNLINK
+        watch = _checked(self._libc.inotify_add_watch(self.descriptor, os.fsencode(path), mask))
+        if watch in self.watches:  # mounted twice
+            return []
+        self.watches.add(watch)
+        self.devices.add(os.lstat(path).st_dev)
+        with os.scandir(path) as entries:
+            return [entry.path for entry in entries if entry.is_dir(follow_symlinks=False)]
+
+    def read(self) -> int:
+        """Return the kinds of the events that wait, as one mask."""
+        try:
+            events = os.read(self.descriptor, 1 << 20)
+        except BlockingIOError:
+            return 0
+        kinds = at = 0
+        while at < len(events):
+            _, mask, _, size = _EVENT.unpack_from(events, at)
+            kinds, at = kinds | mask, at + _EVENT.size + size
+        return kinds & ~_IGNORED
+
+
+def _checked(result: int) -> int:
+    if result < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return result
+
+
+def inotify_reports(
+    folder: str, ignored: Collection[str], tick_s: float, mounts: Path = _MOUNTS
+) -> Generator[Report, None, None]:
+    """Report on a folder on Linux. At a limit, it frees its watches for other folders and programs, and raises."""
+    with closing(_Inotify()) as inotify, (mounts if mounts.exists() else Path(os.devnull)).open("rb", 0) as table:
+        waiter = select.poll()
+        waiter.register(inotify.descriptor, select.POLLIN)
+        waiter.register(table, select.POLLPRI)
+        is_stale, rest_until, slower = True, 0.0, ""
+        while True:
+            if is_stale and (began := time.monotonic()) >= rest_until:
+                before, told = inotify.watches, began
+                for _ in inotify.walk(folder, {*ignored, *_KERNEL}):
+                    if time.monotonic() - told > ALIVE_S:
+                        told = time.monotonic()
+                        yield ALIVE, slower
+                is_stale, rest_until = False, began + (1 + _REST_FACTOR) * (time.monotonic() - began)
+                table.seek(0)
+                slower = _tell_remote(table.read().decode(errors="replace"), inotify.devices)
+                if inotify.watches != before:  # files may have come into a new folder before its watch
+                    yield CHANGED if before else BEGAN, slower
+            wait_s = min(tick_s, max(0.0, rest_until - time.monotonic())) if is_stale else tick_s
+            ready = dict(waiter.poll(1000 * wait_s))
+            kinds = inotify.read()
+            is_stale = is_stale or table.fileno() in ready or bool(kinds & (_ISDIR | _SELF | _UNMOUNT | _Q_OVERFLOW))
+            yield CHANGED if kinds else ALIVE, slower
+            if ready:
+                time.sleep(tick_s / 10)  # the kernel merges the events of a file that is being written
+
+
+def _tell_remote(mounts: str, devices: Collection[int]) -> str:
+    """Say if other computers can change one of these devices, by the lines of proc_pid_mountinfo(5)."""
+    numbers = {f"{os.major(device)}:{os.minor(device)}" for device in devices}
+    for line in mounts.split("\n"):
+        mount, _, system = line.partition(" - ")
+        if (kind := system.partition(" ")[0]) in _REMOTE and mount.split(" ")[2] in numbers:
+            return f"{kind} does not report changes that other computers make"
+    return ""
+
+
+def library_reports(folder: str, ignored: Collection[str], tick_s: float) -> Generator[Report, None, None]:
+    """Report on a folder on other systems, such as macOS, which watches a tree as a whole."""
+    below, tick_ms = tuple(path + os.sep for path in ignored), int(1000 * tick_s)
+    make_events = import_module("watchfiles._rust_notify").RustNotify  # `watchfiles.watch` does not say when it begins
+    with make_events([folder], False, False, 0, True, False) as events:
+        yield BEGAN, ""
+        while True:
+            changes = events.watch(tick_ms // 5, tick_ms // 10, tick_ms, None)
+            has_changed = isinstance(changes, set) and any(not path.startswith(below) for _, path in changes)
+            yield CHANGED if has_changed else ALIVE, ""
+
+
+def _write_reports(place: int, folder: str, ignored: Collection[str]) -> None:
+    told, last = 0.0, None
+    with suppress(BrokenPipeError):
+        for what, slower in watch_folder(
+            inotify_reports if sys.platform == "linux" else library_reports, folder, ignored
+        ):
+            if what != ALIVE or slower != last or time.monotonic() - told >= ALIVE_S:
+                told, last = time.monotonic(), slower
+                os.write(1, f"{json.dumps([place, what, slower[:_REASON_MAX]])}\n".encode())  # several threads write
 
 
 def main() -> None:
     """Read the folders from stdin, and watch each."""
     order = json.loads(sys.stdin.readline())
-    ignored = tuple(str(Path(folder).resolve()) + os.sep for folder in order["ignored"])
-    try:  # what `watchfiles.watch` wraps, which does not say when it begins
-        make_events = import_module("watchfiles._rust_notify").RustNotify
-    except ImportError as error:
-        _tell(str(error))
-        return
     for place, folder in enumerate(order["folders"]):
-        threading.Thread(target=watch_folder, args=(make_events, place, folder, ignored), daemon=True).start()
-    sys.stdin.read()
+        threading.Thread(target=_write_reports, args=(place, folder, order["ignored"]), daemon=True).start()
+    while not select.select([0], [], [], ALIVE_S)[0]:
+        os.write(1, b"\n")
 
 
 if __name__ == "__main__":

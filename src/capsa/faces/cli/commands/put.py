@@ -27,11 +27,12 @@ from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import Job, Preview, PutOptions, Stored
 from capsa.client.puts.walk import Skipped
 from capsa.client.removal import Removed
+from capsa.core.keeping import describe_slower
 from capsa.core.mirroring import MirrorLimit, parse_mirror_limit
 from capsa.core.names import typed_new_key
 from capsa.core.quantities import means_minutes, parse_retention
 from capsa.core.statements import COPIES_MAX
-from capsa.errors import UsageError
+from capsa.errors import CapsaError, UsageError
 from capsa.faces.cli.commands.put_clashes import check_apart
 from capsa.faces.cli.commands.put_streams import CommandSource, StdinSource
 from capsa.faces.cli.drawing.progress import Progress
@@ -236,11 +237,28 @@ async def _put_all(
 
 async def _watch(options: Namespace, sources: PutSources, wish: PutOptions, screen: Screen) -> Exit:
     """Store the folders again whenever they change, until Ctrl-C."""
+    away: set[str] = set()
+
+    def is_there(folder: str) -> bool:
+        """Whether a folder can be read; one that cannot is named once, and does not stop the others."""
+        try:
+            check_folder(folder)
+        except CapsaError as error:
+            if folder not in away:
+                screen.complain(error)
+            away.add(folder)
+            return False
+        away.discard(folder)
+        return True
+
+    def slow(folder: str, reason: str) -> None:
+        screen.note(one_line(f"{folder}: {describe_slower(reason) if reason else 'changes are stored at once again'}."))
 
     async def put(quiet_s: float) -> bool:
-        for folder in sources.paths:
-            check_folder(folder)
-        settled = SettledSources.of(sources, clock=context.clock, quiet_s=quiet_s)
+        there = [folder for folder in sources.paths if is_there(folder)]
+        if not there:
+            return False
+        settled = SettledSources.of(replace(sources, paths=there), clock=context.clock, quiet_s=quiet_s)
         opened = await unlock_with(None)(context.home, context.link) if lent else context.opened
         report, _ = await _put_all(with_keys(context, opened=opened), options, settled, wish, screen)
         if report.has_news:
@@ -253,7 +271,7 @@ async def _watch(options: Namespace, sources: PutSources, wish: PutOptions, scre
             # Keys that the node keeps open are taken from it each time, so that 'capsa lock' holds here, too.
             lent = are_lent(context.home, options.passphrase_file) and await ask_how_long(context.link) > 0
             screen.note(f"Storing what changes in {', '.join(map(one_line, sources.paths))}, until Ctrl-C.")
-            await follow(sources.paths, [str(context.home.root)], put, screen.complain)
+            await follow(sources.paths, [str(context.home.root)], put, screen.complain, slow)
     return Exit.DONE
 
 

@@ -17,6 +17,7 @@ from capsa.api.results import KeptFolder
 from capsa.client.link import HomeLink
 from capsa.core.diagnosis.network import describe_copies
 from capsa.core.ids import format_id
+from capsa.core.keeping import describe_slower
 from capsa.core.keystore import OpenKeystore
 from capsa.core.quantities import count_of, show_seconds, show_size
 from capsa.core.times import rfc3339
@@ -150,14 +151,17 @@ def _kept_as_json(folder: KeptFolder) -> dict[str, object]:
         "due": rfc3339(folder.due.timestamp()) if folder.due else None,
         "failed": folder.failed,
         "problem": folder.problem or None,
+        "slower": folder.slower or None,
     }
 
 
 def _kept(folder: KeptFolder) -> str:
-    """Say when a folder was stored last."""
+    """Say when a folder was stored last, and why not since, or not at once."""
     last = f"stored {rfc3339(folder.last.timestamp())}" if folder.last else "not stored yet"
     failed = f", but {count_of(folder.failed, 'file')} could not be" if folder.failed else ""
-    return f"{safe_line(folder.folder)}: {last}{failed}"
+    problem = f"; the last try failed: {folder.problem}" if folder.problem else ""
+    slower = f"; {describe_slower(folder.slower)}" if folder.slower else ""
+    return safe_line(f"{folder.folder}: {last}{failed}{problem}{slower}")
 
 
 def _names(nodes: Sequence[NamedNode]) -> str:
