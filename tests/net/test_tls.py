@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import ssl
 from contextlib import suppress
 from pathlib import Path
 
@@ -96,3 +97,47 @@ def test_a_link_to_a_removed_authority_is_passed_over(tmp_path: Path, monkeypatc
     (tmp_path / "0a1b2c3d.0").symlink_to(tmp_path / "removed.pem")
     (tmp_path / "4e5f6071.0").write_bytes(b"a certificate")
     assert read_authorities(TlsFiles()) == b"a certificate"
+
+
+def shake_hands(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
+    """Let a client check the certificate of a server at 127.0.0.1, in memory."""
+    up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
+    here, there = client.wrap_bio(down, up, server_hostname="127.0.0.1"), server.wrap_bio(up, down, server_side=True)
+    for side in (here, there):
+        with suppress(ssl.SSLWantReadError):
+            side.do_handshake()
+    here.do_handshake()
+
+
+@pytest.mark.parametrize("folder", ["missing", "empty"])
+def test_authorities_are_found_where_another_system_keeps_them(tmp_path, monkeypatch, folder):
+    """As for the single file, whose OpenSSL was built on Debian."""
+    files = make_certificate(tmp_path)
+    (tmp_path / "empty").mkdir()
+    known = ssl.get_default_verify_paths()._replace(cafile=None, capath=str(tmp_path / folder))
+    monkeypatch.setattr(ssl, "get_default_verify_paths", lambda: known)
+    monkeypatch.setattr("capsa.net.tls.BUNDLES", (str(tmp_path / "none"), files.authorities))
+    monkeypatch.delenv("SSL_CERT_FILE", raising=False)
+    monkeypatch.delenv("SSL_CERT_DIR", raising=False)
+    shake_hands(server_context(files, ""), client_context(TlsFiles()))
+    assert read_authorities(TlsFiles()) == Path(files.authorities).read_bytes()
+
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "none"))  # a user who names authorities gets no others
+    assert read_authorities(TlsFiles()) == b""
+    with pytest.raises(ssl.SSLCertVerificationError):
+        shake_hands(server_context(files, ""), client_context(TlsFiles()))
+
+
+def test_a_home_made_authority_is_taken_by_every_python(tmp_path, monkeypatch):
+    """It has no key usage, which Python demands from 3.13 on."""
+    usual = ssl.create_default_context
+
+    def strict(*purpose):
+        context = usual(*purpose)
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        return context
+
+    monkeypatch.setattr(ssl, "create_default_context", strict)
+    (tmp_path / "authority").mkdir()
+    files = make_certificate(tmp_path, authority=make_certificate(tmp_path / "authority"))
+    shake_hands(server_context(files, ""), client_context(files))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import ssl
 from contextlib import suppress
 from functools import lru_cache
@@ -14,6 +15,14 @@ from capsa.errors import UsageError
 
 HANDSHAKE_SECONDS: Final = 10.0
 """How long the other side may take for its part of a TLS handshake, or of its end."""
+BUNDLES: Final = (
+    "/etc/ssl/certs/ca-certificates.crt",  # Debian, Ubuntu, Arch, Gentoo
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",  # Fedora, RHEL
+    "/etc/pki/tls/certs/ca-bundle.crt",  # the same, by an older name
+    "/etc/ssl/ca-bundle.pem",  # openSUSE
+    "/etc/ssl/cert.pem",  # Alpine, macOS
+)
+"""Where systems keep their authorities. OpenSSL knows only the place of the system on which it was built."""
 
 _EXPIRED: Final = ("its certificate has expired", "Renew it on that server. If this computer's clock is wrong, set it.")
 _UNKNOWN: Final = (
@@ -79,14 +88,34 @@ def client_context(files: TlsFiles) -> ssl.SSLContext:
 
     It is the same one until the authorities' files change. The first call may take 0.2 s: call it in a thread.
     """
-    read = files.authorities, ssl.get_default_verify_paths().cafile
-    return _client_context(files.authorities, tuple(_version(path) for path in read if path))
+    bundle = _other_bundle()
+    read = files.authorities, bundle, ssl.get_default_verify_paths().cafile
+    return _client_context(files.authorities, bundle, tuple(_version(path) for path in read if path))
+
+
+def _other_bundle() -> str:
+    """Return the system's file of authorities if OpenSSL finds none, and no variable tells it where to look."""
+    known = ssl.get_default_verify_paths()
+    told = known.openssl_cafile_env in os.environ or known.openssl_capath_env in os.environ
+    if told or known.cafile or _hashed(known.capath):
+        return ""
+    return next((path for path in BUNDLES if _version(path)), "")
+
+
+def _hashed(folder: str | None) -> list[Path]:
+    """Return the authorities in a folder, under the names by which OpenSSL looks for them."""
+    return sorted(Path(folder).glob("*.[0-9]")) if folder else []
 
 
 @lru_cache(maxsize=4)
-def _client_context(authorities: str, _versions: tuple[object, ...]) -> ssl.SSLContext:
+def _client_context(authorities: str, bundle: str, _versions: tuple[object, ...]) -> ssl.SSLContext:
     """Make a context, which takes 20 ms or more: the system's authorities are read."""
     context = ssl.create_default_context()
+    # The same in every Python. From 3.13 on, the default refuses an authority that plain `openssl req -x509` made.
+    context.verify_flags = context.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
+    if bundle:
+        with suppress(OSError):  # as OpenSSL treats its own: the given authorities must still count
+            context.load_verify_locations(bundle)
     if authorities:
         try:
             context.load_verify_locations(authorities)
@@ -117,9 +146,8 @@ def read_authorities(files: TlsFiles) -> bytes:
     """Return all certificates that are trusted, for libraries with a TLS of their own; raises as `client_context`."""
     client_context(files)
     known = ssl.get_default_verify_paths()
-    paths = [Path(known.cafile)] if known.cafile else []
-    if known.capath and not paths:
-        paths = sorted(Path(known.capath).glob("*.[0-9]"))
+    bundle = known.cafile or _other_bundle()
+    paths = [Path(bundle)] if bundle else _hashed(known.capath)
     if files.authorities:
         paths.append(Path(files.authorities))
     read = []

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import ipaddress
+import re
 import socket
 import ssl
 from typing import Final
@@ -41,8 +42,12 @@ def proxy_for(url: Url) -> Proxy | None:
     from urllib.request import getproxies, proxy_bypass  # here: it takes long to import, and few commands connect
 
     kind = _KINDS[url.scheme]
-    text = getproxies().get(kind, "")
-    if not text or _is_loopback(url.host) or proxy_bypass(url.authority):
+    proxies = getproxies()
+    text = proxies.get(kind, "")
+    if not text or _is_loopback(url.host):
+        return None
+    exempt = proxies.get("no", "").lower().replace(",", " ").split()
+    if any(_names(entry, url) for entry in exempt) or proxy_bypass(url.authority):  # which knows macOS's settings, too
         return None
     variable = f"{kind.upper()}_PROXY"
     try:
@@ -143,6 +148,23 @@ def _explain(status: str, proxy: Proxy) -> tuple[str, str]:
         f"refuses, with status {status}",
         "Many proxies pass on port 443 only. NO_PROXY names hosts that are reached without one.",
     )
+
+
+def _names(entry: str, url: Url) -> bool:
+    """Whether an entry of `NO_PROXY`, in lower case, names this address. No name is looked up for that."""
+    if entry.startswith("[") or entry.count(":") == 1:
+        entry = entry.removesuffix(f":{url.port}")
+    if entry == "*":
+        return True
+    try:
+        address = ipaddress.ip_address(url.host.partition("%")[0])
+    except ValueError:
+        host, name = url.host.lower().rstrip("."), entry.rstrip(".")
+        return host.endswith(name[1:]) if name.startswith("*.") else f".{host}".endswith(f".{name.lstrip('.')}")
+    try:
+        return "]:" not in entry and address in ipaddress.ip_network(re.sub(r"[][]", "", entry), strict=False)
+    except ValueError:
+        return False
 
 
 def _is_loopback(host: str) -> bool:
