@@ -16,6 +16,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.errors import ProtocolError, RefusedError, UnreachableError, UsageError
+from capsa.installation import how_to_add
 from capsa.net.transports.grpc import DATA_SIZE_MAX, METHOD, SERVICE, GrpcTransport, decode, encode, parse_address
 from capsa.net.transports.tcp import TcpTransport
 from capsa.testing.transports import Recorder, Server, opened, paired, pattern
@@ -198,7 +199,7 @@ async def test_a_missing_package_is_named_with_the_command_that_installs_it(monk
     for attempt in (transport.listen("grpc://127.0.0.1:0", Recorder), transport.dial("grpc://127.0.0.1:1", Recorder())):
         with pytest.raises(UsageError, match="not installed") as caught:
             await attempt
-        assert "pip install 'capsa[grpc]'" in caught.value.hint
+        assert how_to_add("grpc") in caught.value.hint
 
 
 @pytest.mark.parametrize("address", ["grpc://a:1/path", "grpc://a", "grpcs://a:1", "grpc://u@a:1"])

@@ -10,6 +10,7 @@ from iroh import iroh_ffi
 
 from capsa.api.addresses import listen_addresses
 from capsa.errors import UsageError
+from capsa.installation import how_to_add
 from capsa.net.transports.iroh import Address, IrohTransport, parse_address
 from capsa.net.transports.iroh_package import speed_up
 from capsa.net.transports.urls import Url
@@ -65,7 +66,7 @@ async def test_a_missing_package_is_named(monkeypatch: pytest.MonkeyPatch) -> No
     ):
         with pytest.raises(UsageError) as caught:
             await attempt
-        assert "pip install 'capsa[iroh]'" in caught.value.hint
+        assert how_to_add("iroh") in caught.value.hint
 
 
 def test_the_package_copies_the_same_bytes_faster(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,6 +8,7 @@ from ipaddress import IPv4Address
 import pytest
 
 from capsa.errors import UsageError
+from capsa.installation import how_to_add
 from capsa.net.lan import announced_ports, check_installed
 
 
@@ -29,4 +30,4 @@ def test_a_missing_package_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "zeroconf", None)
     with pytest.raises(UsageError) as caught:
         check_installed()
-    assert "pip install 'capsa[lan]'" in caught.value.hint
+    assert how_to_add("lan") in caught.value.hint

@@ -13,6 +13,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.errors import UnreachableError, UsageError
+from capsa.installation import how_to_add
 from capsa.net.tls import TlsFiles
 from capsa.net.transports.urls import parse_web_address
 from capsa.net.transports.ws import HEAD_SIZE_MAX, MESSAGE_SIZE_MAX, WebSocketTransport
@@ -186,7 +187,7 @@ async def test_a_missing_package_is_named_with_the_command_that_installs_it(monk
     for attempt in (transport.listen("ws://127.0.0.1:0", Recorder), transport.dial("ws://127.0.0.1:1", Recorder())):
         with pytest.raises(UsageError, match="not installed") as caught:
             await attempt
-        assert "pip install 'capsa[ws]'" in caught.value.hint
+        assert how_to_add("ws") in caught.value.hint
 
 
 async def test_a_listener_without_a_path_accepts_any() -> None:

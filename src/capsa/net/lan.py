@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 
 from capsa.core.announcements import NONCE_SIZE, Announcer
 from capsa.errors import UsageError
+from capsa.installation import how_to_add
 from capsa.runtime import Clock, Entropy
 
 if TYPE_CHECKING:
@@ -55,7 +56,7 @@ def check_installed() -> None:
     except ImportError:
         raise UsageError(
             "Finding nodes in the local network needs a package that is not installed.",
-            "Install it: pip install 'capsa[lan]', or switch it off: --lan off.",
+            f"--lan off does without it. {how_to_add('lan')}",
         ) from None
 
 

@@ -14,10 +14,10 @@ from typing import Final, Protocol, TypeAlias
 from capsa.core.ids import format_id, from_base32, to_base32
 from capsa.core.keystore import OpenKeystore
 from capsa.errors import CapsaError, RefusedError
+from capsa.installation import how_to_add
 from capsa.node.home import Home
 
 _SERVICE: Final = "capsa"
-_INSTALL: Final = "Install it with: pip install 'capsa[keychain]'"
 
 
 class Keychain(Protocol):
@@ -36,7 +36,7 @@ def system_keychain() -> Keychain:
     try:
         backend = import_module(f"keyring.backends.{'macOS' if sys.platform == 'darwin' else 'SecretService'}")
     except ImportError:
-        raise RefusedError("The keychain needs the package keyring.", _INSTALL) from None
+        raise RefusedError("The keychain needs the package keyring.", how_to_add("keychain")) from None
     try:
         backend.Keyring.priority  # noqa: B018 - it raises where the system lacks something
     except Exception as error:  # noqa: BLE001 - three libraries, each with errors of its own

@@ -15,6 +15,7 @@ from typing import Any, Final
 from urllib.parse import quote, unquote
 
 from capsa.errors import ProtocolError, RefusedError, UnreachableError, UsageError
+from capsa.installation import how_to_add
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory
 from capsa.net.tls import HANDSHAKE_SECONDS, TlsFiles, explain_text, read_authorities, read_certificate
 from capsa.net.transports.proxies import proxy_for
@@ -297,9 +298,7 @@ def _load(address: str) -> Any:
     try:
         import grpc  # here, so that only those wait for it who use it
     except ImportError:
-        raise UsageError(
-            f"{address} needs a package that is not installed.", "Install it: pip install 'capsa[grpc]'."
-        ) from None
+        raise UsageError(f"{address} needs a package that is not installed.", how_to_add("grpc")) from None
     # It would warn of each call that a stop ends, and show a traceback if descriptors run out. We get the errors, too.
     logging.getLogger("grpc._cython.cygrpc").setLevel(logging.CRITICAL)
     return grpc

@@ -10,6 +10,7 @@ from contextlib import ExitStack, suppress
 from typing import Any, Final
 
 from capsa.errors import UsageError
+from capsa.installation import how_to_add
 from capsa.net.transports.urls import Url
 
 ALPN: Final = b"capsa/1"
@@ -76,9 +77,7 @@ def load(address: str) -> Any:
     try:
         import iroh  # here, so that only those wait for it who use it
     except ImportError:
-        raise UsageError(
-            f"{address} needs a package that is not installed.", "Install it: pip install 'capsa[iroh]'."
-        ) from None
+        raise UsageError(f"{address} needs a package that is not installed.", how_to_add("iroh")) from None
     speed_up(iroh.iroh_ffi)
     return iroh
 

@@ -12,6 +12,7 @@ from collections import deque
 from typing import TYPE_CHECKING, Final, cast
 
 from capsa.errors import ProtocolError, UnreachableError, UsageError
+from capsa.installation import how_to_add
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory
 from capsa.net.tls import TlsFiles, client_context, server_context
 from capsa.net.transports.proxies import connect_to_web
@@ -86,9 +87,7 @@ def _check_installed(address: str) -> None:
     try:
         import websockets  # noqa: F401 - here, so that only those wait for it who use it
     except ImportError:
-        raise UsageError(
-            f"{address} needs a package that is not installed.", "Install it: pip install 'capsa[ws]'."
-        ) from None
+        raise UsageError(f"{address} needs a package that is not installed.", how_to_add("ws")) from None
 
 
 class _WebSocket:
