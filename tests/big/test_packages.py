@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.big.debian import REPOSITORY, SYSTEMD, Machine, make_debian
+from tests.releases.capsas import until
 
 pytestmark = pytest.mark.long
 
@@ -31,8 +32,11 @@ def test_packages_bring_all_that_a_node_needs(room: Path) -> None:
         for user, capsa in programs.items():
             machine.run(f"{capsa} init --no-passphrase --copies 0; {capsa} service install -- {options[user]}", user)
             machine.run(f"echo {user} > file; {capsa} put file; {capsa} restart", user)
+            assert "needs the package" not in machine.run(f"{capsa} lock --keychain 2>&1 || true", user)
 
         machine.run("dpkg --install /capsa.deb")
+        for user in programs:  # the upgrade does not wait for the restarts
+            until(lambda user=user: "capsa" not in machine.run("systemctl --user list-jobs", user), "the restart")
         programs_run = machine.run("readlink /proc/[0-9]*/exe || true").splitlines()
         assert "/usr/lib/capsa/capsa" in programs_run
         assert not [path for path in programs_run if path.endswith("(deleted)")]
