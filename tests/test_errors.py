@@ -48,3 +48,13 @@ def test_the_error_worth_telling_is_found_deep_in_a_group() -> None:
 def test_a_secret_that_is_left_out_takes_no_punctuation_with_it(end: str) -> None:
     cap = "capsa-cap:" + "afku4hq2sn" * 11
     assert errors.without_secrets(f"Nothing is under {cap}{end}") == f"Nothing is under (a cap){end}"
+
+
+@pytest.mark.parametrize(
+    ("system", "number", "named"),
+    [("darwin", errno.EPERM, True), ("darwin", errno.EACCES, False), ("linux", errno.EPERM, False)],
+)
+def test_a_folder_that_macos_protects_is_told_with_the_setting(monkeypatch, system, number, named):
+    monkeypatch.setattr("sys.platform", system)
+    error = errors.from_os_error(OSError(number, "Not permitted"), "Documents cannot be read")
+    assert ("Full Disk Access" in error.message) == named

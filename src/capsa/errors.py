@@ -7,7 +7,9 @@ again can help. A message is one sentence that says what happened; a hint says w
 from __future__ import annotations
 
 import errno
+import os
 import re
+import sys
 from typing import ClassVar, Final
 
 _ARMOURED: Final = re.compile(r"capsa\W{1,4}(cap|card|invite)\W{0,4}:\W{0,4}[a-z0-9]{4}(?:\S*[a-z0-9])?", re.IGNORECASE)
@@ -199,7 +201,12 @@ _OS_ERRORS: dict[int, type[CapsaError]] = {
 def from_os_error(error: OSError, what: str, hint: str = "") -> CapsaError:
     """Return an error of the operating system as one of ours; `what` begins the sentence ("/x/y cannot be read")."""
     kind = _OS_ERRORS.get(error.errno or 0, CapsaError)
-    return kind(f"{what}: {error.strerror or type(error).__name__}.", hint)
+    reason = error.strerror or type(error).__name__
+    if error.errno == errno.EPERM and sys.platform.startswith("darwin") and what.endswith("cannot be read"):
+        # Permissions give EACCES. In the message, since a kept folder's failure is shown without a hint.
+        program = os.path.realpath(sys.executable)
+        reason += f" (macOS protects it: give Full Disk Access to your terminal, or for a service to {program})"
+    return kind(f"{what}: {reason}.", hint)
 
 
 def leading(group: BaseExceptionGroup[BaseException]) -> BaseException:

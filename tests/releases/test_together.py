@@ -13,7 +13,7 @@ from typing import Any, Final
 import pytest
 
 from capsa.faces.cli.demo.processes import NodeProcess, stop_all
-from tests.releases.capsas import COMMITS, TODAY, Capsa, released, until
+from tests.releases.capsas import COMMITS, FIRST, TODAY, Capsa, released, until
 
 _SIZE: Final = 2_500_000
 """Three chunks."""
@@ -215,7 +215,8 @@ def test_newer_holders_make_copies_for_an_older_home_that_is_gone(tmp_path: Path
     """Also on an older node: it takes what any member sends it."""
     with mixed_network(tmp_path, old, TODAY) as network:
         network.join("dan", TODAY, host="ann")
-        for name in ("ben", "dan"):
+        # From 0.2.0 on, Cleo repairs, too, and the others leave her share to her.
+        for name in ("ben", "dan") if old.name == FIRST else ("ben", "cleo", "dan"):
             network.stop(name)
             (tmp_path / name / "capsa.toml").write_text('listen = ["tcp://127.0.0.1:0"]\nrepair_after = "5s"\n')
             network.up(name)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
+import os
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -92,3 +93,18 @@ async def test_a_home_whose_disk_hangs_does_not_stop_the_node(
     monkeypatch.setattr("capsa.api.keeping.alarms.write_troubles", write)
     await Alarms(tmp_path, ["true"], workers).look(FAILED, 0.0)
     assert ended == [True]
+
+
+async def test_what_a_command_left_in_the_background_goes_on(tmp_path: Path, workers: ThreadWorkers) -> None:
+    """As `mail` leaves the delivery. This one echoes a line, which it gets after the command has ended."""
+    for name in ("question", "answer"):
+        os.mkfifo(tmp_path / name)
+    script = f'cd "{tmp_path}"; exec 3<>question 4>answer; (read line <&3; echo "$line" >&4) </dev/null &'
+    with (
+        os.fdopen(os.open(tmp_path / "answer", os.O_RDONLY | os.O_NONBLOCK), "rb", 0) as answer,
+        os.fdopen(os.open(tmp_path / "question", os.O_RDWR), "wb", 0) as question,
+    ):
+        await Alarms(tmp_path, ["sh", "-c", script], workers).look(FAILED, 0.0)
+        question.write(b"delivered\n")
+        os.set_blocking(answer.fileno(), True)
+        assert await asyncio.to_thread(answer.read) == b"delivered\n"

@@ -102,8 +102,10 @@ class Alarms:
             _log.warning("on_problem took longer than %g seconds, and was ended", self._command_s)
             return False
         finally:
-            with suppress(ProcessLookupError, PermissionError):  # with what it started
-                os.killpg(process.pid, signal.SIGKILL)
+            # After success, what it started may go on: `mail` leaves the delivery to a process in the background.
+            if process.returncode != 0:
+                with suppress(ProcessLookupError, PermissionError):
+                    os.killpg(process.pid, signal.SIGKILL)
             await process.wait()
         if process.returncode:
             _log.warning("on_problem failed with exit code %d", process.returncode)

@@ -144,7 +144,7 @@ def check_limits(open_files: int | None) -> Finding:
             "limits",
             Level.WARNING,
             f"A process can have only {open_files} files and connections open.",
-            f"Raise the limit: ulimit -n {4 * OPEN_FILES_MIN}",
+            f"Raise the hard limit ('ulimit -Hn' shows it) to {4 * OPEN_FILES_MIN}: only root can.",
         )
     return Finding("limits", Level.OK, "Enough files and connections can be open at once.")
 

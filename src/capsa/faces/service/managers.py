@@ -7,6 +7,7 @@ import platform
 import shlex
 import subprocess
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, Protocol
@@ -14,7 +15,7 @@ from typing import Final, Protocol
 from msgspec import Struct
 
 from capsa.errors import CapsaError, RefusedError
-from capsa.faces.service.unit_files import LINGERING, MARK, Service, launchd_plist, systemd_unit
+from capsa.faces.service.unit_files import LINGERING, MARK, Service, launchd_plist, renewed_unit, systemd_unit
 
 _PRINT: Final = "'capsa service install --print' shows the file for those who install it themselves."
 _LOG_LINES: Final = 5000
@@ -88,6 +89,7 @@ class Systemd:
         return remark
 
     def start(self) -> None:
+        self._renew()
         try:
             self._systemctl("restart", self._unit)
         except RefusedError:
@@ -117,6 +119,14 @@ class Systemd:
         except RefusedError as error:
             whose = "" if self._service.user else " for this user"
             raise RefusedError(f"systemd does not run here{whose}. {error.message}", _PRINT) from None
+
+    def _renew(self) -> None:
+        """Correct the file that an earlier capsa wrote; one that cannot be changed still starts the node."""
+        with suppress(OSError, UnicodeError, RefusedError):
+            text = self.file.read_text("utf-8")
+            if renewed_unit(text) != text:
+                _write(self.file, renewed_unit(text))
+                self._systemctl("daemon-reload")
 
     def _linger(self) -> tuple[bool, str]:
         """Let the user's services run while logged out. Return whether that is our doing, and a remark if it failed."""
@@ -220,7 +230,12 @@ def _check_ours(file: Path) -> None:
 
 def _write(file: Path, text: str) -> None:
     file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(text, "utf-8")
+    draft = file.with_name(f".{file.name}.new")  # a full disk must not cut short a file that works
+    try:
+        draft.write_text(text, "utf-8")
+        draft.replace(file)
+    finally:
+        draft.unlink(missing_ok=True)
 
 
 def _run(*words: str) -> str:

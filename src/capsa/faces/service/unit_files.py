@@ -10,11 +10,17 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.errors import UsageError
+from capsa.installation import DEBIAN_PROGRAM
 
 MARK: Final = "Written by 'capsa service install'"
 """Stands in each file of ours: others are not replaced or removed."""
 LINGERING: Final = "# It also had systemd run this user's services while logged out."
 _RETRY_SECONDS: Final = 10
+_RESTRICTIONS: Final = (
+    "NoNewPrivileges=yes\nLockPersonality=yes\nRestrictNamespaces=yes\nRestrictRealtime=yes\nRestrictSUIDSGID=yes\n"
+    "SystemCallArchitectures=native\n"
+)
+"""As capsa 0.2.0 writes them. Each implies the first, for a user other than root (systemd.exec(5))."""
 
 
 class Service(Struct, frozen=True):
@@ -41,6 +47,8 @@ def systemd_unit(service: Service, *, lingering: bool = False) -> str:
         *([LINGERING] if lingering else []),
         "[Unit]",
         "Description=capsa node",
+        # The unit outlasts the package. Other programs may lie on a disk that comes later: they are tried again.
+        *([f"ConditionFileIsExecutable={program}"] if program == DEBIAN_PROGRAM else []),
         *(system if service.user else ()),
         "",
         "[Service]",
@@ -55,17 +63,17 @@ def systemd_unit(service: Service, *, lingering: bool = False) -> str:
         "# Options or settings that are not understood do not get better by themselves.",
         "RestartPreventExitStatus=2",
         "# No file systems are hidden or made read-only: a home may lie on any disk, and be plugged in later.",
-        "NoNewPrivileges=yes",
-        "LockPersonality=yes",
-        "RestrictNamespaces=yes",
-        "RestrictRealtime=yes",
-        "RestrictSUIDSGID=yes",
-        "SystemCallArchitectures=native",
+        "# No system calls are restricted: that disables setuid and setgid, which 'mail' in on_problem needs.",
         "",
         "[Install]",
         f"WantedBy={'multi-user' if service.user else 'default'}.target",
     ]
     return "\n".join(lines) + "\n"
+
+
+def renewed_unit(text: str) -> str:
+    """Return a unit file without the lines that keep `on_problem` from sending mail, if capsa wrote it."""
+    return text.replace(_RESTRICTIONS, "") if MARK in text else text
 
 
 def launchd_plist(service: Service, log: Path) -> str:
@@ -77,6 +85,7 @@ def launchd_plist(service: Service, log: Path) -> str:
         "RunAtLoad": True,
         "KeepAlive": {"SuccessfulExit": False},
         "ThrottleInterval": _RETRY_SECONDS,
+        "ProcessType": "Interactive",  # commands wait for the node; all other types get less of processor and disk
         "StandardOutPath": str(log),
         "StandardErrorPath": str(log),
         **({"UserName": service.user} if service.user else {}),

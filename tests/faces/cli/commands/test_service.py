@@ -14,7 +14,8 @@ import pytest
 from capsa.errors import UsageError
 from capsa.faces.cli.demo.processes import NodeProcess
 from capsa.faces.service.homes import service_of
-from capsa.faces.service.unit_files import Service, launchd_plist, systemd_unit
+from capsa.faces.service.managers import Systemd
+from capsa.faces.service.unit_files import MARK, Service, launchd_plist, systemd_unit
 from tests.faces.cli.inprocess import Capsa
 
 ODD = '/mnt/my "disk" 100%/$HOME ${A}/a\\b'
@@ -97,6 +98,34 @@ def test_a_property_list_has_every_word_as_it_was_given() -> None:
     facts = plistlib.loads(launchd_plist(service(*words), Path("/log")).encode())
     assert facts["ProgramArguments"] == list(words)
     assert facts["KeepAlive"] == {"SuccessfulExit": False}
+    assert facts["ProcessType"] == "Interactive", "launchd throttles all others"
+
+
+def test_a_unit_lets_mail_gain_its_rights() -> None:
+    """These disable setuid and setgid, as systemd.exec(5) says at NoNewPrivileges."""
+    forbidden = ("NoNew", "Dynamic", "Lock", "MemoryDeny", "Private", "Protect", "Restrict", "SystemCall")
+    for user in ("", "ann"):
+        lines = systemd_unit(service("/opt/python", user=user)).splitlines()
+        assert not [line for line in lines if line.startswith(forbidden)]
+
+
+def test_only_the_unit_of_the_debian_package_gives_up_without_its_program() -> None:
+    assert "\nConditionFileIsExecutable=/usr/lib/capsa/capsa\n" in systemd_unit(service("/usr/lib/capsa/capsa"))
+    assert "Condition" not in systemd_unit(service("/mnt/later/python"))
+
+
+@pytest.mark.parametrize("ours", [True, False])
+def test_a_restart_renews_a_unit_of_0_2_0(managers: Managers, tmp_path: Path, ours: bool) -> None:
+    manager = Systemd(service("/opt/python"), tmp_path)
+    head = f"# {MARK if ours else 'By hand'}\n[Service]\nExecStart=/opt/python\n"
+    written = (
+        f"{head}NoNewPrivileges=yes\nLockPersonality=yes\nRestrictNamespaces=yes\nRestrictRealtime=yes\n"
+        "RestrictSUIDSGID=yes\nSystemCallArchitectures=native\n"
+    )
+    manager.file.write_text(written)
+    manager.start()
+    assert manager.file.read_text() == (head if ours else written)
+    assert [call.split()[2] for call in managers.calls()] == ["daemon-reload"] * ours + ["restart"]
 
 
 @pytest.mark.parametrize("write", [systemd_unit, lambda odd: launchd_plist(odd, Path("/log"))])
