@@ -86,6 +86,17 @@ class LostConnectionError(UnreachableError):
     kind = "lost"
 
 
+class IncompleteError(UnreachableError):
+    """The newest list of files from another computer of the owner cannot be read; `devices` are the ids of those."""
+
+    kind = "incomplete"
+    devices: tuple[str, ...] = ()
+
+
+class IncompleteWarning(UserWarning):
+    """A result was returned that may be incomplete or out of date, for the reason of an `IncompleteError`."""
+
+
 class RefusedError(CapsaError):
     """It exists already, is retained, or is not permitted."""
 

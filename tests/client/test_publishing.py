@@ -9,6 +9,7 @@ from typing import Any, cast
 import pytest
 
 from capsa.client.contents import Contents
+from capsa.client.gaps import GapLog
 from capsa.client.link import HomeLink
 from capsa.client.published import OthersContents, PublishingMember, find_folder, path_of
 from capsa.client.publishing import Publisher, read_publications
@@ -159,7 +160,7 @@ async def test_a_listing_with_files_from_elsewhere_is_refused(key: str) -> None:
     async def fetch(block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
         return blocks[block]
 
-    contents = OthersContents(cast(HomeLink, SimpleNamespace(fetch=fetch)), root, "films", "@Eve/films")
+    contents = OthersContents(cast(HomeLink, SimpleNamespace(fetch=fetch, gaps=GapLog())), root, "films", "@Eve/films")
     with pytest.raises(FormatError):
         _ = [view async for view in contents.scan()]
 

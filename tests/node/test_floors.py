@@ -93,18 +93,19 @@ async def test_an_old_head_that_comes_again_is_counted_and_not_used(ann: Ann) ->
     assert members.floor(LAPTOP.node) == 9
 
 
-async def test_a_fallback_is_used_until_a_newer_head_comes(ann: Ann) -> None:
+async def test_earlier_heads_are_kept_to_fall_back_on(ann: Ann) -> None:
     members = await ann.members()
     complete = ann.head(LAPTOP, 8)
     newest = ann.head(LAPTOP, 9, complete=complete)
     await told(members, complete, newest)
     assert members.own_newest() == [(newest, complete)]
-    await members.fall_back(newest.digest, complete.digest)
     members = await ann.members()
-    assert numbers(members) == {LAPTOP.node: 8}
+    assert numbers(members) == {LAPTOP.node: 9}
+    assert members.earlier_heads(LAPTOP.node) == [complete]
     assert members.floor(LAPTOP.node) == 9
     await told(members, ann.head(LAPTOP, 10, complete=complete))
     assert numbers(members) == {LAPTOP.node: 10}
+    assert members.earlier_heads(LAPTOP.node) == [newest, complete]
 
 
 async def test_another_owner_raises_no_floor_of_ours(ann: Ann) -> None:

@@ -115,20 +115,21 @@ def test_what_was_kept_while_a_holder_was_away_goes_when_it_is_back() -> None:
 def test_the_last_complete_catalog_can_be_read_after_any_number_of_incomplete_ones(
     away: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The others are told of new heads, and lose the page of the newest; all that is left is what they have."""
+    """The others are told of new heads, and lose their pages; all that is left is what they have."""
 
     async def main(world: World) -> None:
         circle = Circle(world, ["ann", "ben", "cat"], copies=2)
         await circle.gather()
         await circle.put("ann", {name: world.chance.randbytes(900) for name in ("sand", "sea", "song")})
+        of_complete = await kept_by(circle, "ben", "cat")
+        await circle.met()
         await circle.cut_power(away)
         await put_and_remove(circle, 3)
-        newest = await pages_of(circle, "ann")
         circle.start(away)  # to be told of all that was released
         await circle.met()
         await asyncio.sleep(10)
         await circle.cut_power("ann")
-        lose_all_but(await kept_by(circle, "ben", "cat") - set(newest), monkeypatch)
+        lose_all_but(await kept_by(circle, "ben", "cat") & of_complete, monkeypatch)
         await settle_again(circle, "anew", of="ann", via="ben")
         found = await recovered(circle, "anew")
         assert (found.keys, found.unreadable) == (3, ())

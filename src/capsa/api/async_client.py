@@ -20,6 +20,7 @@ from capsa.api import (
     storing,
 )
 from capsa.api.connection import HomeConnection
+from capsa.api.gaps import may_be_incomplete, may_end_incomplete
 from capsa.api.holding import Holders
 from capsa.api.looking_back import Change, When
 from capsa.api.open_home import OpenHome
@@ -120,6 +121,7 @@ class AsyncClient(OpenHome):
 
     # --- fetching
 
+    @may_be_incomplete
     async def get(
         self,
         key: str,
@@ -140,6 +142,7 @@ class AsyncClient(OpenHome):
             progress=progress,
         )
 
+    @may_end_incomplete
     async def get_folder(
         self,
         prefix: str,
@@ -154,6 +157,7 @@ class AsyncClient(OpenHome):
         async for outcome in fetching.get_folder(connection, prefix, target, overwrite=overwrite, progress=progress):
             yield outcome
 
+    @may_be_incomplete
     async def open(self, key: str, *, version: str | int | None = None, at: When | None = None) -> AsyncStoredFile:
         """Open a stored file for reading, by key or cap."""
         return await fetching.open_file(await self._for(key, at, version), key, _text(version))
@@ -173,11 +177,13 @@ class AsyncClient(OpenHome):
 
     # --- the catalog
 
+    @may_end_incomplete
     async def ls(self, prefix: str = "", *, at: When | None = None) -> AsyncIterator[File]:
         """List the files whose keys begin with a prefix, in order; `at` a time, as they were then."""
         async for file in catalog.list_files(await self._looking_back(at, prefix), prefix):
             yield file
 
+    @may_be_incomplete
     async def browse(
         self, prefix: str = "", *, delimiter: str = "/", after: str = "", limit: int = 1000, at: When | None = None
     ) -> Listing:
@@ -188,39 +194,48 @@ class AsyncClient(OpenHome):
         connection = await self._looking_back(at, prefix)
         return await browsing.browse(connection, prefix, delimiter=delimiter, after=after, limit=limit)
 
+    @may_end_incomplete
     async def find(self, pattern: str = "", **options: Unpack[FindArguments]) -> AsyncIterator[FoundFile]:
         """Find files by a word or a shell pattern of their names, and by `options`, among all that was ever stored."""
         async for found in searching.find_files(await self._unlocked(), pattern, options):
             yield found
 
+    @may_be_incomplete
     async def usage(self, prefix: str = "", *, depth: int = 1) -> DiskUsage:
         """Return how much is stored in each folder, what that costs, and what could be freed."""
         return await measure(await self._unlocked(), prefix, depth)
 
+    @may_be_incomplete
     async def search(self, text: str, *, after: str = "", limit: int = 1000) -> Listing:
         """List files and folders by words of their names, a part at a time, as `browse`; a part may be empty."""
         return await searching.search(await self._unlocked(), text, after=after, limit=limit)
 
+    @may_be_incomplete
     async def look_up(self, key: str, *, version: str | int | None = None, at: When | None = None) -> File:
         """Return one file, or a version of it, at once: as `info`, without asking other computers."""
         return await browsing.look_up(await self._for(key, at, version), key, _text(version))
 
+    @may_be_incomplete
     async def info(self, key: str, *, at: When | None = None) -> File:
         """Return one file, with its copies; the members are asked for those of what another device stored."""
         return await catalog.describe(await self._looking_back(at, key), key)
 
+    @may_be_incomplete
     async def holders(self, key: str, *, version: str | int | None = None) -> Holders:
         """Return which nodes have a file, and how much of it each proves to have now."""
         return await holding.find_holders(await self._unlocked(), key, _text(version))
 
+    @may_be_incomplete
     async def history(self, key: str) -> list[Version]:
         """Return the versions of a file, newest first."""
         return await catalog.list_versions(await self._unlocked(), key)
 
+    @may_be_incomplete
     async def share(self, key: str, *, at: When | None = None) -> str:
         """Return the cap of a file: a secret by which anybody in the network can read it, as it is now, or was `at`."""
         return await catalog.share(await self._looking_back(at, key), key)
 
+    @may_be_incomplete
     async def copy(
         self,
         source: str,
@@ -244,6 +259,7 @@ class AsyncClient(OpenHome):
         )
         return [moves.copied_file_of(one) async for one in moves.carry(connection, route, expected)]
 
+    @may_be_incomplete
     async def move(
         self,
         source: str,
@@ -262,6 +278,7 @@ class AsyncClient(OpenHome):
         route = await moves.find_route(connection, source, target, move=True, new_version=new_version, merge=merge)
         return [moves.copied_file_of(one) async for one in moves.carry(connection, route, expected)]
 
+    @may_be_incomplete
     async def remove(
         self,
         key: str,
@@ -277,25 +294,30 @@ class AsyncClient(OpenHome):
         connection = await self._unlocked()
         return await catalog.remove(connection, key, version=_text(version), recursive=recursive, expected=expected)
 
+    @may_end_incomplete
     async def trash(self, prefix: str = "", *, after: str = "") -> AsyncIterator[TrashEntry]:
         """List the removed versions that may still be restored, by their keys, from behind `after` on."""
         async for entry in catalog.list_trash(await self._unlocked(), prefix, after):
             yield entry
 
+    @may_be_incomplete
     async def restore(self, key: str, *, version: str | int | None = None, to: str | None = None) -> StoredFile:
         """Bring a removed file back, by default the newest version, under its key or another."""
         return await catalog.restore(await self._unlocked(), key, version=_text(version), to=to)
 
     # --- snapshots
 
+    @may_be_incomplete
     async def snapshot(self, prefix: str = "", name: str = "") -> Snapshot:
         """Make a snapshot of a folder, or of everything: as long as it is kept, `at` shows files as they are now."""
         return await snapshots.make_snapshot(await self._unlocked(), prefix, name)
 
+    @may_be_incomplete
     async def snapshots(self) -> list[Snapshot]:
         """Return the snapshots that all of the owner's devices made, the oldest first."""
         return [Snapshot.of(one) for one in await snapshots.find_snapshots(await self._unlocked())]
 
+    @may_end_incomplete
     async def diff(
         self, before: When, after: When = "now", prefix: str = "", *, start_after: str = ""
     ) -> AsyncIterator[Change]:
@@ -303,10 +325,12 @@ class AsyncClient(OpenHome):
         async for change in looking_back.list_changes(await self._unlocked(), before, after, prefix, start_after):
             yield change
 
+    @may_be_incomplete
     async def bring_back(self, key: str, at: When) -> list[StoredFile]:
         """Store a file, or all that was in a folder, again as it was at a time, where it differs; the rest stays."""
         return await looking_back.bring_back(await self._unlocked(), key, at)
 
+    @may_be_incomplete
     async def forget_snapshots(
         self, *chosen: Snapshot | str, keep: KeepRules | None = None, preview: bool = False
     ) -> list[Snapshot]:
@@ -323,6 +347,7 @@ class AsyncClient(OpenHome):
         """Wait until these files, or all that this home stored, have their copies; return how many lack some."""
         return await catalog.wait_for_copies(await self._unlocked(), keys, timeout)
 
+    @may_be_incomplete
     async def verify(self, key: str = "", *, deep: bool = False) -> Verification:
         """Have the members prove that all copies of a file, of a folder or of everything exist.
 
@@ -330,10 +355,12 @@ class AsyncClient(OpenHome):
         """
         return await catalog.verify(await self._unlocked(), key, deep=deep)
 
+    @may_be_incomplete
     async def repair(self, key: str = "") -> Verification:
         """Verify copies, and have the missing ones made now; the node goes on if this is cancelled."""
         return await catalog.verify(await self._unlocked(), key, repair=True)
 
+    @may_be_incomplete
     async def offload(self, *keys: str, recursive: bool = False, undo: bool = False) -> list[OffloadedFile]:
         """Free this computer's disk of files, once other nodes have all copies; reading fetches them from there.
 

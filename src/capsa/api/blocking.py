@@ -17,6 +17,7 @@ from types import TracebackType
 from typing import Any, Concatenate, Final, ParamSpec, Self, TypeVar
 
 from capsa.api.async_client import AsyncClient
+from capsa.api.gaps import OnIncomplete
 from capsa.api.keys.unlocking import Passphrase
 from capsa.api.looking_back import When
 from capsa.api.reading import AsyncStoredFile
@@ -52,8 +53,13 @@ def _each_of(
         loop = self._opened()
         items = method(loop.client, *args, **options)
         try:
-            while some := loop.run(_take(items, together)):
+            while True:
+                some, error = loop.run(_take(items, together))
                 yield from some
+                if error is not None:
+                    raise error
+                if not some:
+                    return
         finally:
             loop.finish(_close(items))
 
@@ -71,9 +77,15 @@ class Client:
     client.
     """
 
-    def __init__(self, home: str | os.PathLike[str] | None = None, *, passphrase: Passphrase = None) -> None:
-        """Use the home in this folder, by default that of the command line; `passphrase` as for `AsyncClient`."""
-        self._make = lambda: AsyncClient(home, passphrase=passphrase)
+    def __init__(
+        self,
+        home: str | os.PathLike[str] | None = None,
+        *,
+        passphrase: Passphrase = None,
+        on_incomplete: OnIncomplete = None,
+    ) -> None:
+        """Use the home in this folder, by default that of the command line; the rest as for `AsyncClient`."""
+        self._make = lambda: AsyncClient(home, passphrase=passphrase, on_incomplete=on_incomplete)
         self._lock = threading.Lock()
         self._loop: _Loop | None = None
         self._closed = False
@@ -163,14 +175,17 @@ class Client:
     kit = _waits_for(AsyncClient.kit)
 
 
-async def _take(items: AsyncIterator[T], count: int) -> list[T]:
-    """Return the next items, at least one; none at the end."""
+async def _take(items: AsyncIterator[T], count: int) -> tuple[list[T], CapsaError | None]:
+    """Return the next items, none at the end, and the error that came behind them."""
     taken: list[T] = []
-    async for item in items:
-        taken.append(item)
-        if len(taken) == count:
-            break
-    return taken
+    try:
+        async for item in items:
+            taken.append(item)
+            if len(taken) == count:
+                break
+    except CapsaError as error:
+        return taken, error
+    return taken, None
 
 
 async def _close(items: AsyncIterator[Any]) -> None:

@@ -8,8 +8,10 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.connection import HomeConnection
+from capsa.api.gaps import find_gaps
 from capsa.api.node_status import (
     NodeStatus,
     PeerLine,
@@ -22,6 +24,7 @@ from capsa.api.node_status import (
 from capsa.api.results import moment
 from capsa.client.copies import ask_copies, each_copies
 from capsa.client.current import CurrentContents
+from capsa.core.catalog.gaps import describe
 from capsa.core.health import FileCounts, HealthFacts, Safety, tell_health
 from capsa.core.quantities import count_of
 
@@ -75,6 +78,7 @@ class FileCounter:
         """Return the counts of all current files; they may be a little old where counting takes long."""
         contents, home = await connection.contents(), connection.home.node
         heads = {device: head.digest for device, head in contents.newest.items()}
+        heads |= {device: root.id for device, root in contents.roots.items() if root and contents.partial}
         marks = (heads, unfinished, told.keepers, told.alive, tuple(line.node for line in told.away))
         loop = asyncio.get_running_loop()
         settled = not told.underreplicated
@@ -149,6 +153,8 @@ async def ask_health(connection: HomeConnection, counter: FileCounter) -> Health
         counts = await counter.count(connection, told, unfinished)
     now = datetime.fromtimestamp(connection.clock.now(), UTC).astimezone()
     facts = _find_facts(connection, told, peers, counts, now, refilling=unfinished.refilling, wanted=counter.wanted)
+    if gaps := await find_gaps(connection):
+        facts = replace(facts, trouble=", and ".join(filter(None, (describe(gaps), facts.trouble))))
     safety, sentence = tell_health(facts, now)
     return Health(
         safety,

@@ -14,6 +14,7 @@ from capsa.api import evicting, losing, network
 from capsa.api.absence import Absence, announce
 from capsa.api.connection import SETTLE_SECONDS, HomeConnection, connect_home
 from capsa.api.figures import Figures, ask_figures, check_room, find_failure
+from capsa.api.gaps import OnIncomplete, may_be_incomplete
 from capsa.api.health import FileCounter, Health, ask_health
 from capsa.api.homes import home_folder
 from capsa.api.keys.kits import make_kit
@@ -35,6 +36,7 @@ from capsa.api.results import (
 from capsa.api.rotating import Rotation, rotate
 from capsa.api.thefts import RevokeArguments, revoke
 from capsa.api.traffic import Flow, watch_traffic
+from capsa.client.gaps import GapLog
 from capsa.core.kit import Kit
 from capsa.core.quantities import parse_duration
 from capsa.errors import LockedError, UsageError
@@ -43,11 +45,20 @@ from capsa.errors import LockedError, UsageError
 class OpenHome:
     """A home that is open for as long as a program uses it: its node, its owner's keys, and its network."""
 
-    def __init__(self, home: str | os.PathLike[str] | None = None, *, passphrase: Passphrase = None) -> None:
+    def __init__(
+        self,
+        home: str | os.PathLike[str] | None = None,
+        *,
+        passphrase: Passphrase = None,
+        on_incomplete: OnIncomplete = None,
+    ) -> None:
         """Open the home in this folder, by default that of the command line.
 
         `passphrase` opens the owner's keys, which all but `status` and `peers` need; it may be a function that asks
         for it. Without one `CAPSA_PASSPHRASE` is used, and keys that `capsa unlock` opened.
+
+        Where the newest list of files from another computer of the owner cannot be read, methods return what there is
+        with an `IncompleteWarning`, and iterators end with an `IncompleteError`. `on_incomplete` is called instead.
         """
         self._root = home_folder(home)
         self._passphrase = passphrase
@@ -56,6 +67,7 @@ class OpenHome:
         self._stack = AsyncExitStack()
         self._connection: HomeConnection | None = None
         self._counter = FileCounter()
+        self.on_incomplete = on_incomplete
 
     async def __aenter__(self) -> Self:
         connecting = connect_home(self._root, settle=SETTLE_SECONDS)
@@ -73,6 +85,11 @@ class OpenHome:
         if self._connection is None:
             raise UsageError("This client is not open.", "Use it in an 'async with' statement.")
         return self._connection
+
+    @property
+    def gaps(self) -> GapLog:
+        """Return the log of the owner's computers whose newest list of files could not be read."""
+        return GapLog() if self._connection is None else self._connection.link.gaps
 
     async def _unlocked(self) -> HomeConnection:
         async with self._unlocking:
@@ -142,6 +159,7 @@ class OpenHome:
         """Return how much this computer keeps for other owners, and they for it."""
         return await network.ask_balance(self._open)
 
+    @may_be_incomplete
     async def what_if(self, *names: str) -> Loss:
         """Return what losing some nodes for good would do to this owner's files; a name as `losing.predict` says."""
         return await losing.predict(await self._unlocked(), names)

@@ -9,8 +9,10 @@ from msgspec import Struct
 
 from capsa.api import node_status
 from capsa.api.connection import HomeConnection
+from capsa.api.gaps import find_gaps
 from capsa.api.keeping.status import kept_folders, with_overdue
 from capsa.api.results import KeptFolder, NodeOffline, moment, offline_of
+from capsa.core.catalog.gaps import tell_gaps
 from capsa.core.ids import format_id
 
 
@@ -97,6 +99,7 @@ async def ask_status(connection: HomeConnection) -> Status:
     told = await node_status.ask_status(connection.link)
     now, home = connection.clock.now(), connection.home
     kept, overdue = kept_folders(home.root, now)
+    overdue = [*tell_gaps(await find_gaps(connection)), *overdue]
     health, reasons = with_overdue(*node_status.judge_health(told), overdue)
     return Status(
         node=format_id(home.node),

@@ -8,7 +8,7 @@ from capsa.client.catalog import ClashError
 from capsa.client.removal import Removed, Remover
 from capsa.core.names import SEPARATOR, folders_of
 from capsa.core.restore import Selection
-from capsa.errors import CapsaError, NotFoundError
+from capsa.errors import CapsaError, IncompleteError, NotFoundError
 
 
 class WayMaker:
@@ -53,7 +53,10 @@ class WayMaker:
             self._folders.append((place, key))
             return error
         if place not in self._tried:
-            self._tried[place] = await (self._remove_file(place) if above else self._remove_folder(key))
+            try:
+                self._tried[place] = await (self._remove_file(place) if above else self._remove_folder(key))
+            except IncompleteError as refusal:  # other files can be stored all the same
+                self._tried[place] = refusal
         if self._tried[place] is None:
             self._files.add(key)
         return self._tried[place]

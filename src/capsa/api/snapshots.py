@@ -15,6 +15,7 @@ from capsa.client.contents import Contents
 from capsa.client.snapshots.combining import open_snapshots
 from capsa.client.snapshots.counting import recount
 from capsa.client.snapshots.desk import SnapshotDesk
+from capsa.client.snapshots.forgetting import NOT_FORGOTTEN
 from capsa.client.snapshots.reading import Snapshot as Found
 from capsa.client.snapshots.reading import read_snapshots
 from capsa.client.snapshots.thinning import find_shown_only_by, remove_superseded
@@ -88,11 +89,13 @@ async def find_snapshots(connection: HomeConnection) -> list[Found]:
     """Return all snapshots that this home knows, the oldest first."""
     contents = await connection.contents()
     state = frozenset[object](contents.roots.items())
-    if state not in connection.snapshots:
+    found = connection.snapshots.get(state)
+    if found is None:
         found = await read_snapshots(connection.link, contents, without_lost=True)
         connection.snapshots.clear()
-        connection.snapshots[state] = found
-    return await recount(connection.link, connection.snapshots[state], connection.home.node)
+        if not contents.gaps:
+            connection.snapshots[state] = found
+    return await recount(connection.link, found, connection.home.node)
 
 
 async def contents_at(connection: HomeConnection, when: str, key: str = "") -> tuple[Contents, list[Snapshot]]:
@@ -147,6 +150,7 @@ async def forget_snapshots(connection: HomeConnection, found: Sequence[Found]) -
     async with snapshots_turn(connection.home.root):
         contents, going = await connection.contents(), {one.entry.key for one in found}
         staying = [one for one in await read_snapshots(connection.link, contents) if one.entry.key not in going]
+        contents.check_whole(NOT_FORGOTTEN)
         ended = await find_shown_only_by(connection.link, contents, found, staying)
         await remove_superseded(connection.files().recorder, ended)  # first: if this ends here, a repeat goes on
         await make_desk(connection).forget(found)

@@ -20,7 +20,7 @@ from capsa.api.keywords import check_keywords
 from capsa.api.put_run import PutRun
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, stored_file_of
 from capsa.api.sources import PutSources, homes_at, is_folder, job_of, key_of
-from capsa.client.catalog import Expected
+from capsa.client.catalog import CONDITION_UNKNOWN, Expected
 from capsa.client.puts.borders import Borders, made_up_devices
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import Job, PutOptions, Stored
@@ -197,6 +197,7 @@ async def _put_alone(
     for left in reversed(range(_TRIES if job.repeatable else 1)):
         files = connection.files()
         if expected is not None:
+            (await files.catalog.contents()).check_whole(CONDITION_UNKNOWN)  # before a byte is sent
             files.catalog.expect(check_new_key(job.key), expected)
         [stored] = [one async for one in files.put([job], put_options, progress=progress)]
         if stored.unchanged and expected is not None and not expected(stored.version):  # the catalog was not asked

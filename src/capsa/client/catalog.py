@@ -33,6 +33,7 @@ from capsa.errors import (
 
 UNPLACED: Final = Dot(NodeId(bytes(32)), 0, 0)
 """Stands for the dot of an entry that is not in the catalog yet."""
+CONDITION_UNKNOWN: Final = "A write with a condition is refused now"
 
 
 class NewVersion(Struct, frozen=True):
@@ -102,7 +103,10 @@ class Catalog:
         return {copies.version.claim: copies for copies in proven}
 
     def expect(self, key: str, expected: Expected) -> None:
-        """Have `add` refuse versions of this key by a `SurpriseError` unless it holds what is expected."""
+        """Have `add` refuse versions of this key by a `SurpriseError` unless it holds what is expected.
+
+        While the catalog has gaps, that cannot be told: `add` raises `IncompleteError`.
+        """
         self._expected[key] = expected
 
     async def add(self, versions: Sequence[NewVersion]) -> Added:
@@ -130,6 +134,8 @@ class Catalog:
         Also returns the claims to be replaced, since the same bytes are stored anew with more copies: first those that
         may be released, then those that still have more copies than the new claim.
         """
+        if any(new.entry.key in self._expected for new in versions):
+            transaction.before.check_whole(CONDITION_UNKNOWN)
         key_statuses = await transaction.before.survey(new.entry.key for new in versions)
         entries: list[Entry] = []
         superseded: list[Replaced] = []
@@ -163,7 +169,7 @@ class Catalog:
                     continue
                 if version.copies < current.copies or version.retain_until < current.retain_until:
                     current = None  # keep both: each is better in one way
-            if current is not None:
+            if current is not None and not transaction.before.gaps:  # else it stays as an older version
                 entries.append(
                     RemovalEntry(version.key, transaction.dot(len(entries)), transaction.lamport, (current.dot,))
                 )
@@ -190,6 +196,7 @@ class Catalog:
 
     async def _recorded(self, transaction: CatalogTransaction) -> set[ClaimId]:
         """Return the claims of all versions. The head lock ensures that no newer head of this home is missing."""
+        transaction.before.check_whole("Nothing can be released now")
         return {
             version.claim
             async for view in transaction.before.scan_all()

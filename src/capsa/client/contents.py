@@ -12,6 +12,7 @@ from capsa.core.catalog.survey import KeyStatus, survey
 from capsa.core.catalog.view import KeyView, UnionCursor, look_up, look_up_all
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.names import SEPARATOR, Spellings, usual
+from capsa.errors import NotFoundError, UnreachableError
 
 PAGES_CACHED_MAX: Final = 128
 """In memory, a page takes up to ten times its encoded 64 KiB."""
@@ -53,15 +54,27 @@ class Contents:
             return result
 
     async def _page(self, ref: PageRef) -> Page:
+        if ref.id in self._link.gaps.pruned:
+            return self._link.gaps.pruned[ref.id]
         if ref.id not in self._pages:
             page = self._lasting.pop(ref.id, None)
             if page is None:
-                # Keep pages of the owner's other devices at home, so that the catalog can be read offline.
-                block = self._made.get(ref.id) or await self._link.fetch(ref.id, keep=True)
-                page = self._opened(open_page(ref, block))
+                page = self._opened(open_page(ref, self._made.get(ref.id) or await self._fetch(ref.id)))
             _remember(self._lasting, ref.id, page, PAGES_LASTING_MAX)
             _remember(self._pages, ref.id, page, PAGES_CACHED_MAX)
         return self._pages[ref.id]
+
+    async def _fetch(self, block: BlockId) -> memoryview:
+        try:
+            # Keep pages of the owner's other devices at home, so that the catalog can be read offline.
+            return await self._link.fetch(block, keep=True)
+        except (NotFoundError, UnreachableError):
+            self._link.gaps.doubt()
+            raise
+
+    async def do_without(self, device: NodeId, *, lost: bool) -> bool:
+        """Whether a reader may go on without a block that a device stored for the catalog; if so, that is noted."""
+        return False
 
     def _opened(self, page: Page) -> Page:
         """Return a page as it is to be read."""
@@ -73,7 +86,8 @@ class Contents:
             ahead = [] if root is None else [(root, True)]
             while ahead:
                 ref, may_be_inner = ahead.pop()
-                yield device, ref
+                if ref.id not in self._link.gaps.pruned:
+                    yield device, ref
                 if may_be_inner and isinstance(page := await self._page(ref), Inner):
                     ahead += [(child.page, page.height > 1) for child in page.items]
 

@@ -35,7 +35,8 @@ class TakenOver(Struct, frozen=True):
 async def take_over(before: CurrentContents, taken: HeadLockTaken, own: NodeId, now: float) -> list[TakenOver]:
     """Return the entries to merge with the next head: a limited number, and none if pages are unavailable."""
     begun = {fold.head: fold.entries for fold in taken.folds}
-    chosen = choose(before.newest.values(), taken.folds, own=own, revoked=taken.revoked, now=now)
+    whole = [head for head in before.newest.values() if head.device not in before.partial]
+    chosen = choose(whole, taken.folds, own=own, revoked=taken.revoked, now=now)
     found: list[TakenOver] = []
     room = LEAVES_MAX
     with suppress(IntegrityError, NotFoundError, UnreachableError, TimeoutError):

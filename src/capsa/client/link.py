@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
+from capsa.client.gaps import GapLog
 from capsa.core.commands import Fetch, FetchSeveral
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.messages import Got, GotSeveral, Message
@@ -52,6 +53,8 @@ class HomeLink:
         self._silent_at: float | None = None
         self.on_recorded: Callable[[Recorder], None] = lambda _: None
         """Called when a command has changed the catalog over this line."""
+        self.gaps = GapLog()
+        """Where the catalog could not be read over this line."""
         self.recording = asyncio.Lock()
         """For whoever takes the node's head lock over this line: the node cannot tell the line's users apart."""
 

@@ -14,7 +14,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from capsa.client.blocks import blocks_of
-from capsa.client.catalog import Expected
+from capsa.client.catalog import CONDITION_UNKNOWN, Expected
 from capsa.client.contents import Contents
 from capsa.client.copies import ask_copies
 from capsa.client.folders import forget_folders
@@ -109,6 +109,8 @@ class Mover:
         """Raise why any file of a route cannot be copied or moved, as far as the catalog tells; change nothing."""
         route.check()
         contents = await self._recorder.contents()
+        if route.move:
+            contents.check_whole("Nothing can be moved now")
         current = (await contents.look_up(route.source)).current
         is_folder = bool(await contents.views(KeyRange.under(route.source + SEPARATOR), 1))
         if current is None and not is_folder:
@@ -342,6 +344,8 @@ class Mover:
 
         async def record(transaction: CatalogTransaction) -> Published | None:
             before = transaction.before
+            if expected is not None:
+                before.check_whole(CONDITION_UNKNOWN)
             if carried:
                 view = await before.look_up(carried[0].new.key)
                 if any(one.claim == carried[0].new.claim for one in (*view.versions, *view.removed, *view.metadata)):

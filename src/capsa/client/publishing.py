@@ -15,6 +15,7 @@ from blake3 import blake3
 from msgspec.structs import replace
 
 from capsa.client.contents import Contents
+from capsa.client.current import CurrentContents
 from capsa.client.link import HomeLink
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import keep_small
@@ -112,7 +113,7 @@ class Publisher:
         if (await self.published()).folders:
             await self._change(look)
 
-    async def _renewed(self, now: Published, contents: Contents) -> list[Folder]:
+    async def _renewed(self, now: Published, contents: CurrentContents) -> list[Folder]:
         listings = [await self._list(contents, one.key, one.listing) for one in now.folders]
         return [
             one if listing == one.listing else replace(one, renewed=now.next_number, listing=listing)
@@ -135,8 +136,9 @@ class Publisher:
 
     # --- listings
 
-    async def _list(self, contents: Contents, key: str, before: PageRef | None) -> PageRef | None:
+    async def _list(self, contents: CurrentContents, key: str, before: PageRef | None) -> PageRef | None:
         """Write what a folder holds now, in proportion to what changed; return where it begins, None if it is empty."""
+        contents.check_whole("Published folders stay as they are")
         own = set(await self.claims())
         noted, seen = self._noted(key)
         base = noted if noted is not None and noted.claim in own else before

@@ -14,7 +14,7 @@ from capsa.client.folding import TakenOver, fewer, take_over
 from capsa.client.link import HomeLink
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import Signer, keep_small
-from capsa.core.catalog.entries import Dot, Entry, VersionEntry
+from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.pages import NewPage, Page
 from capsa.core.catalog.update import Update, insert
 from capsa.core.claims import RELEASE_CLAIMS_MAX, ClaimItem, make_release
@@ -91,7 +91,7 @@ class Recorder:
             taken, _, session = await self.link.call(TakeHeadLock(), HeadLockTaken)
             try:
                 heads = [*taken.heads, *(await ask_heads(self.link, taken.last) if taken.last else ())]
-                before = await CurrentContents(self.link, self.owner, heads, self._pages).read_branches()
+                before = await CurrentContents(self.link, self.owner, heads, self._pages).read()
                 told = await rejoining.find_chain(self)
                 chain = NodeId(told.device)
                 if rejoining.has_forked(before, chain):
@@ -166,7 +166,12 @@ class CatalogTransaction:
         return Dot(self._recorder.owner.device, self._taken.sequence, index)
 
     async def publish(
-        self, entries: Sequence[Entry], *, ended: Sequence[ClaimId] = (), superseded: Sequence[Replaced] = ()
+        self,
+        entries: Sequence[Entry],
+        *,
+        ended: Sequence[ClaimId] = (),
+        superseded: Sequence[Replaced] = (),
+        renewing: bool = False,
     ) -> Published:
         """Add at least one entry and publish the new head; the claims of its versions count as recorded.
 
@@ -176,7 +181,12 @@ class CatalogTransaction:
         released at once, too, or kept until a later head for as long as somebody may need them.
 
         Some entries of the owner's silent devices are merged with the new ones (`capsa.client.folding`).
+
+        Raises `IncompleteError` if the catalog has gaps and an entry removes something, unless this is only `renewing`
+        what this device wrote itself.
         """
+        if not renewing and (ended or superseded or any(isinstance(entry, RemovalEntry) for entry in entries)):
+            self.before.check_whole("Nothing can be removed now")
         shares = await take_over(self.before, self._taken, self.chain, self._recorder.clock.now())
         return await self._publish(entries, shares, ended, superseded)
 

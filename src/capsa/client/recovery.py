@@ -9,10 +9,9 @@ from msgspec import Struct
 from capsa.client.current import CurrentContents, Owner
 from capsa.client.link import HomeLink
 from capsa.core.catalog.pages import Page
-from capsa.core.commands import Done
 from capsa.core.heads import Head
 from capsa.core.ids import BlockId, NodeId
-from capsa.core.recovery import FallBack, HearAll, HeardAll
+from capsa.core.recovery import HearAll, HeardAll
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 ANSWERS_WANTED: Final = 3
@@ -48,26 +47,15 @@ async def recover(link: HomeLink, owner: Owner) -> Recovered:
         more = await link.ask(HearAll(last), HeardAll)
         lines, last = lines + list(more.heads), more.last
     pages: dict[BlockId, Page] = {}
-    used: list[Head] = []
-    fallen_back: list[NodeId] = []
-    unreadable: list[NodeId] = []
-    for line in lines:
-        head = Head.parse(line.newest, owner.network)
-        if await _can_read(link, owner, head, pages):
-            used.append(head)
-            continue
-        complete = Head.parse(line.complete, owner.network) if line.complete else None
-        own = head.device == owner.device
-        if own or complete is None or not await _can_read(link, owner, complete, pages):
-            unreadable.append(head.device)
-            continue
-        await link.ask(FallBack(head.digest, complete.digest), Done)
-        used.append(complete)
-        fallen_back.append(head.device)
+    heads = [Head.parse(line.newest, owner.network) for line in lines]
+    lost = [head for head in heads if head.device == owner.device and not await _can_read(link, owner, head, pages)]
+    contents = await CurrentContents(link, owner, [head.signed for head in heads if head not in lost], pages).read()
+    fallen_back = [device for device in contents.gaps if contents.partial[device]]
+    unreadable = [*(head.device for head in lost), *(device for device in contents.gaps if device not in fallen_back)]
     return Recovered(
         answered=len(heard.answered),
         others=heard.others,
-        keys=await _count_keys(CurrentContents(link, owner, [head.signed for head in used], pages)),
+        keys=await _count_keys(contents),
         fallen_back=tuple(fallen_back),
         unreadable=tuple(unreadable),
         behind=tuple(NodeId(line.device) for line in heard.behind),

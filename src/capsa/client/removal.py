@@ -156,6 +156,7 @@ class _Run:
                 return [by_key.pop(key) for key in step.seen if key in by_key] + list(by_key.values())
 
     async def _remove(self, transaction: CatalogTransaction, *, look: _Look) -> _Step:
+        transaction.before.check_whole("Nothing can be removed now")
         step = _Step(await self._published(transaction.before))
         done = {share.key for share in step.shares}
         entries: list[Entry] = []

@@ -23,7 +23,7 @@ from msgspec import Meta, Struct
 from capsa.core.catalog.entries import Claim, Count, Device, Digest
 from capsa.core.catalog.pages import PageRef
 from capsa.core.encoding import decode, encode
-from capsa.core.ids import Buffer, NetworkId, NodeId, OwnerId
+from capsa.core.ids import BlockId, Buffer, NetworkId, NodeId, OwnerId
 from capsa.core.keys import Label, OwnerKeys, derive
 from capsa.core.pages import Id
 from capsa.core.sealing import KEY_SIZE, TAG_SIZE
@@ -135,6 +135,11 @@ class Head:
     @property
     def chain(self) -> Chain:
         return self.owner, self.device
+
+    @property
+    def root_id(self) -> BlockId | None:
+        """Return the block at which the catalog begins, which takes no keys to know; None if it is empty."""
+        return None if self._root is None else self._root.id
 
     @property
     def ref(self) -> HeadRef:

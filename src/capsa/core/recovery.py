@@ -1,4 +1,4 @@
-"""Messages from `capsa recover` to the home's node: ask all members, and fall back to older catalogs."""
+"""Messages to the home's node about the owner's catalogs: ask all members, gather pages, and find earlier heads."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from capsa.core.messages import Blob, Count, Id, Ids, Message
+from capsa.core.messages import Blob, Blobs, Count, Id, Ids, Message
 
 
 class HearAll(Message, frozen=True, array_like=True):
@@ -49,14 +49,46 @@ class HeardAll(Message, frozen=True, array_like=True):
 
 
 class FallBack(Message, frozen=True, array_like=True):
-    """As long as a device's `newest` head (by digest) is its newest, read its catalog from the `complete` one.
-
-    The reply is `Done`.
-    """
+    """Sent by `recover` of version 0.2, and without effect: each reader falls back by itself. The reply is `Done`."""
 
     code = 152
     newest: Id
     complete: Id
 
 
-RECOVERY_MESSAGES: tuple[type[Message], ...] = (HearAll, HeardAll, FallBack)
+class Gather(Message, frozen=True, array_like=True):
+    """Fetch those of these small blocks that the home lacks, and keep them for a while. The reply is `Gathered`."""
+
+    code = 185
+    ids: Ids
+
+
+class Gathered(Message, frozen=True, array_like=True):
+    """The blocks that no node gave; they are `lost` if all nodes answered."""
+
+    code = 186
+    missing: Ids
+    lost: bool
+
+
+class TellDevice(Message, frozen=True, array_like=True):
+    """Ask about a device that signed heads for the home's owner. The reply is `DeviceTold`."""
+
+    code = 187
+    device: Id
+
+
+class DeviceTold(Message, frozen=True, array_like=True):
+    """A device's `name`, if known; whether it is a chain of this home's `own`, or `revoked`.
+
+    `earlier` are its heads before the newest, newest first; if they are too many, the complete one is among them.
+    """
+
+    code = 188
+    name: Annotated[str, Meta(max_length=1024)]
+    own: bool
+    revoked: bool
+    earlier: Blobs
+
+
+RECOVERY_MESSAGES: tuple[type[Message], ...] = (HearAll, HeardAll, FallBack, Gather, Gathered, TellDevice, DeviceTold)

@@ -106,6 +106,8 @@ class Control:
             c.PublishHead: self._publish_head,
             h.HearAll: self._hear_all,
             h.FallBack: self._fall_back,
+            h.Gather: self._gather,
+            h.TellDevice: self._tell_device,
             c.Heads: self._heads,
             End: self._end,
             keys.KeepKeys: self._keep_keys,
@@ -267,8 +269,23 @@ class Control:
         ), ()
 
     async def _fall_back(self, session: Session, message: h.FallBack, payload: memoryview) -> Answer:
-        await self._members.fall_back(message.newest, message.complete)
         return c.Done(), ()
+
+    async def _gather(self, session: Session, message: h.Gather, payload: memoryview) -> Answer:
+        missing, lost = await self._fetcher.gather([BlockId(block) for block in message.ids])
+        return h.Gathered(tuple(missing), lost), ()
+
+    async def _tell_device(self, session: Session, message: h.TellDevice, payload: memoryview) -> Answer:
+        device, chain = NodeId(message.device), self._members.chain.own
+        record, earlier = self._members.record(device), self._members.earlier_heads(device)
+        while sum(len(head.signed) for head in earlier) > _HEADS_SIZE_MAX:
+            del earlier[-2]  # the last one is the complete one
+        return h.DeviceTold(
+            record.name if record else "",
+            own=device in (self._config.node, chain.device, *chain.ended),
+            revoked=self._members.roster.owner_of(device) != self._config.owner and self._members.admitted,
+            earlier=tuple(head.signed for head in earlier),
+        ), ()
 
     def _parse_head(self, signed: bytes) -> Head:
         return Head.parse(signed, self._config.network)

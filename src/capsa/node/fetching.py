@@ -9,13 +9,13 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from itertools import chain
 
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId, block_id
 from capsa.core.messages import PAYLOAD_SIZE_MAX, Find, Found, Get, GetSeveral, Got, GotSeveral
-from capsa.core.packing import BlockBatch, unpack
+from capsa.core.packing import BlockBatch, batched, unpack
 from capsa.errors import (
     CapsaError,
     DeadlineError,
@@ -35,6 +35,9 @@ from capsa.node.transfers import Transfers
 from capsa.stores.base import BlockStore, first_of
 
 _AT_ONCE = 2
+_GATHERED_AT_ONCE = 8
+_DIAL_AGAIN_SECONDS = 30.0
+"""How long `gather` does not wait again for nodes that it dialled in vain: every command may ask."""
 _NO_CLAIM = ClaimId(bytes(CLAIM_ID_SIZE))
 _log = logging.getLogger(__name__)
 
@@ -57,6 +60,7 @@ class Fetcher:
         self._placement = placement
         self._transfers = transfers
         self._timing = timing
+        self._dial_again_at = float("-inf")
 
     async def fetch(self, block: BlockId, *, keep: bool = False, size: int = 0) -> Buffer:
         """The block's bytes, from this store if it has them.
@@ -71,20 +75,20 @@ class Fetcher:
         except NotFoundError:
             found = await self.fetch_remote(block, size)
             if keep:
-                await self._keep(block, found)
+                await self._keep([(block, found)])
             return found
         except IntegrityError:
             found = await self.fetch_remote(block, size)
-            await self._keep(block, found)  # the part that claims it is still here
+            await self._keep([(block, found)])  # the part that claims it is still here
             return found
         except DiskError:  # this machine is overstrained; others need not be
             with suppress(NotFoundError, UnreachableError):
                 return await self.fetch_remote(block, size)
             raise
 
-    async def _keep(self, block: BlockId, found: Buffer) -> None:
+    async def _keep(self, blocks: BlockBatch) -> None:
         try:
-            await self._store.put(_NO_CLAIM, [(block, found)])
+            await self._store.put(_NO_CLAIM, blocks)
         except (NoSpaceError, DiskError) as error:
             _log.warning("a block from another node could not be stored: %s", error.message)
 
@@ -104,6 +108,47 @@ class Fetcher:
         async with asyncio.TaskGroup() as group:
             gave = [group.create_task(self._get_several(node, some)) for node, some in asked.items()]
         return first_of(chain(here.items(), *(task.result() for task in gave)), PAYLOAD_SIZE_MAX)
+
+    async def gather(self, blocks: Sequence[BlockId]) -> tuple[list[BlockId], bool]:
+        """Fetch and keep those small blocks that are not here; return those that no node gave, and if all answered."""
+        left = await self._store.missing(blocks)
+        while left and (found := await self.fetch_several(left)):
+            await self._keep(list(found.items()))
+            left = [block for block in left if block not in found]
+        if not left:
+            return [], True
+        now, answered = asyncio.get_running_loop().time, set[NodeId]()
+        left = await self._gather_from(self._links.within_reach(), left, answered)
+        silent = [node for node in self._members.others() if node not in answered]
+        if left and silent and now() >= self._dial_again_at:
+            left = await self._gather_from(silent, left, answered)
+            if left:
+                self._dial_again_at = now() + _DIAL_AGAIN_SECONDS
+        return left, answered.issuperset(self._members.others())
+
+    async def _gather_from(
+        self, nodes: Iterable[NodeId], blocks: Sequence[BlockId], answered: set[NodeId]
+    ) -> list[BlockId]:
+        """Keep what these nodes have of some blocks, and return the rest; note who `answered` for all of these."""
+        finders = await self._find_several(nodes, blocks)
+        answered.update(finders)
+        left: list[BlockId] = []
+
+        async def get(block: BlockId) -> None:
+            having, without = [node for node, has in finders.items() if block in has], set[NodeId]()
+            if (found := await self._get_first(having, block, 0, without)) is not None:
+                await self._keep([(block, found)])
+                return
+            left.append(block)
+            for node in set(having) - without:  # the next blocks are not to wait for it again
+                answered.discard(node)
+                finders.pop(node, None)
+
+        for some in batched(blocks, _GATHERED_AT_ONCE):
+            async with asyncio.TaskGroup() as group:
+                for block in some:
+                    group.create_task(get(block))
+        return left
 
     async def fetch_remote(self, block: BlockId, size: int = 0) -> Buffer:
         """The block's bytes from another node; `size` and what is raised are those of `fetch`."""
@@ -219,22 +264,24 @@ class Fetcher:
 
     async def _find(self, block: BlockId, asked: set[NodeId], without: set[NodeId]) -> Sequence[NodeId]:
         """Who says that they have it, among those that were not asked yet."""
-        finders: list[NodeId] = []
+        finders = await self._find_several([node for node in self._members.others() if node not in asked], [block])
+        without.update(node for node, has in finders.items() if not has)
+        return [node for node, has in finders.items() if has]
+
+    async def _find_several(self, nodes: Iterable[NodeId], blocks: Sequence[BlockId]) -> dict[NodeId, set[BlockId]]:
+        """Which of these blocks each node says that it has, in the order of their answers."""
+        finders: dict[NodeId, set[BlockId]] = {}
 
         async def ask(node: NodeId) -> None:
             try:
                 session = await self._links.session(node)
-                reply = await session.call(Find((block,)), timeout=self._timing.ask)
+                reply = await session.call(Find(tuple(blocks)), timeout=self._timing.ask)
             except CapsaError:
                 return
             if isinstance(reply.body, Found):
-                if reply.body.indexes:
-                    finders.append(node)
-                else:
-                    without.add(node)
+                finders[node] = {blocks[index] for index in reply.body.indexes if index < len(blocks)}
 
         async with asyncio.TaskGroup() as group:
-            for node in self._members.others():
-                if node not in asked:
-                    group.create_task(ask(node))
+            for node in nodes:
+                group.create_task(ask(node))
         return finders

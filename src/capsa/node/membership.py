@@ -65,7 +65,6 @@ class Members:
         self._floors = Floors()
         self.old_heads = 0
         """How often a peer passed on a head of our owner's that is older than what was seen before."""
-        self._fallbacks: dict[bytes, bytes] = {}
         self._folds = Folds()
         self.changes = 0
         """Counts up whenever statements came or went."""
@@ -78,7 +77,6 @@ class Members:
         """Recall what was known before."""
         statements, records, heads = await self._workers.run(Lane.DISK, self._state.known)
         self._floors = Floors(await self._workers.run(Lane.DISK, self._state.floors))
-        self._fallbacks = await self._workers.run(Lane.DISK, self._state.fallbacks)
         self._folds = await self._workers.run(Lane.DISK, recall, self._state)
         values = [value for blob in (*statements, *records, *heads) if (value := self._recalled(blob)) is not None]
         await self._workers.run(Lane.DISK, self.chain.recall, [value for value in values if isinstance(value, Head)])
@@ -156,7 +154,7 @@ class Members:
         return record.addresses if record else ()
 
     def own_heads(self) -> list[Head]:
-        """The head of each of our owner's devices to read its catalog from: the newest, or what it falls back to.
+        """The newest head of each of our owner's devices.
 
         In the order of devices, without those whose whole catalog is in that of this home. If this home's chain has
         forked, there are several of one device: the older ones may have entries that the newest has not.
@@ -167,11 +165,13 @@ class Members:
         split = forked(known.values())
         read = {head.digest: head for head in self.chain.own.branches}
         read |= {head.digest: head for chain in split for head in leaves(h for h in known.values() if h.chain == chain)}
-        for head in best.values():
-            used = head if head == own else known.get(self._fallbacks.get(head.digest, b""), head)
-            read[used.digest] = used
+        read |= {head.digest: head for head in best.values()}
         found = sorted(read.values(), key=lambda head: (head.device, head.sequence, head.digest))
         return found if own is None else [head for head in found if not self._folds.whole(own.digest, head)]
+
+    def earlier_heads(self, device: NodeId) -> list[Head]:
+        """The heads before the newest of one of our owner's devices, newest first, back to the complete one."""
+        return keep(head for head in self._gossip.heads() if head.chain == (self._config.owner, device))[1:]
 
     def folds(self) -> tuple[Fold, ...]:
         """What is in this home's catalog of those that are read beside it."""
@@ -327,11 +327,6 @@ class Members:
                 self._note(self._gossip.learn(heads=(head.signed,)))
                 self._folds, self.chain.own = folds, chain
         job.result()
-
-    async def fall_back(self, newest: bytes, to: bytes) -> None:
-        """Read a device's catalog from another head (both are digests) until a newer one than `newest` is known."""
-        await self._workers.run(Lane.DISK, self._state.fall_back, newest, to)
-        self._fallbacks[newest] = to
 
     def learn_soon(self, statements: Sequence[bytes]) -> None:
         """Take in verified statements at once; they are made durable with the next exchange.

@@ -37,7 +37,7 @@ CREATE TABLE IF NOT EXISTS records(node BLOB PRIMARY KEY, signed BLOB NOT NULL) 
 CREATE TABLE IF NOT EXISTS heads(digest BLOB PRIMARY KEY, signed BLOB NOT NULL) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS floors(owner BLOB, device BLOB, sequence INTEGER NOT NULL, PRIMARY KEY(owner, device))
     WITHOUT ROWID;
-CREATE TABLE IF NOT EXISTS fallbacks(newest BLOB PRIMARY KEY, used BLOB NOT NULL) WITHOUT ROWID;
+DROP TABLE IF EXISTS fallbacks;
 CREATE TABLE IF NOT EXISTS stamps(name BLOB PRIMARY KEY, stamp BLOB NOT NULL) WITHOUT ROWID;
 """
 
@@ -169,16 +169,6 @@ class State:
         """Let go of statements and heads, and of nodes' records: there is no room for them, or newer ones have come."""
         for table, name in (("statements", "digest"), ("heads", "digest"), ("records", "node")):
             self.database.each(f"DELETE FROM {table} WHERE {name}=?", [(digest,) for digest in digests])
-
-    @durably
-    def fall_back(self, newest: bytes, used: bytes) -> None:
-        """Note, by their digests, which head is used in place of one whose pages cannot be had."""
-        self.database.rows("INSERT OR REPLACE INTO fallbacks VALUES(?,?)", newest, used)
-
-    def fallbacks(self) -> dict[bytes, bytes]:
-        """By the digest of a head, that of the one used in its place."""
-        rows = self.database.rows("SELECT newest, used FROM fallbacks")
-        return {bytes(one): bytes(other) for one, other in rows if isinstance(one, bytes) and isinstance(other, bytes)}
 
     @durably
     def publish(

@@ -8,6 +8,7 @@ from typing import Any, cast
 
 from capsa.client.contents import Contents
 from capsa.client.finding.index import NameIndex
+from capsa.client.gaps import GapLog
 from capsa.core.catalog.entries import Entry
 from capsa.core.catalog.pages import PageRef
 from capsa.core.finding.lines import UNKNOWN, Part, Row
@@ -27,6 +28,7 @@ class Catalogs:
         self._shelf = Shelf()
         self._roots: dict[NodeId, PageRef | None] = {}
         self.fetched: list[BlockId] = []
+        self.gaps = GapLog()
 
     def add(self, device: NodeId, *entries: Entry) -> None:
         """Add entries to the tree of a device."""

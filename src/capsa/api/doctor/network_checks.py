@@ -14,6 +14,7 @@ from typing import Final
 from capsa.api.builds import this_build
 from capsa.api.connection import HomeConnection, connect_home
 from capsa.api.doctor.home_checks import newest_file
+from capsa.api.gaps import find_gaps
 from capsa.api.node_status import ask_peers
 from capsa.api.running_node import link_to_node
 from capsa.client.link import HomeLink
@@ -77,6 +78,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> list[Finding]:
         ]
         async with asyncio.TaskGroup() as group:  # each of them may wait for silent addresses
             roads = group.create_task(_roads(link))
+            gaps = group.create_task(find_gaps(context))
             answers = group.create_task(_answers(link, others))
             own = group.create_task(_own_addresses(context, facts, status.reachable))
         if context.facts.serving:
@@ -97,6 +99,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> list[Finding]:
             judge.check_damage(status.damaged),
             *judge.check_holders([_called(node) for node in status.distrusted], missed=status.missed),
         ]
+        findings += judge.check_gaps(gaps.result())
         findings += judge.check_floods([one.name or format_id(one.owner)[:12] for one in status.slowed])
         findings += judge.check_secret([_called(node) for node in await _without_secret(link)])
         findings.append(judge.check_failure(status.failure))

@@ -48,11 +48,14 @@ class FolderMirror:
         self._unstored = unstored
 
     async def shares(self) -> AsyncIterator[Share]:
-        """Yield all stored keys of the folder, many at a time, in order."""
+        """Yield all stored keys of the folder, many at a time, in order; `IncompleteError` rather than a guess."""
         self.folder.begin()
         contents = await self._files.catalog.contents()
         async for views in _own(contents, self.folder.prefix, self._files.device):
-            yield await self._compare(views)
+            share = await self._compare(views)
+            if share.gone:
+                contents.check_whole("Nothing was taken out of the view")
+            yield share
 
     async def remove(self, views: Sequence[KeyView]) -> AsyncIterator[Removed]:
         """Remove keys with all their versions, except those that hold another version by now."""

@@ -7,6 +7,7 @@ know yet. Those of a device that is gone for good are released by the device tha
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from contextlib import suppress
 from typing import Final
 
 from msgspec.structs import replace
@@ -23,10 +24,11 @@ from capsa.core.messages import LIST_MAX
 from capsa.core.packing import batched
 from capsa.core.snapshots.listing import UNCLAIMED, pages_of
 from capsa.core.snapshots.record import BATCH_SIZE, VERSION, SnapshotRecord, State
-from capsa.errors import IntegrityError, NotFoundError
+from capsa.errors import IncompleteError, IntegrityError, NotFoundError
 
 TOGETHER: Final = 256
 """Snapshots whose files are changed with one head."""
+NOT_FORGOTTEN: Final = "No snapshot can be forgotten now"
 
 
 class Forgetter:
@@ -42,12 +44,24 @@ class Forgetter:
 
     async def forget(self, snapshots: Sequence[Snapshot]) -> None:
         """Forget these snapshots: they are hidden from now on, and what only they show goes as soon as may be."""
+        await self.check_whole()
         for some in batched(snapshots, TOGETHER):
             await self._files.write_all([(replace(one.record, state=State.ENDING), one) for one in some])
         await self.tidy()
 
+    async def check_whole(self) -> None:
+        """Raise `IncompleteError` unless all of the catalog and all snapshots in it can be read."""
+        await self._read()
+
     async def tidy(self) -> None:
-        """Finish what was begun: let go of what forgotten snapshots showed, and of what a maker that died claimed."""
+        """Finish what was begun: let go of what forgotten snapshots showed, and of what a maker that died claimed.
+
+        While the catalog has gaps, that is left to a later call.
+        """
+        with suppress(IncompleteError):
+            await self._tidy()
+
+    async def _tidy(self) -> None:
         found = await self._read()
         devices = await self._find_devices(found)
         for some in batched([one for one in found if one.device in devices and _is_pending(one)], TOGETHER):
@@ -63,7 +77,12 @@ class Forgetter:
             await self._files.remove([one for one in found if one.entry.key in ending and await self._end(one, left)])
 
     async def _read(self) -> list[Snapshot]:
-        return await read_snapshots(self._recorder.link, await self._recorder.contents(), *State)
+        contents = await self._recorder.contents()
+        found = await read_snapshots(self._recorder.link, contents, *State)
+        contents.check_whole(NOT_FORGOTTEN)
+        # A hidden snapshot of a revoked device shares claims with those before it: they wait for its holders.
+        waiting = contents.awaited - {self._recorder.owner.device}
+        return [one for one in found if one.device not in waiting or not _is_pending(one)]
 
     async def _find_devices(self, found: Sequence[Snapshot]) -> Collection[NodeId]:
         """Return the devices whose snapshots this home ends: its own, and those that will never do so."""

@@ -105,6 +105,7 @@ class SnapshotMaker:
 
         Raises `UnreachableError` if one shows other files that cannot be claimed anew now.
         """
+        await self._forgetter.check_whole()
         await self._forgetter.tidy()
         found = await self._find_own(await self._recorder.contents())
         await self._claim_anew([one for one in found if one.prefix in prefixes], keys)

@@ -19,7 +19,7 @@ from capsa.core.packing import batched
 from capsa.core.pages import parse_root
 from capsa.core.sealing import unseal
 from capsa.core.snapshots.record import SnapshotRecord, State
-from capsa.errors import NotFoundError
+from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
 
 FOLDER: Final = ".capsa-snapshots"
 """Where the files of snapshots lie: devices of capsa 0.1.0 list them."""
@@ -78,12 +78,13 @@ async def read_snapshots(
     """Return the snapshots in these states, by default the whole ones, the oldest first.
 
     Raises `UnreachableError` if one cannot be read now, `NotFoundError` if it is lost, unless the others are enough
-    (`without_lost`), and `FormatError` for one of a later capsa.
+    (`without_lost`), and `FormatError` for one of a later capsa. One that another device wrote is left out instead,
+    and is a gap of the `contents`.
     """
     views = [view.snapshots async for view in contents.scan_all(FOLDER + SEPARATOR) if view.snapshots]
     records: dict[bytes, SnapshotRecord] = {}
     for some in batched([entry for view in views for entry in view], LIST_MAX):
-        blocks = await _fetch(link, some, without_lost=without_lost)
+        blocks = await _fetch(link, contents, some, without_lost=without_lost)
         for entry in some:
             if entry.root not in blocks:
                 continue
@@ -102,7 +103,9 @@ async def read_snapshots(
     )
 
 
-async def _fetch(link: HomeLink, entries: Sequence[VersionEntry], *, without_lost: bool) -> dict[BlockId, memoryview]:
+async def _fetch(
+    link: HomeLink, contents: Contents, entries: Sequence[VersionEntry], *, without_lost: bool
+) -> dict[BlockId, memoryview]:
     """Return the blocks of these small files: most come together."""
     blocks = dict(await link.fetch_several([BlockId(entry.root) for entry in entries]))
     for entry in entries:
@@ -110,6 +113,11 @@ async def _fetch(link: HomeLink, entries: Sequence[VersionEntry], *, without_los
             try:
                 blocks[BlockId(entry.root)] = await link.fetch(BlockId(entry.root), keep=True)
             except NotFoundError:
-                if not without_lost:
+                if not without_lost and not await contents.do_without(entry.dot.device, lost=True):
+                    raise
+            except LostConnectionError:
+                raise
+            except UnreachableError:
+                if not await contents.do_without(entry.dot.device, lost=False):
                     raise
     return blocks

@@ -139,7 +139,7 @@ async def _publish(
     if not new and not removals:
         return False
     ended = [entry.claim for some in old.values() for entry in some]
-    return (await transaction.publish([*new, *removals], ended=ended)).withheld
+    return (await transaction.publish([*new, *removals], ended=ended, renewing=True)).withheld
 
 
 def _key_of(record: SnapshotRecord) -> str:

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.core.diagnosis.access import listed
 from capsa.core.diagnosis.findings import Finding, Level
 from capsa.core.quantities import count_of
@@ -257,6 +258,14 @@ def check_holders(distrusted: Sequence[str], *, missed: int) -> list[Finding]:
             )
         )
     return findings
+
+
+def check_gaps(gaps: Sequence[Gap]) -> list[Finding]:
+    """Report the owner's computers whose newest list of files cannot be read."""
+    if not gaps:
+        return []
+    told = incomplete(gaps, "Files may be hidden, and none can be removed")
+    return [Finding("file list", Level.ERROR, told.message, told.hint, {"devices": list(told.devices)})]
 
 
 def check_floods(slowed: Sequence[str]) -> list[Finding]:

@@ -49,9 +49,10 @@ def _run(words: Sequence[str], screen: Screen) -> int:
     read_keys_as_utf8(options)
     code = load(options.command).main(options, screen)
     if isinstance(code, Coroutine):
+        from capsa.faces.cli.gaps import heeding_gaps
         from capsa.faces.cli.running import run  # here, since help needs no event loop
 
-        code = run(code)
+        code = run(heeding_gaps(code, options, screen))
     return code or Exit.DONE
 
 

@@ -41,6 +41,7 @@ async def at_home(options: Namespace, *, keys: bool = False, members: bool = Fal
     ) as context:
         if context.home.root != root:
             _remark("The disk of this home is read-only: only files on it can be read, and nothing can be stored.")
+        options.gaps = context.link.gaps  # for the exit code
         yield context
 
 

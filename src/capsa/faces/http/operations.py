@@ -18,6 +18,7 @@ from starlette.routing import Route
 from starlette.types import Message, Receive
 
 from capsa.api import AsyncClient
+from capsa.core.ids import format_id
 from capsa.errors import UsageError
 from capsa.faces.http.strictness import SAFE_METHODS, check_head, decode_strictly
 
@@ -110,10 +111,14 @@ async def _answer(operation: Operation, client: AsyncClient, request: Request) -
     if changes and not operation.sends_file:
         data = await _read(request)
         body = _understood(lambda: decode_strictly(data or b"{}", operation.takes))
+    mark = client.gaps.mark
     result = await operation.handler(Call(client, request, query, body))
     if request.method == "HEAD" and isinstance(result, StreamingResponse):
         result.body_iterator = _nothing()  # the connection takes no other request until the stream has ended
-    return result if isinstance(result, Response) else as_json(result, operation.status)
+    response = result if isinstance(result, Response) else as_json(result, operation.status)
+    if gaps := client.gaps.since(mark):
+        response.headers["capsa-incomplete"] = ", ".join(format_id(gap.device) for gap in gaps)
+    return response
 
 
 async def _nothing() -> AsyncIterator[bytes]:

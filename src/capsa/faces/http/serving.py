@@ -14,6 +14,7 @@ from starlette.types import ASGIApp
 from capsa.api import AsyncClient
 from capsa.api.keys.unlocking import only_unlocked
 from capsa.api.runtime import SystemEntropy
+from capsa.errors import IncompleteError
 from capsa.faces.http.app import make_app
 from capsa.faces.http.phones import Phones
 from capsa.faces.http.protocol import BoundedProtocol
@@ -39,7 +40,10 @@ async def serve(
 
     Each of the secret `codes` lets a browser in, as the link of `capsa web` does.
     """
-    async with AsyncClient(root, passphrase=only_unlocked) as client, asyncio.TaskGroup() as tasks:
+    async with (
+        AsyncClient(root, passphrase=only_unlocked, on_incomplete=_told_by_header) as client,
+        asyncio.TaskGroup() as tasks,
+    ):
         uploads = Uploads(client, SystemEntropy())
         storing = tasks.create_task(uploads.run())
         site = make_app(root, client, uploads, codes)
@@ -85,3 +89,7 @@ async def answer(
                 one.close()
             closed()
             await server.shutdown([listener])
+
+
+def _told_by_header(error: IncompleteError) -> None:
+    """Let a request go on: its answer names the computers (`capsa.faces.http.operations`)."""

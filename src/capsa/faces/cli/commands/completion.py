@@ -62,7 +62,7 @@ async def _keys(options: Namespace, screen: Screen) -> None:
             given = Namespace(**{**vars(options), "passphrase_file": None, "no_passphrase": True})
             keys = await unlock_of(given)(home, link)
             heads = await ask_heads(link)
-            contents = CurrentContents(link, Owner(keys, home.network, home.node, 0), heads, {})
+            contents = await CurrentContents(link, Owner(keys, home.network, home.node, 0), heads, {}).read()
             names = Siblings(contents.roots.values(), prefix)
             for _ in range(_KEYS_MAX):
                 name = await contents.drive(names.next_name())

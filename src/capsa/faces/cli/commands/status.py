@@ -15,6 +15,7 @@ from capsa.api.keys.unlocking import ask_how_long
 from capsa.api.node_status import NamedNode, NodeCare, NodeStatus, SlowedOwner, ask_care, ask_status, judge_health
 from capsa.api.results import KeptFolder
 from capsa.client.link import HomeLink
+from capsa.core.catalog.gaps import tell_gaps
 from capsa.core.diagnosis.network import describe_copies
 from capsa.core.ids import format_id
 from capsa.core.keeping import describe_slower
@@ -48,6 +49,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         kept, overdue = kept_folders(home.root, now)
         if kept and not told.serving:
             overdue = [f"no node runs, so {count_of(len(kept), 'folder is', 'folders are')} not kept", *overdue]
+        overdue = [*tell_gaps(context.link.gaps.since()), *overdue]  # `ask_health` has looked
     health, reasons = with_overdue(*judge_health(told), overdue)
     screen.document(
         {

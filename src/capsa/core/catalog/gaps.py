@@ -1,0 +1,103 @@
+"""Read around pages of a catalog that cannot be had, and say so.
+
+Entries are only ever added, so any part of any tree of a device is a part of its newest catalog. A reader may therefore
+take the union of all that is left: it may lack versions and removals, but it has nothing that was not written.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, MutableMapping
+from typing import Final
+
+from blake3 import blake3
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.core.catalog.pages import Child, Inner, Page, PageRef, Steps, fetch_root
+from capsa.core.health import join
+from capsa.core.ids import BlockId, NodeId, format_id
+from capsa.errors import IncompleteError
+
+_CONTEXT: Final = b"capsa/1 pruned page"
+_ID_SHOWN: Final = 12
+
+
+class Gap(Struct, frozen=True):
+    """Another device of the owner whose newest catalog cannot be read in full."""
+
+    device: NodeId
+    name: str = ""
+
+    @property
+    def called(self) -> str:
+        """Return what people know the computer by."""
+        return self.name or format_id(self.device)[:_ID_SHOWN]
+
+
+def matters(*, revoked: bool, lost: bool, complete_missing: bool) -> bool:
+    """Whether missing pages of a device make a `Gap`, or are skipped without a word.
+
+    Those of a revoked device are skipped, unless a head that had all its copies lacks pages, too, and they are not
+    known to be `lost`: then its holders are merely off, and an empty listing would be a lie.
+    """
+    return not revoked or (complete_missing and not lost)
+
+
+def describe(gaps: Iterable[Gap]) -> str:
+    """Return a clause that names the computers."""
+    return f"the newest list of files from {join([gap.called for gap in gaps])} cannot be read"
+
+
+def tell_gaps(gaps: Iterable[Gap]) -> list[str]:
+    """Return a reason for `status` for each gap."""
+    return [f"{describe([gap])}: switch it on, or revoke it if it is lost" for gap in gaps]
+
+
+def remedy(gaps: Iterable[Gap]) -> str:
+    """Return what helps."""
+    commands = join([f"'capsa revoke {format_id(gap.device)[:_ID_SHOWN]}'" for gap in gaps])
+    return f"Switch on that computer, or those with its copies. If it is lost, run {commands}."
+
+
+def incomplete(
+    gaps: Iterable[Gap], consequence: str = "The result may be incomplete or out of date"
+) -> IncompleteError:
+    """Return the error that says what follows from these gaps."""
+    gaps = tuple(gaps)
+    error = IncompleteError(f"{consequence}: {describe(gaps)}.", remedy(gaps))
+    error.devices = tuple(format_id(gap.device) for gap in gaps)
+    return error
+
+
+def prune(root: PageRef, missing: Container[BlockId], made: MutableMapping[BlockId, Page]) -> Steps[PageRef | None]:
+    """Return the tree without the `missing` pages: `root` itself if it has none, None if nothing is left.
+
+    Inner pages that lost children are put into `made`, under ids that no block has. No leaf is read but a root.
+    """
+    if root.id in missing:
+        return None
+    page = yield from fetch_root(root)
+    if not isinstance(page, Inner):
+        return root
+    left = yield from _pruned(root, page, missing, made)
+    return None if left is None else left.page
+
+
+def _pruned(
+    ref: PageRef, page: Inner, missing: Container[BlockId], made: MutableMapping[BlockId, Page]
+) -> Steps[Child | None]:
+    children: list[Child] = []
+    for child in page.items:
+        if child.page.id in missing:
+            continue
+        below = (yield from fetch_root(child.page)) if page.height > 1 else None
+        left = (yield from _pruned(child.page, below, missing, made)) if isinstance(below, Inner) else child
+        if left is not None:
+            children.append(left)
+    if not children:
+        return None
+    if tuple(children) != page.items:
+        page = Inner(page.height, tuple(children))
+        ref = replace(ref, id=BlockId(blake3(b"".join([_CONTEXT, *(child.page.id for child in children)])).digest()))
+        made[ref.id] = page
+    return Child(*page.first, ref, page.entries)

@@ -1,0 +1,49 @@
+"""End a command that could not read the newest list of files from one of the owner's computers."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from collections.abc import Coroutine
+from typing import Final
+
+from capsa.errors import IncompleteError, NotFoundError
+from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.output import Screen, sentence
+
+_NOT_READERS: Final = frozenset({"put", "wait", "leave", "revoke", "unpublish"})
+"""Commands whose result does not depend on what is hidden: they remark on it, and keep their exit code."""
+_REPORTERS: Final = frozenset({"status", "doctor", "support-bundle"})
+"""Commands that tell of it in their own way."""
+_OUTWEIGHED: Final = (Exit.DONE, Exit.NOT_FOUND, Exit.FEWER_COPIES)
+
+
+async def heeding_gaps(work: Coroutine[None, None, int | None], options: Namespace, screen: Screen) -> int:
+    """Run a command; raise `IncompleteError` when it is done if it read around a gap (`at_home` keeps the log)."""
+    try:
+        code = await work or Exit.DONE
+    except NotFoundError as error:
+        if (unread := _unread(options)) is None or not _reads(options):
+            raise
+        screen.complain(error)
+        raise unread from None
+    if (unread := _unread(options)) is None or options.command in _REPORTERS:
+        return code
+    if _reads(options) and code in _OUTWEIGHED:
+        raise unread
+    if _reads(options):
+        screen.complain(unread)
+    else:
+        screen.note(sentence(_unread(options, "Some of your files may be hidden") or unread))
+    return code
+
+
+def _reads(options: Namespace) -> bool:
+    return options.command not in _NOT_READERS and (options.command, vars(options).get("action")) != ("bin", "restore")
+
+
+def _unread(options: Namespace, *consequence: str) -> IncompleteError | None:
+    if "gaps" not in options or not (gaps := options.gaps.since()):
+        return None
+    from capsa.core.catalog.gaps import incomplete  # here, since many commands need no catalog
+
+    return incomplete(gaps, *consequence)

@@ -1,0 +1,264 @@
+"""A head whose pages cannot be had hides only what it added, and nothing is decided without it."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from capsa.client.puts.jobs import PutOptions
+from capsa.client.snapshots.desk import SnapshotDesk
+from capsa.client.snapshots.reading import read_snapshots
+from capsa.client.statements import publish
+from capsa.core.catalog.pages import fetch_root
+from capsa.core.statements import revoke
+from capsa.errors import IncompleteError, UnreachableError
+from capsa.testing.world.disk import SimDisk
+from capsa.testing.world.members import SHAPE, Circle
+from capsa.testing.world.sources import START, SeededEntropy
+from capsa.testing.world.world import simulate
+from tests.scenarios.test_devices import recovered, settle_again
+from tests.scenarios.test_removal import claims_at, remove
+
+pytestmark = pytest.mark.full
+
+
+class Notes(dict):
+    def read(self, name):
+        return self.get(name, b"")
+
+    def write(self, name, note):
+        self[name] = note
+
+
+def snapshots_of(desk):
+    return SnapshotDesk(desk.files, Notes(), shape=SHAPE)
+
+
+async def household(world, earlier=None):
+    """Ann's desktop and her laptop have stored a file each at Ben's, who takes nothing more after that."""
+    circle = Circle(world, ["ann", "ben"], bare=["ann"], copies=1)
+    await circle.gather()
+    await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
+    await circle.met()
+    await circle.put("ann", {"thesis": b"thesis" * 500})
+    await circle.put("laptop", earlier or {"early": b"early"})
+    await restart(circle, "ben", capacity=0)
+    return circle
+
+
+async def restart(circle, name, **settings):
+    await circle.host(name).stop()
+    circle.change(name, **settings)
+    circle.start(name)
+    await circle.met()
+
+
+async def seen(circle, name="ann"):
+    """The keys that a home lists, and the computers that it names."""
+
+    async def look(desk):
+        contents = await desk.files.catalog.contents()
+        return {view.key async for view in contents.scan()}, [gap.name for gap in desk.link.gaps.since()]
+
+    return await circle.run(name, look)
+
+
+async def revoke_laptop(circle):
+    subject = circle.members["laptop"].device.node
+    statement = revoke(circle.members["ann"].keys.signing, circle.network, subject=subject, created=int(START))
+    await circle.run("ann", lambda desk: publish(desk.link, [statement]))
+
+
+async def leave_with_note(circle):
+    await circle.put("laptop", {"note": b"note"})
+    await circle.cut_power("laptop")
+
+
+def test_a_laptop_that_is_off_hides_its_last_put_until_it_returns():
+    async def main(world):
+        circle = await household(world)
+        await leave_with_note(circle)
+        assert await seen(circle) == ({"thesis", "early"}, ["laptop"])
+        assert await circle.get_key("ann", "thesis") == b"thesis" * 500
+        assert (await circle.put("ann", {"letter": b"letter"}))["letter"].error is None
+        circle.start("laptop")
+        await circle.met()
+        await asyncio.sleep(10)
+        for name in ("ann", "laptop"):
+            assert await seen(circle, name) == ({"thesis", "early", "note", "letter"}, [])
+
+    simulate(main, 0)
+
+
+def test_the_newest_head_that_can_be_read_is_taken_though_it_is_not_complete():
+    async def main(world):
+        circle = await household(world)
+        await circle.put("laptop", {"draft": b"draft"})
+        await seen(circle)
+        for number in range(3):
+            await circle.put("laptop", {f"note {number}": b"note"})
+        await circle.cut_power("laptop")
+        assert await seen(circle) == ({"thesis", "early", "draft"}, ["laptop"])
+
+    simulate(main, 0)
+
+
+def test_a_missing_leaf_hides_only_what_was_added_to_it():
+    async def main(world):
+        earlier = {f"m{number:03}/" + "/".join(["x" * 200] * 4): b"little" for number in range(150)}
+        circle = await household(world, earlier)
+        await circle.put("laptop", {"a": b"first leaf", "z": b"last leaf"})
+
+        async def root_of(desk):
+            return (await desk.files.catalog.contents()).roots[circle.members["laptop"].device.node]
+
+        async def all_but_first_leaf(desk):
+            contents = await desk.files.catalog.contents()
+            return [root.id, *(child.page.id for child in (await contents.drive(fetch_root(root))).items[1:])]
+
+        async def keep(desk):
+            for block in blocks:
+                await desk.link.fetch(block, keep=True)
+
+        async def page_count(desk):
+            return len(
+                [await desk.link.fetch(ref.id) async for _, ref in (await desk.files.catalog.contents()).pages()]
+            )
+
+        root = await circle.run("laptop", root_of)
+        blocks = await circle.run("laptop", all_but_first_leaf)
+        assert len(blocks) > 2
+        await circle.run("ann", keep)
+        await circle.cut_power("laptop")
+        assert await seen(circle) == ({"thesis", "z", *earlier}, ["laptop"])
+        assert await circle.run("ann", page_count) > len(blocks)  # as `verify` asks for them: all exist
+
+        await revoke_laptop(circle)  # what is left must not be merged as if it were all
+        for number in range(3):
+            await circle.put("ann", {f"letter {number}": b"letter"})
+        contents = await circle.run("ann", lambda desk: desk.files.catalog.contents())
+        assert circle.members["laptop"].device.node in contents.newest
+        assert contents.newest[circle.members["ann"].device.node].entries == 4
+
+    simulate(main, 0)
+
+
+def test_nothing_is_removed_released_or_written_on_a_condition():
+    async def main(world):
+        circle = await household(world)
+        await leave_with_note(circle)
+
+        async def conditional(desk):
+            desk.files.catalog.expect("note", lambda held: held is None)
+            [stored] = await desk.put({"note": b"mine"})
+            return stored.error
+
+        async def versions(desk):
+            return (await (await desk.files.catalog.contents()).look_up("thesis")).versions
+
+        [before] = await circle.run("ann", versions)
+        assert isinstance(await circle.attempt("ann", lambda desk: remove(desk, "thesis")), IncompleteError)
+        assert isinstance(await circle.attempt("ann", conditional), IncompleteError)
+        more = await circle.put("ann", {"thesis": b"thesis" * 500}, PutOptions(copies=2))
+        assert more["thesis"].error is None
+        assert (await circle.run("ann", versions))[1:] == (before,)
+        assert await seen(circle) == ({"thesis", "early"}, ["laptop"])
+        await circle.cut_power("ben")
+        assert before.claim in await claims_at(circle, "ben")
+
+    simulate(main, 0)
+
+
+def test_snapshots_are_made_but_not_forgotten():
+    async def main(world):
+        circle = await household(world)
+        await leave_with_note(circle)
+        made = [await circle.run("ann", lambda desk: snapshots_of(desk).make()) for _ in range(2)]
+        assert isinstance(await circle.attempt("ann", lambda desk: snapshots_of(desk).forget(made)), IncompleteError)
+        await revoke_laptop(circle)
+        await circle.run("ann", lambda desk: snapshots_of(desk).forget(made[:1]))
+
+    simulate(main, 0)
+
+
+def test_a_snapshot_that_only_the_laptop_has_hides_no_others():
+    async def main(world):
+        circle = await household(world)
+        await circle.run("laptop", lambda desk: snapshots_of(desk).make(name="there"))
+        assert (await seen(circle))[1] == []
+        await circle.cut_power("laptop")
+        made = await circle.run("ann", lambda desk: snapshots_of(desk).make(name="here"))
+
+        async def look(desk):
+            found = await read_snapshots(desk.link, await desk.files.catalog.contents())
+            return [one.name for one in found], [gap.name for gap in desk.link.gaps.since()]
+
+        assert await circle.run("ann", look) == (["here"], ["laptop"])
+        assert isinstance(await circle.attempt("ann", lambda desk: snapshots_of(desk).forget([made])), IncompleteError)
+
+    simulate(main, 0)
+
+
+def test_what_a_revoked_laptop_added_is_skipped_without_a_word_and_counts_when_it_is_found():
+    async def main(world):
+        circle = await household(world)
+        await settle_again(circle, "cellar", of="ann", via="ben", capacity=0)
+        await circle.met()
+        await circle.put("laptop", {"note": b"note"})
+        await seen(circle, "cellar")
+        await circle.cut_power("cellar")
+        await circle.cut_power("laptop")
+        await revoke_laptop(circle)
+        assert await seen(circle) == ({"thesis", "early"}, [])
+        assert (await circle.run("ann", lambda desk: remove(desk, "thesis"))).error is None
+        circle.start("cellar")
+        await circle.met("ann", "ben", "cellar")
+        assert await seen(circle) == ({"early", "note"}, [])
+
+    simulate(main, 0)
+
+
+def test_a_revoked_laptop_is_named_while_the_holders_of_its_complete_list_are_off():
+    async def main(world):
+        circle = await household(world)
+        await leave_with_note(circle)
+        await revoke_laptop(circle)
+        await circle.cut_power("ben")
+        keys, named = await seen(circle)
+        assert (keys, len(named)) == ({"thesis"}, 1)
+
+    simulate(main, 0)
+
+
+def test_a_home_never_falls_back_on_its_own_chain():
+    async def main(world):
+        circle = await household(world)
+        await leave_with_note(circle)
+        await circle.cut_power("ann")
+        circle.host("laptop").disk = SimDisk(SeededEntropy(0, "new disk"))
+        circle.start("laptop")
+        await circle.met("laptop", "ben")
+        await asyncio.sleep(10)
+        for work in (lambda desk: desk.get_key("early"), lambda desk: desk.put({"more": b"more"})):
+            outcome = await circle.attempt("laptop", work)
+            error = outcome[0].error if isinstance(outcome, list) else outcome
+            assert isinstance(error, UnreachableError)
+            assert not isinstance(error, IncompleteError)
+
+    simulate(main, 0)
+
+
+def test_a_recovered_home_reads_the_newest_head_as_soon_as_it_can():
+    async def main(world):
+        circle = await household(world)
+        await leave_with_note(circle)
+        await settle_again(circle, "anew", of="ann", via="ben", capacity=0)
+        found = await recovered(circle, "anew")
+        assert (found.keys, found.fallen_back) == (2, (circle.members["laptop"].device.node,))
+        assert await seen(circle, "anew") == ({"thesis", "early"}, ["laptop"])
+        circle.start("laptop")
+        await circle.met()
+        assert await seen(circle, "anew") == ({"thesis", "early", "note"}, [])
+
+    simulate(main, 0)
