@@ -82,7 +82,7 @@ class Diary:
                 else Entry("The disk has space again: this node stores new files.")
             )
         if seen.failure and not (before and before.failure):
-            entries.append(Entry(f"The disk failed, and nothing new is stored: {seen.failure}", urgent=True))
+            entries.append(Entry(f"Nothing new is stored: {seen.failure}", urgent=True))
         if before is not None and seen.scrub_finished not in {0, before.scrub_finished} and seen.scrub_size:
             entries.append(_scrubbed(seen))
         return entries + self._copied(seen.copied, now)

@@ -32,6 +32,8 @@ class Care:
     ) -> None:
         state, guests, fetcher = storage.state, storage.guests, copying.fetcher
         self.active_puts = ActivePuts(state, workers)
+        self._lost_files = storage.segments.lost_files
+        self._peers = peers
         store = storage.store
         self.collector = Collector(
             config,
@@ -82,3 +84,13 @@ class Care:
             group.create_task(self.scrubber.run())
             group.create_task(self._mender.run())
             group.create_task(self._refiller.run())
+            group.create_task(self._tell_of_losses())
+
+    async def _tell_of_losses(self) -> None:
+        """End all sessions when files of the store are lost: with the next one, a home asks for proof of its copies."""
+        while True:
+            await self._lost_files.wait()
+            self._lost_files.clear()
+            self._mender.wake()
+            members = self._peers.members
+            self._peers.links.renew({owner for node in members.others() if (owner := members.roster.owner_of(node))})

@@ -14,6 +14,7 @@ from typing import Concatenate, ParamSpec, Protocol, TypeVar
 import apsw
 
 from capsa.errors import DiskError, NoSpaceError
+from capsa.stores.pins import Pins
 from capsa.stores.reserve import Reserve
 
 P = ParamSpec("P")
@@ -23,7 +24,9 @@ R = TypeVar("R")
 class Database:
     """A connection, and the transactions over it."""
 
-    def __init__(self, connection: apsw.Connection) -> None:
+    def __init__(self, connection: apsw.Connection, pins: Pins | None = None) -> None:
+        """With the `pins` of its files, nothing is committed that a restart would not find."""
+        self._pins = pins
         self._connection = connection
         self._reserve: Reserve | None = None
         self._writing = False
@@ -94,6 +97,8 @@ class Database:
             with _telling():
                 self._connection.execute("BEGIN IMMEDIATE")
                 outcome = work()
+                if self._pins is not None:
+                    self._pins.check()
                 self._connection.execute("COMMIT")
             return outcome
         finally:

@@ -42,6 +42,7 @@ class Putting:
     ) -> None:
         self._config = config
         self._store = storage.store
+        self._pins = storage.segments.pins
         self._state = storage.state
         self._claims = storage.state.claims
         self._attendance = peers.attendance
@@ -156,7 +157,7 @@ class Putting:
         told, offline = await self._workers.run(Lane.DISK, self._state.copies.statuses, claims, statuses)
         found = [one or CopyStatus(0, 0) for one in told]
         emptied = await self._workers.run(Lane.DISK, self._state.value, UNDER_WAY) == EMPTIED
-        lost = emptied or self._config.node in without  # the home's own copies
+        lost = emptied or self._pins.failure is not None or self._config.node in without  # the home's own copies
         offloaded = await self._workers.run(Lane.DISK, self._state.offloaded.whole, claims)
         own = [lost and claim not in offloaded for claim in claims]
         return c.CopiesReply(

@@ -24,8 +24,10 @@ from capsa.node.claims.offloaded import OffloadedClaims
 from capsa.node.database import Database, durably
 from capsa.node.presence import PRESENCE, Presence
 from capsa.stores.disk import Disk
+from capsa.stores.pins import Pins
 from capsa.stores.reserve import Reserve
 
+STATE_NAME = "state.db"
 VERSION = 4
 _OPENING_SPACE = 256 * 1024
 _NAMES_TOGETHER = 256
@@ -48,8 +50,8 @@ _NO_VALUES: Mapping[str, bytes] = MappingProxyType({})
 class State:
     """The one writer of `state.db`; raises `HomeError` if a newer capsa wrote it."""
 
-    def __init__(self, connection: apsw.Connection) -> None:
-        self.database = Database(connection)
+    def __init__(self, connection: apsw.Connection, pins: Pins | None = None) -> None:
+        self.database = Database(connection, pins)
         self.copies = Copies(self.database)
         self.claims = Claims(self.database, self.copies)
         self.offloaded = OffloadedClaims(self.database, self.copies)
@@ -75,14 +77,17 @@ class State:
             "Restore it from a backup of this home, or make a new home with 'capsa recover'.",
         )
         is_used = bool(disk.names("store"))
-        if is_used and "state.db" not in disk.names(""):
+        if is_used and STATE_NAME not in disk.names(""):
             raise lost
         try:
-            connection = disk.database("state.db", durable=True)
+            connection = disk.database(STATE_NAME, durable=True)
             if is_used and not connection.pragma("user_version"):
                 connection.close()
                 raise lost
-            return cls(connection)
+            pins = Pins(disk)
+            state = cls(connection, pins)
+            pins.pin_database(STATE_NAME)
+            return state
         except (apsw.NotADBError, apsw.CorruptError):
             raise HomeError("This home is damaged: state.db cannot be read.", "Restore it from a backup.") from None
         except (apsw.FullError, apsw.IOError) as error:

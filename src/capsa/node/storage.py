@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager, suppress
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.node.emptied import note_loss
 from capsa.node.settings import NodeConfig
-from capsa.node.state import State
+from capsa.node.state import STATE_NAME, State
 from capsa.runtime import Clock, Entropy, Lane, Workers
 from capsa.stores.disk import Disk
 from capsa.stores.segments import SegmentStore
@@ -55,7 +55,13 @@ class Storage:
             preallocation=config.preallocation,
             care_rate=config.care_rate,
         )
-        state = await workers.run(Lane.DISK, segments.reserve.retrying, State.open, disk)
+
+        def open_state() -> State:
+            state = segments.reserve.retrying(State.open, disk)
+            segments.pins.pin_database(STATE_NAME)  # a home without it does not start, whatever its store holds
+            return state
+
+        state = await workers.run(Lane.DISK, open_state)
         state.count_on(segments.reserve)
         storage = cls(config, state=state, segments=segments, disk=disk, workers=workers)
         try:

@@ -30,6 +30,7 @@ from capsa.core.segments import NO_CLAIM, RecordHeader, RecordKind, record_size
 from capsa.errors import IntegrityError, NoSpaceError
 from capsa.stores.commit import id_lists
 from capsa.stores.disk import Disk
+from capsa.stores.guard import FileGuard
 from capsa.stores.index import Index, SegmentState, value_of
 from capsa.stores.log import SegmentLog, segment_name
 from capsa.stores.queries import Place, Queries
@@ -59,7 +60,10 @@ class IntactRecord:
 class Carrier:
     """Moves records to the end of the log, and removes what is left of their segments."""
 
-    def __init__(self, disk: Disk, folder: str, log: SegmentLog, index: Index, reserve: Reserve) -> None:
+    def __init__(
+        self, disk: Disk, folder: str, log: SegmentLog, index: Index, reserve: Reserve, guard: FileGuard
+    ) -> None:
+        self._guard = guard
         self._disk = disk
         self._folder = folder
         self._log = log
@@ -167,8 +171,9 @@ class Carrier:
 
     @contextmanager
     def _failing(self) -> Iterator[None]:
-        """Say what a failure means, as `Committer.commit` does."""
+        """Say what a failure means, as `Committer.commit` does. In a store that was replaced, nothing is touched."""
         try:
+            self._guard.check({})
             yield
         except apsw.FullError as error:
             raise NoSpaceError("The disk is full.", "Free some space on it.") from error

@@ -15,8 +15,10 @@ from capsa.core.packing import batched
 from capsa.core.segments import NO_CLAIM, PAYLOAD_SIZE_MAX, RecordHeader, RecordKind
 from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.runtime import Clock
+from capsa.stores.guard import FileGuard
 from capsa.stores.index import Index, Value
 from capsa.stores.log import SegmentLog
+from capsa.stores.queries import Place
 from capsa.stores.reserve import Reserve
 from capsa.stores.tables.schema import ERRORS
 
@@ -117,7 +119,8 @@ def id_lists(blocks: Sequence[BlockId]) -> Iterator[tuple[bytes, bytes, tuple[Bl
 class Committer:
     """Turns batches of requests into durable records and index rows."""
 
-    def __init__(self, log: SegmentLog, index: Index, clock: Clock, reserve: Reserve) -> None:
+    def __init__(self, log: SegmentLog, index: Index, clock: Clock, reserve: Reserve, guard: FileGuard) -> None:
+        self._guard = guard
         self._log = log
         self._index = index
         self._clock = clock
@@ -159,6 +162,7 @@ class Committer:
             return [self._log.fail(error)] * len(requests)
 
     def _commit(self, requests: Sequence[Request]) -> list[CapsaError | None]:
+        self._guard.check(self._relied_on(requests))
         batch = _Batch(int(self._clock.now()))
         outcomes: list[CapsaError | None] = []
         for request in requests:
@@ -170,7 +174,26 @@ class Committer:
                 outcomes.append(None)
         if batch.records:
             self._write(batch)
+            self._guard.check_pins()
         return outcomes
+
+    def _relied_on(self, requests: Sequence[Request]) -> dict[int, int]:
+        """Return the extents of what requests name, and need not write since the index has it."""
+        blocks: list[BlockId] = []
+        places: list[Place | None] = []
+        for request in requests:
+            match request:
+                case PutBlocks():
+                    blocks += (block for block, _ in request.blocks)
+                case KeepSigned(ClaimPart() as part):
+                    blocks += (block for item in part.items for block in item.ids)
+                    places.append(self._index.part_place(part.digest))
+                case KeepSigned(ReleaseNote() as note):
+                    places.append(self._index.note_place(note.digest))
+        extents = self._index.extents(blocks)
+        for place in filter(None, places):
+            extents[place.segment] = max(extents.get(place.segment, 0), place.offset + place.length)
+        return extents
 
     def _plan(self, request: Request, batch: _Batch) -> None:
         match request:

@@ -11,13 +11,14 @@ import os
 import shutil
 import sys
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Final, Protocol
 
 import apsw
+from msgspec import Struct
 
 from capsa.core.ids import Buffer
 from capsa.errors import DiskError
@@ -96,8 +97,19 @@ class DiskFile(ReadableFile, Protocol):
         ...
 
 
+class FileStatus(Struct, frozen=True):
+    """What a name leads to: an `identity` that no other file has while this one is open, and its size in bytes."""
+
+    identity: Hashable
+    size: int | None
+
+
 class Disk(Protocol):
-    """A folder on a disk."""
+    """A folder on a disk.
+
+    It may also have `status(name)`, as `SystemDisk` does. Without that, a store notices that one of its files was
+    deleted, but not that it was replaced.
+    """
 
     def open(self, name: str, *, create: bool = False) -> DiskFile:
         """Open a file for reading and writing. `FileNotFoundError`, or with `create` `FileExistsError`.
@@ -137,6 +149,15 @@ class Disk(Protocol):
         a part of one. `DiskError` where databases cannot be used at all.
         """
         ...
+
+
+def file_status(disk: Disk, name: str) -> FileStatus | None:
+    """Return what a name leads to, without opening it; None if there is no such file or folder."""
+    if (status := getattr(disk, "status", None)) is not None and isinstance(found := status(name), FileStatus):
+        return found
+    # Also where `status` knows no such file: a subclass may keep files elsewhere, without having that method follow.
+    folder, _, last = name.rpartition("/")
+    return FileStatus(None, None) if last in disk.names(folder) else None
 
 
 class SystemFile:
@@ -221,6 +242,14 @@ class SystemDisk:
     def names(self, folder: str) -> list[str]:
         path = self._root / folder
         return sorted(entry.name for entry in path.iterdir()) if path.is_dir() else []
+
+    def status(self, name: str) -> FileStatus | None:
+        """Return what a name leads to, through links; None if there is no such file or folder."""
+        try:
+            found = (self._root / name).stat()
+        except (FileNotFoundError, NotADirectoryError):
+            return None
+        return FileStatus((found.st_dev, found.st_ino), found.st_size)
 
     def make_folder(self, name: str) -> None:
         make_folder(self._root / name)

@@ -3,7 +3,7 @@
 A batch is appended in three steps: `append` writes and syncs it, the caller commits the index, and `commit` moves
 the frontiers; `undo` instead takes the files back to where the last commit left them. A file whose sync failed is
 never written again, because what the kernel then holds may differ from what the disk does: it is sealed, and
-the batch goes to a new segment.
+the batch goes to a new segment. So it does if the file, once synced, no longer bears its name.
 
 The segment that is written is longer than its records: room for the next ones was taken before they are there
 (`capsa.stores.preallocation`), and is given back when the segment is sealed or the log closed.
@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import errno
 import re
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -33,7 +33,7 @@ from capsa.core.segments import (
 )
 from capsa.errors import DiskError, NoSpaceError, OverstrainedError
 from capsa.runtime import Entropy
-from capsa.stores.disk import OVERSTRAINED_HINT, Disk, DiskFile
+from capsa.stores.disk import OVERSTRAINED_HINT, Disk, DiskFile, file_status
 from capsa.stores.index import SegmentState
 from capsa.stores.preallocation import FULL_ERRORS, PREALLOCATION, Preallocation
 from capsa.stores.queries import Place
@@ -75,6 +75,8 @@ class OpenSegment(Struct, eq=False):
     """Up to here the machine's memory no longer caches it."""
     fresh: bool = False
     """The index does not know it yet."""
+    identity: Hashable = None
+    """That of its file (`FileStatus`)."""
 
     def state(self, frontier: int) -> SegmentState:
         """What the index is to know about it."""
@@ -122,7 +124,28 @@ class SegmentLog:
     def resume(self, next_number: int, current: OpenSegment | None) -> None:
         """Go on after recovery: append to `current`, and number new segments from `next_number`."""
         self._next_number = next_number
+        if current is not None:
+            self._identify(current)
         self._current = current
+
+    def lost(self) -> dict[int, int]:
+        """Return by its number the bytes left of the segment that is written to, if a restart would miss some.
+
+        From any thread, though a batch that is being undone may look like a loss.
+        """
+        current = self._current
+        if current is None or current.fresh:
+            return {}
+        frontier = current.frontier
+        left = self._left_of(current, frontier)
+        return {current.header.number: left} if left < frontier else {}
+
+    def give_up(self, number: int) -> None:
+        """Write no more to a segment, and tell the index no more of it."""
+        self._abandoned = [state for state in self._abandoned if state.number != number]
+        if (current := self._current) is not None and current.header.number == number:
+            self._current = None
+            current.file.close()
 
     def append(self, records: Sequence[tuple[RecordHeader, Buffer]]) -> tuple[list[Place], list[SegmentState]]:
         """Append and sync records; where their payloads lie, and the new states of segments.
@@ -240,6 +263,8 @@ class SegmentLog:
             segment.length = end
         if buffers or surplus:
             segment.file.sync()
+            if self._left_of(segment, end) < end:
+                raise OSError(errno.ESTALE, "a segment is no longer in its folder")
         segment.end = end
         segment.sealed = segment.sealed or seal
         if (stop := end - CACHED_TAIL_SIZE) > segment.forgotten:
@@ -258,8 +283,20 @@ class SegmentLog:
         file.write(0, [encode_segment_header(header)])
         segment.length = max(segment.length, SEGMENT_HEADER_SIZE)
         file.sync()
+        self._identify(segment)  # once it has content: on FAT, an empty file may have another identity
         self._disk.sync_folder(self._folder)
         return segment
+
+    def _identify(self, segment: OpenSegment) -> None:
+        status = file_status(self._disk, segment_name(self._folder, segment.header.number))
+        segment.identity = status and status.identity
+
+    def _left_of(self, segment: OpenSegment, size: int) -> int:
+        """Return how many of a segment's first `size` bytes lie under its name."""
+        status = file_status(self._disk, segment_name(self._folder, segment.header.number))
+        if status is None or status.identity != segment.identity:
+            return 0
+        return size if status.size is None else min(size, status.size)
 
     def _undo_shortage(self, error: OSError) -> None:
         """Where something has run out, which is no fault of the disk: undo, and say so."""

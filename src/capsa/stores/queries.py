@@ -135,6 +135,14 @@ class Queries:
             rows = self._db.execute(sql, (apsw.carray(array("q", sorted(numbers.values()))),))
             return {identifier: Place(*place) for identifier, *place in rows}
 
+    def extents(self, blocks: Collection[BlockId]) -> dict[int, int]:
+        """The segments in which any of `blocks` lie, each with the offset at which the last of them ends."""
+        with self._snapshot():
+            numbers = array("q", sorted(self._ids.find(blocks).values()))
+            sql = """SELECT segment, max(offset + length) FROM carray(?) AS asked
+                CROSS JOIN blocks ON blocks.number = asked.value WHERE segment <> 0 GROUP BY segment"""
+            return dict(self._db.execute(sql, (apsw.carray(numbers),))) if numbers else {}
+
     def lying(self, segment: int, behind: int, limit: int) -> list[tuple[int, int, int]]:
         """Up to `limit` blocks that lie in a segment and whose number is above `behind` (0: all), by number: that
         number, the offset of the payload, and its length in bytes."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import errno
 from collections import OrderedDict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -16,7 +16,7 @@ from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId, format_block_id
 from capsa.core.segments import PAYLOAD_SIZE_MAX
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, OverstrainedError
 from capsa.stores.base import first_of
-from capsa.stores.disk import OVERSTRAINED, Disk, DiskFile, hint_of
+from capsa.stores.disk import OVERSTRAINED, Disk, DiskFile, file_status, hint_of
 from capsa.stores.log import segment_name
 from capsa.stores.queries import Place, Queries
 
@@ -37,6 +37,7 @@ class Reader:
         self._disk = disk
         self._folder = folder
         self._files: OrderedDict[int, DiskFile] = OrderedDict()
+        self._identities: dict[int, Hashable] = {}
 
     def close(self) -> None:
         """Let go of the connection and the files."""
@@ -103,10 +104,11 @@ class Reader:
     def file(self, segment: int) -> DiskFile:
         """A segment's file, which stays open until others crowd it out; `OSError`."""
         if segment not in self._files:
+            identity = self._identity(segment)
             self._files[segment] = self._open(segment_name(self._folder, segment))
+            self._identities[segment] = identity
             if len(self._files) > FILES_MAX:
-                _, oldest = self._files.popitem(last=False)
-                oldest.close()
+                self.let_go(next(iter(self._files)))
         self._files.move_to_end(segment)
         return self._files[segment]
 
@@ -123,7 +125,18 @@ class Reader:
     def let_go(self, segment: int) -> None:
         """Close a segment's file: the space of a removed file is free only when no process has it open."""
         if (file := self._files.pop(segment, None)) is not None:
+            del self._identities[segment]
             file.close()
+
+    def let_go_of_replaced(self, segments: Iterable[int]) -> None:
+        """Close those of these segments whose names lead to other files, so that those are read."""
+        for segment in segments:
+            if segment in self._files and self._identity(segment) != self._identities[segment]:
+                self.let_go(segment)
+
+    def _identity(self, segment: int) -> Hashable:
+        status = file_status(self._disk, segment_name(self._folder, segment))
+        return status and status.identity
 
     def _place_of(self, block: BlockId) -> Place:
         place = self.index.place(block)

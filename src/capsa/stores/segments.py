@@ -26,8 +26,10 @@ from capsa.stores.carrying import Carrier
 from capsa.stores.commit import AbandonBlocks, Committer, DropBlocks, KeepSigned, PutBlocks, Request, still_claimed
 from capsa.stores.compaction import CARE_RATE, Compaction
 from capsa.stores.disk import Disk
+from capsa.stores.guard import FileGuard
 from capsa.stores.index import Index
 from capsa.stores.log import SEGMENT_SIZE, SegmentLog
+from capsa.stores.pins import MisplacedError, Pins
 from capsa.stores.preallocation import PREALLOCATION
 from capsa.stores.reader import INDEX_NAME, Reader
 from capsa.stores.recovering.recovery import closed, index_failed, is_full, not_opened, open_store, reading
@@ -72,6 +74,12 @@ class SegmentStore:
         self._segment_size = segment_size
         self._log = SegmentLog(disk, self._segments, entropy, segment_size, preallocation)
         self.reserve = Reserve(disk, f"{folder}/reserve", min(RESERVE_SIZE, segment_size))
+        self.pins = Pins(disk)
+        """The files without which this store confirms nothing. Its owner may add some."""
+        self.lost_files = asyncio.Event()
+        """Set when files turn out to be lost; whoever waits for it clears it."""
+        self._misplaced = False
+        self._guard: FileGuard | None = None
         self._queue: deque[Waiting] = deque()
         self._arrived = asyncio.Event()
         self._index: Index | None = None
@@ -84,7 +92,7 @@ class SegmentStore:
     @property
     def failure(self) -> DiskError | None:
         """Why the store is read-only; None while it is not."""
-        return self._log.failure
+        return self.pins.failure or self._log.failure
 
     @property
     def spare(self) -> int:
@@ -102,8 +110,10 @@ class SegmentStore:
                 self._disk.sync_folder(folder)
             self._index = self._recovered(index_name)
             self.reserve.make()
-            self._committer = Committer(self._log, self._index, self._clock, self.reserve)
-            carrier = Carrier(self._disk, self._segments, self._log, self._index, self.reserve)
+            self.pins.pin_database(index_name)
+            self._guard = guard = FileGuard(self._disk, self._segments, self._log, self._index, self.pins)
+            self._committer = Committer(self._log, self._index, self._clock, self.reserve, guard)
+            carrier = Carrier(self._disk, self._segments, self._log, self._index, self.reserve, guard)
             for lane in (Lane.READ, Lane.CARE):
                 connection = self._disk.database(index_name, durable=False)
                 self._readers[lane] = Reader(self._disk, self._segments, connection)
@@ -149,7 +159,7 @@ class SegmentStore:
         self._log.close()
         if self._index is not None:
             self._index.close()
-            self._index = self._committer = None
+            self._index = self._committer = self._guard = None
 
     async def _commit_batch(self) -> None:
         """Commit what waits, up to a batch's size. A cancellation waits until the callers can be told."""
@@ -169,6 +179,7 @@ class SegmentStore:
                 outcomes = job.result()
             for waiting, outcome in zip(batch, outcomes, strict=True):
                 waiting.finish(outcome)
+            self._tell_losses()
         if error is not None:
             raise error
 
@@ -307,8 +318,44 @@ class SegmentStore:
             except ERRORS as error:
                 raise index_failed(error) from error
 
+        self.pins.check()
         self.reserve.ease()
         self.reserve.retrying(attempt)
+
+    async def _confirmed(self, find: Callable[[], list[BlockId]]) -> list[BlockId]:
+        """Return those of the blocks that a query finds which a restart would find, too."""
+
+        def look() -> tuple[list[BlockId], dict[int, int]]:
+            blocks = find()
+            extents = self._reading.index.extents(blocks)
+            self._reading.let_go_of_replaced(extents)
+            return blocks, extents
+
+        return await self._checked(look) or []
+
+    async def _checked(self, look: Callable[[], tuple[R, dict[int, int]]]) -> R | None:
+        """Return what `look` finds, once the extents that it names are on the disk; None if the store is misplaced."""
+
+        def suspecting() -> tuple[R, dict[int, int] | None]:
+            self.pins.check()
+            found, extents = look()
+            return found, extents if self._guarding.lost(extents) else None
+
+        try:
+            found, suspected = await self._read(suspecting)
+            if suspected is not None:
+                await self._workers.run(Lane.DISK, self._take_out, partial(self._guarding.check, suspected))
+                found, _ = await self._read(look)
+        except MisplacedError:
+            return None
+        finally:
+            self._tell_losses()
+        return found
+
+    def _tell_losses(self) -> None:
+        was_misplaced, self._misplaced = self._misplaced, self.pins.failure is not None
+        if self._misplaced > was_misplaced or (self._guard is not None and self._guard.taken_out):
+            self.lost_files.set()
 
     async def get(self, block: BlockId) -> Buffer:
         return await self._read(self._reading.block, block)
@@ -325,11 +372,11 @@ class SegmentStore:
         return await self._read(self._reading.index.missing, blocks)
 
     async def claimed(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        return await self._read(self._reading.index.claimed, blocks)
+        return await self._confirmed(partial(self._reading.index.claimed, blocks))
 
     async def retained(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         """Those of `blocks` that are here and that a claim retains now, released or not."""
-        return await self._read(self._reading.index.keeping.retained, blocks, self._clock.now())
+        return await self._confirmed(partial(self._reading.index.keeping.retained, blocks, self._clock.now()))
 
     async def parts(self, owner: OwnerId | None = None) -> list[bytes]:
         return await self._read(self._reading.index.parts, owner)
@@ -381,7 +428,14 @@ class SegmentStore:
         return await self._read(self._reading.index.size_of, owner)
 
     async def damaged(self) -> list[BlockId]:
-        return await self._read(self._reading.index.damaged, self._clock.now())
+        """As `BlockStore.damaged`. It looks for lost files first: a node asks this every minute."""
+        index, guard, now = self._reading.index, self._guarding, self._clock.now()
+        damaged = await self._checked(lambda: (index.damaged(now), guard.unlisted(index)))
+        while guard.taken_out:
+            number = guard.taken_out.popleft()
+            for lane, reader in tuple(self._readers.items()):
+                await self._workers.run(lane, reader.let_go, number)
+        return damaged or []
 
     async def _read(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         with reading():
@@ -392,6 +446,12 @@ class SegmentStore:
         if Lane.READ not in self._readers:
             raise closed()
         return self._readers[Lane.READ]
+
+    @property
+    def _guarding(self) -> FileGuard:
+        if self._guard is None:
+            raise closed()
+        return self._guard
 
     @property
     def _writing_index(self) -> Index:

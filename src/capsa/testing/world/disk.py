@@ -18,7 +18,7 @@ from __future__ import annotations
 import errno
 import os
 import random
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
 from functools import partial
 from itertools import accumulate
@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Final
 
 from capsa.core.ids import Buffer
 from capsa.runtime import Entropy
+from capsa.stores.disk import FileStatus
 from capsa.testing.world.changes import SECTOR_SIZE, Change, Entries, Files, Pending, Resize, Write
 from capsa.testing.world.crashes import by_chance, state_by_chance
 from capsa.testing.world.faults import Faults, Operation
@@ -156,6 +157,31 @@ class SimDisk:
         if offset < len(self.platter.synced.content(file)):
             self.platter.synced.content(file).mutable()[offset] ^= mask
 
+    def replace(self, name: str, contents: Mapping[str, bytes] | None = None) -> None:
+        """Delete a file or a folder ("": all) for good, as another program would; open files can still be used.
+
+        Those of `contents`, as `contents()` returned them earlier, that lay there come in its place, as new files.
+        """
+
+        def is_there(other: str) -> bool:
+            return not name or other == name or other.startswith(f"{name}/")
+
+        folders: dict[str, None] = {}
+        for old in [other for other in self._seen.names if is_there(other)]:
+            folders[folder := old.removesuffix("/").rpartition("/")[0]] = None
+            self.checkpointed(old)
+            self._enter(folder, ((old, None),))
+        for new, content in (contents or {}).items():
+            if is_there(new):
+                folders[folder := new.rpartition("/")[0]] = None
+                if folder:
+                    self.make_folder(folder)
+                file = self.open(new, create=True)
+                file.write(0, [content])
+                file.sync()
+        for folder in folders:
+            self.sync_folder(folder)
+
     def content(self, name: str) -> bytes:
         """Return a file's bytes, as readers see them."""
         file = self._seen.names[name]
@@ -253,6 +279,14 @@ class SimDisk:
         self.check_power()
         names = [name.rpartition("/") for name in self._seen.names]
         return sorted(name for of, _, name in names if of == folder and name)
+
+    def status(self, name: str) -> FileStatus | None:
+        """Return what a name leads to; None if there is no such file or folder."""
+        self.check_power()
+        if (folder := self._seen.names.get(f"{name}/")) is not None:
+            return FileStatus(folder, 0)
+        file = self._seen.names.get(name)
+        return None if file is None else FileStatus(file, self.size_of(file))
 
     def make_folder(self, name: str) -> None:
         """Make a folder and those above it, each an entry of the one above; files need none here to lie in."""

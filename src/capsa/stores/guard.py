@@ -1,0 +1,90 @@
+"""Make sure, before the store confirms anything, that its files are where a restart will look for them.
+
+Without its index or its folder, a store confirms and changes nothing until they are back or it is opened anew. A single
+segment that is gone or cut short is taken out as an opening would: its blocks are damaged, and the store goes on.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from collections.abc import Mapping
+
+import apsw
+
+from capsa.core.segments import SEGMENT_HEADER_SIZE
+from capsa.errors import NoSpaceError, OverstrainedError
+from capsa.stores.disk import Disk, file_status
+from capsa.stores.index import Index, SegmentState
+from capsa.stores.log import SegmentLog, segment_name, segment_numbers
+from capsa.stores.pins import MISPLACED, Pins
+from capsa.stores.queries import Queries
+
+_log = logging.getLogger(__name__)
+
+
+class FileGuard:
+    """Compares an open store's files with those that bear their names."""
+
+    def __init__(self, disk: Disk, folder: str, log: SegmentLog, index: Index, pins: Pins) -> None:
+        self._disk = disk
+        self._folder = folder
+        self._log = log
+        self._index = index
+        self._pins = pins
+        self._folder_status = file_status(disk, folder)
+        self.taken_out: deque[int] = deque()
+        """Segments that were found lost, until the store has closed their files."""
+
+    def check_pins(self) -> None:
+        """Raise `DiskError` unless the index, and what else is pinned, is in its place. From any lane."""
+        self._pins.check()
+
+    def unlisted(self, index: Queries) -> dict[int, int]:
+        """Return the sizes of the segments that an index knows and the folder does not list. From any lane."""
+        loads = index.loads()
+        listed = set(segment_numbers(self._disk, self._folder))
+        return {load.number: load.size for load in loads if load.number not in listed}
+
+    def lost(self, needed: Mapping[int, int]) -> dict[int, int]:
+        """Return the bytes that are left of each segment that is shorter than `needed`, or written to in vain.
+
+        From any lane; but only on the disk lane is that sure, since compaction removes files. Raises as `Pins.check`.
+        """
+        self._pins.check()
+        try:
+            left = {number: self._size_of(number, size) for number, size in needed.items()}
+            lost = {number: size for number, size in left.items() if size < needed[number]}
+            return lost | self._log.lost()
+        except OSError as error:
+            raise OverstrainedError(f"The store's files cannot be found ({error}).", "Check the disk.") from error
+
+    def _size_of(self, number: int, assumed: int) -> int:
+        status = file_status(self._disk, segment_name(self._folder, number))
+        if status is None:
+            return 0
+        return assumed if status.size is None else status.size
+
+    def check(self, needed: Mapping[int, int]) -> None:
+        """Take out what is `lost`. On the disk lane, between batches; `DiskError` if nothing may be confirmed."""
+        lost = self.lost(needed)
+        if not lost:
+            return
+        if self._folder_status is not None:  # only now: a folder is not kept open, so its identity may change
+            self._pins.pin(self._folder, self._folder_status.identity)
+            self._pins.check()
+        for state in self._index.segments():
+            if state.number in lost and lost[state.number] < state.frontier:
+                self._take_out(state, lost[state.number])
+
+    def _take_out(self, state: SegmentState, left: int) -> None:
+        left = left if left > SEGMENT_HEADER_SIZE else 0
+        try:
+            self._index.cut(state.number, left)
+            self._log.give_up(state.number)
+            if left:
+                self._index.commit([], [SegmentState(state.number, state.secret, left, sealed=True)])
+        except apsw.FullError as error:
+            raise NoSpaceError("The disk is full.", "Free some space on it.") from error
+        self.taken_out.append(state.number)
+        _log.warning("%s %s: its blocks count as damaged", segment_name(self._folder, state.number), MISPLACED)
