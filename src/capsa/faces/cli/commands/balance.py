@@ -13,8 +13,8 @@ from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Counts the copies of this computer's files on nodes of other owners. Their size is an estimate, from the number "
-    "of blocks: close for many files, rough for a few.\n\n"
+    "Counts the copies of this computer's files on nodes of other owners. Equal content counts once. Removed files "
+    "do not count, though others keep them in their bins. For very many files the size is an estimate.\n\n"
     "An owner who has reached the limit ('owner_limit' in capsa.toml) gets no more space here. What is stored stays."
 )
 EXAMPLES: Final = (
