@@ -6,12 +6,12 @@ Facts go in (who proved to hold which block, who should, who can be reached), a 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Mapping, Sequence
+from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 
 from msgspec import Struct
 
 from capsa.core.claims import ClaimPart
-from capsa.core.ids import ClaimId, NodeId
+from capsa.core.ids import BlockId, ClaimId, NodeId
 
 
 class Push(Struct, frozen=True):
@@ -60,13 +60,19 @@ def missing_size(
     """Return the bytes to send until the blocks of these claims have their copies, or one on each of the `takers`.
 
     `holders` has, for each node that counts, the blocks that it holds, as set bits by index. Of `offloaded` claims, one
-    more node gets a copy.
+    more node gets a copy. Equal blocks are sent once.
     """
-    return sum(
-        size * max(0, min(item.copies + (item.claim in offloaded), takers) - sum(bits >> index & 1 for bits in holders))
-        for index, (_, size, item) in enumerate(part.blocks)
-        if item.claim in claims
-    )
+    missing: dict[BlockId, int] = {}
+    for index, (block, size, item) in enumerate(part.blocks):
+        if item.claim in claims:
+            copies = min(item.copies + (item.claim in offloaded), takers) - sum(bits >> index & 1 for bits in holders)
+            missing[block] = max(missing.get(block, 0), size * copies)
+    return sum(missing.values())
+
+
+def distinct_size(part: ClaimPart, indexes: Iterable[int]) -> int:
+    """Return the bytes of the blocks at these indexes; equal blocks count once."""
+    return sum(dict(part.blocks[index][:2] for index in indexes).values())
 
 
 def _targets(

@@ -22,6 +22,7 @@ from capsa.core.features import REPAIR
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
 from capsa.core.messages import LIST_MAX, GivenUp, Message
 from capsa.core.repair import HolderStatus
+from capsa.core.replication import distinct_size
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
@@ -204,7 +205,7 @@ class Moving:
                     # From now on, no node that leaves as well may rely on this one.
                     departure.left_behind |= _blocks_at(part, [index for index in found.ready if index not in needed])
                     departure.left_behind -= _blocks_at(part, sorted(needed))
-                    return sum(part.blocks[index][1] for index in needed)
+                    return distinct_size(part, needed)
             finally:
                 self.leaving = before
             failed = {node for node, some in found.receivers.items() if not await self._send(node, part, some)}

@@ -41,20 +41,24 @@ class Receipts:
         """Send a node those blocks that it lacks until it gives a receipt for all; return the bytes sent.
 
         `held` is called with the pieces of each receipt; `progress` is told what was sent. The line is used for a
-        `share` of the time. That a block cannot be read is raised after the others were sent.
+        `share` of the time. That a block cannot be read is raised after the others were sent. A block that
+        several pieces name is sent once, under the first one's claim.
         """
         lacking, sent = await self._ask(session, part, pieces, held), 0
         if lacking and part.home == self._config.node and session.peer.node in self._sending.refusing():
             raise NoSpaceError("This node had no room for blocks of this home.")
-        unread: dict[Piece, CapsaError] = {}
+        distinct: dict[BlockId, Piece] = {}
+        for piece in lacking:
+            distinct.setdefault(piece.block, piece)
+        unread: dict[BlockId, CapsaError] = {}
         loop = asyncio.get_running_loop()
-        for batch in batched(lacking, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=lambda piece: piece.size):
+        for batch in batched(distinct.values(), LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=lambda piece: piece.size):
             blocks = []
             for piece in batch:
                 try:
                     blocks.append((piece.block, await read(piece.block)))
                 except CapsaError as error:
-                    unread[piece] = error
+                    unread[piece.block] = error
             if not blocks:
                 continue
             began = loop.time()
@@ -65,7 +69,7 @@ class Receipts:
                 await asyncio.sleep((loop.time() - began) * (1 / share - 1))
             if progress is not None:  # the pause belongs to the time that it took
                 progress.add(size)
-        if lacking and set(await self._ask(session, part, lacking, held)) - unread.keys():
+        if lacking and any(piece.block not in unread for piece in await self._ask(session, part, lacking, held)):
             raise ProtocolError("A node says that it stored blocks, but does not have them.")
         if unread:
             raise next(iter(unread.values()))

@@ -279,7 +279,7 @@ class Refiller:
         if missing and store in self._crowded:
             await self._claim_unclaimed(part, store)
             return True
-        size = sum(size for block, size, _ in part.blocks if block in missing)
+        size = sum({block: size for block, size, _ in part.blocks if block in missing}.values())
         async with self._fetching(part.owner, size) as has_room:
             if has_room:
                 return await self._fetch(part, store, wanted, missing)

@@ -18,6 +18,7 @@ from capsa.core.features import GROWTH, REPAIR, RETENTION
 from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
 from capsa.core.messages import RELEASES_MAX, GetReleases, Releases
 from capsa.core.repair import GONE, HolderStatus, counting_holders, receivers
+from capsa.core.replication import distinct_size
 from capsa.errors import CapsaError, NoSpaceError, ProtocolError
 from capsa.node.peers import Peers
 from capsa.node.placement import Placement
@@ -53,7 +54,7 @@ class Shortage(Struct, frozen=True):
     @property
     def size(self) -> int:
         """Bytes to send."""
-        return sum(self.part.blocks[index][1] for indexes in self.receivers.values() for index in indexes)
+        return sum(distinct_size(self.part, indexes) for indexes in self.receivers.values())
 
 
 class Elsewhere(Struct, frozen=True):
@@ -292,7 +293,7 @@ class Shortages:
 
     async def size_here(self, part: ClaimPart) -> int:
         """Return the bytes of the blocks that are here and that the part still claims."""
-        return sum(part.blocks[index][1] for index in await self._blocks_here(part))
+        return distinct_size(part, await self._blocks_here(part))
 
     async def _blocks_here(self, part: ClaimPart) -> list[int]:
         """The indexes of the blocks that are here and that the part still claims."""
