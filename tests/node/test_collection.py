@@ -82,6 +82,7 @@ class Scene:
             "clock": stage.clock,
             "active": SimpleNamespace(give_up_idle=self.give_up_idle),
             "released": asyncio.Event(),
+            "settle_pending": lambda: asyncio.sleep(0),
             "former_members": SimpleNamespace(look=self.look_for_former_members),
         }
         return Collector(stage.config, store=self.store, **parts, discarded=discarded)

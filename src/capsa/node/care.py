@@ -48,6 +48,7 @@ class Care:
             former_members=copying.former_members,
             released=storage.released,
             discarded=guests.measure,
+            settle_pending=storage.segments.settle_pending,
         )
         wanted = copying.offloader.without_unneeded
         self._mender = mender = BlockRepairer(

@@ -68,7 +68,10 @@ class Emptied(Struct, frozen=True):
 
 
 class Collector:
-    """Collects in `store`, soon after `released` was set. `discarded` is called when blocks were."""
+    """Collects in `store`, soon after `released` was set. `discarded` is called when blocks were.
+
+    `settle_pending` is the segment store's.
+    """
 
     def __init__(
         self,
@@ -85,7 +88,9 @@ class Collector:
         former_members: FormerMemberClaims,
         released: asyncio.Event,
         discarded: Callable[[], Awaitable[None]],
+        settle_pending: Callable[[], Awaitable[None]],
     ) -> None:
+        self._settle_pending = settle_pending
         self._config = config
         self._store = store
         self._state = state
@@ -154,6 +159,7 @@ class Collector:
                     _log.info("%d unclaimed blocks were deleted", blocks)
                     await self._discarded()
                 await self._former_members.look(self._clocks.allowance)
+                await self._settle_pending()
                 await self._bin_collectable()
         except CapsaError as error:
             _log.warning("garbage collection postponed: %s", error.message)
@@ -300,6 +306,7 @@ class Collector:
         await self._clocks.ask()
         unfinished = await self.abandon(await self._active.give_up_idle())
         async with self._collecting:
+            await self._settle_pending()
             size_bytes = (await self._store.stats()).size_bytes
             blocks = await self._each(find_free, self._discard, allow, until)
             before = await self._store.stats()

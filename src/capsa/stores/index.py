@@ -217,6 +217,13 @@ class Index(Queries):
         with self._transaction():
             return self._blocks.abandon(claims, blocks)
 
+    def settle_pending(self, first: int, limit: int) -> int | None:
+        """Do up to `limit` steps of `SegmentStore.settle_pending`, from a block's number on; where to go on, if so."""
+        if rows := self._blocks.superseded(first, limit):
+            with self._transaction():
+                self._blocks.end_pending(rows)
+        return rows[-1][0] if len(rows) == limit else None
+
     def take_out(self, segment: int) -> None:
         """A segment cannot be read for now: its blocks are damaged until they are put again or it is back.
 

@@ -281,7 +281,21 @@ class SegmentStore:
 
     async def give_up(self, blocks: Sequence[BlockId], owner: OwnerId, claims: Sequence[ClaimId]) -> None:
         """Free the space of blocks that other nodes hold, if nothing keeps them here but these claims of an owner."""
+        await self.settle_pending()
         await self._workers.run(Lane.DISK, self._take_out, lambda: self._writing_index.give_up(blocks, owner, claims))
+
+    async def settle_pending(self) -> None:
+        """Let blocks that came under another claim than their own be kept by their own alone, once that is here.
+
+        A message carries the blocks of many claims under the first one's, and a repaired block comes under none. So a
+        block that a part covers is no longer pending under a claim of the same owner that came earlier or was released.
+        Only the index knows, as with `end_claims`. Where the disk is too full for this, the blocks stay pending.
+        """
+        first: int | None = 0
+        with suppress(NoSpaceError):
+            while first is not None:
+                settle = partial(self._writing_index.settle_pending, first, _DROPPED_MAX)
+                first = await self._workers.run(Lane.DISK, self._take_out, settle)
 
     async def end_claims(self, owner: OwnerId) -> None:
         """Treat all claims of an owner as released, though no release is here, until `revive_claims`.
@@ -309,10 +323,10 @@ class SegmentStore:
         """The owners who have claims here, released or not; with `claim`, those who have this one."""
         return await self._read(self._reading.index.keeping.claimants, claim)
 
-    def _take_out(self, take_out: Callable[[], None]) -> None:
-        def attempt() -> None:
+    def _take_out(self, take_out: Callable[[], R]) -> R:
+        def attempt() -> R:
             try:
-                take_out()
+                return take_out()
             except apsw.FullError as error:
                 raise NoSpaceError("The disk is full.", "Free some space on it.") from error
             except ERRORS as error:
@@ -320,7 +334,7 @@ class SegmentStore:
 
         self.pins.check()
         self.reserve.ease()
-        self.reserve.retrying(attempt)
+        return self.reserve.retrying(attempt)
 
     async def _confirmed(self, find: Callable[[], list[BlockId]]) -> list[BlockId]:
         """Return those of the blocks that a query finds which a restart would find, too."""

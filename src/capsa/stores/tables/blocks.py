@@ -14,6 +14,7 @@ from typing import Final
 import apsw
 
 from capsa.core.ids import BlockId, ClaimId, OwnerId
+from capsa.core.segments import NO_CLAIM
 from capsa.stores.base import PENDING_SECONDS
 from capsa.stores.queries import Place
 from capsa.stores.tables.candidates import Candidates
@@ -79,6 +80,17 @@ SELECT id, length FROM {_ASKED} CROSS JOIN pending ON pending.number = asked.val
 """
 _NO_ORPHANS: Final = f"""
 DELETE FROM pending WHERE claim = ?2 AND number IN (SELECT value FROM {_ASKED})
+"""
+# Items are numbered in the order in which they came. An earlier claim of the block does not count: a large file that is
+# put again waits for its next part.
+_SUPERSEDED: Final = """
+SELECT number, claim FROM pending WHERE number >= ?1 AND EXISTS (
+    SELECT 1 FROM cover CROSS JOIN items AS covering USING (item) WHERE cover.number = pending.number AND (
+        pending.claim = ?2
+        OR EXISTS (SELECT 1 FROM items WHERE items.owner = covering.owner AND items.claim = pending.claim
+                   AND items.item < covering.item)
+        OR EXISTS (SELECT 1 FROM releases WHERE releases.owner = covering.owner AND releases.claim = pending.claim)))
+ORDER BY number LIMIT ?3
 """
 
 
@@ -245,6 +257,18 @@ class Blocks:
         self.uncovered(numbers)
         rows = self._db.execute(_ORPHANED, (apsw.carray(numbers), _NOBODYS))
         return {BlockId(block): length for block, length in rows}
+
+    def superseded(self, first: int, limit: int) -> list[tuple[int, bytes]]:
+        """Up to `limit` numbers from `first` on, each with a claim under which it is pending though its own has come.
+
+        Needs no transaction.
+        """
+        return list(self._db.execute(_SUPERSEDED, (first, NO_CLAIM, limit)))
+
+    def end_pending(self, rows: Sequence[tuple[int, bytes]]) -> None:
+        """Blocks, by number, are pending under these claims no more."""
+        self._db.executemany("DELETE FROM pending WHERE number = ? AND claim = ?", rows)
+        self.uncovered(array("q", sorted({number for number, _ in rows})))
 
     def lapse(self, numbers: array[int], now: int) -> None:
         """Blocks leave the bin, and are pending no more where that ended by Unix time `now`."""
