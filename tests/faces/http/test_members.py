@@ -26,7 +26,7 @@ def test_only_what_a_whole_id_names_is_revoked(site: Site) -> None:
         for name in ("Ann", ann["owner"][:12], "", None):
             assert site.call("POST", f"/revocations{path}", {"id": name, **more}).status == 400
         assert site.call("POST", f"/revocations{path}", {"id": "a" * 52, **more}).status == 404
-        refused = site.call("POST", f"/revocations{path}", {"id": ann["owner"], "devices": []})
+        refused = site.call("POST", f"/revocations{path}", {"id": ann["owner"], **more})
         assert (refused.status, refused.json["title"]) == (409, "You cannot revoke yourself.")
     assert site.call("POST", "/revocations", {"id": ann["owner"]}).status == 400
 
