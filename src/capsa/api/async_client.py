@@ -30,6 +30,7 @@ from capsa.api.results import (
     FailedFile,
     FetchedFile,
     File,
+    FileDetails,
     Listing,
     OffloadedFile,
     RemovedFile,
@@ -219,6 +220,11 @@ class AsyncClient(OpenHome):
     async def info(self, key: str, *, at: When | None = None) -> File:
         """Return one file, with its copies; the members are asked for those of what another device stored."""
         return await catalog.describe(await self._looking_back(at, key), key)
+
+    @may_be_incomplete
+    async def details(self, key: str, *, at: When | None = None) -> FileDetails:
+        """Return how a file was stored, and where a link leads; unlike `info`, this reads the file's first block."""
+        return await fetching.read_details(await self._looking_back(at, key), key)
 
     @may_be_incomplete
     async def holders(self, key: str, *, version: str | int | None = None) -> Holders:

@@ -134,6 +134,7 @@ class Client:
     find = _each_of(AsyncClient.find, together=_TOGETHER)
     usage = _waits_for(AsyncClient.usage)
     info = _waits_for(AsyncClient.info)
+    details = _waits_for(AsyncClient.details)
     holders = _waits_for(AsyncClient.holders)
     history = _waits_for(AsyncClient.history)
     share = _waits_for(AsyncClient.share)

@@ -11,10 +11,12 @@ from pathlib import Path
 from capsa.api.connection import HomeConnection
 from capsa.api.finding import find_version
 from capsa.api.reading import AsyncStoredFile
-from capsa.api.results import FailedFile, FetchedFile
+from capsa.api.results import FailedFile, FetchedFile, FileDetails
 from capsa.api.storing import Progress
+from capsa.client.diskpaths import name_of
 from capsa.client.gets.restore import Order, Restored, Restorer, selected
 from capsa.client.media import own_name
+from capsa.client.puts.metadata import is_private
 from capsa.core.caps import Cap, looks_like_cap, parse_cap
 from capsa.core.names import nothing_under, spellings
 from capsa.core.pages import Root
@@ -65,6 +67,14 @@ async def open_file(connection: HomeConnection, what: str, version: str | None) 
     key, cap = await find_cap(connection, what, version)
     reader = connection.reader(listed=key is not None, workers=connection.file_workers)
     return AsyncStoredFile(reader, await reader.open(cap), connection.room)
+
+
+async def read_details(connection: HomeConnection, key: str) -> FileDetails:
+    """Return what only the root page of a file's current version tells."""
+    version = await find_version(connection, spellings(key))
+    root = await connection.reader(listed=True).open(version.cap)
+    private = is_private(connection.keys.convergence, root, version.cap)
+    return FileDetails(private, version.copies, name_of(root.link_target))
 
 
 async def get_folder(

@@ -52,6 +52,14 @@ class File(Struct, frozen=True):
         return f"File(key={self.key!r}, kind={self.kind!r}, size={self.size})"
 
 
+class FileDetails(Struct, frozen=True):
+    """How a file was stored: whether `private`, and with how many `copies` on other nodes; where a link leads."""
+
+    private: bool
+    copies: int
+    link_target: str = ""
+
+
 class Listing(Struct, frozen=True):
     """A part of a listing: files, and folders that stand for all below them; `next` is where it goes on, if it does."""
 

@@ -7,7 +7,9 @@ import json
 import pickle
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -123,8 +125,8 @@ def test_overwriting_adds_a_version_and_creating_is_refused(fs: Any, root: Path,
         file.write(b"mine")
         fs.pipe("versions/race", b"theirs")
     assert fs.cat("versions/race") == b"theirs"
-    with pytest.raises(ValueError, match="mode 'ab'"):
-        fs.open("versions/a", "ab")
+    with pytest.raises(ValueError, match="not with mode"):
+        fs.open("versions/a", "r+b")
 
 
 def test_a_file_is_fetched_over_another_and_into_an_open_one(fs: Any, tmp_path: Path) -> None:
@@ -231,3 +233,92 @@ def test_files_are_read_as_they_were_and_cannot_be_changed_then(fs: Any, root: P
     finally:
         then.close()
     assert fs.cat_file("days/a") == b"later"
+
+
+def test_appending_keeps_the_bytes_and_the_protection_and_loses_no_other_append(fs, root):
+    fs.pipe_file("log/a", b"one\n", private=True, copies=2, wait=False)
+    with fsspec.open("capsa://log/a", "at", home=str(root), wait=False) as file:
+        file.write("two\n")
+    with pytest.raises(PermissionError), fs.open("log/a", "ab", wait=False) as late:
+        late.write(b"late\n")
+        with fs.open("log/a", "ab", wait=False) as early:
+            early.write(b"three\n")
+    with fs.open("log/new", "ab") as file:
+        file.write(b"first")
+    assert fs.cat("log/*") == {"log/a": b"one\ntwo\nthree\n", "log/new": b"first"}
+    with capsa.Client(root) as home:
+        assert [home.details(key).private for key in ("log/a", "log/new")] == [True, False]
+        assert home.details("log/a").copies == 2
+
+
+@pytest.mark.filterwarnings("ignore:unclosed file:ResourceWarning")  # fsspec's block cache leaves its own open
+@pytest.mark.parametrize("cache", ["blockcache", "simplecache", "filecache"])
+def test_a_file_is_read_through_a_cache(fs, root, tmp_path, cache):
+    data = noise(1_200_000)
+    fs.pipe_file("cached[1]", data)
+    options = {"capsa": {"home": str(root)}, cache: {"cache_storage": str(tmp_path)}}
+    for _ in range(2):
+        with fsspec.open(f"{cache}::capsa://cached[1]", **options) as file:
+            file.seek(1_100_000)
+            assert file.read(10) == data[1_100_000:1_100_010]
+    assert any(data[1_100_000:1_100_010] in one.read_bytes() for one in tmp_path.iterdir())
+
+
+def test_an_open_file_is_pickled_with_its_place_and_its_version(fs):
+    fs.pipe_file("pickled", b"one\ntwo\nthree")
+    with fs.open("pickled") as file:
+        assert (file.peek(1)[:1], file.readline(), file.readline(1)) == (b"o", b"one\n", b"t")
+        packed = pickle.dumps(file)
+        fs.pipe_file("pickled", b"something else")
+        with pickle.loads(packed) as again:
+            assert list(again) == [b"wo\n", b"three"]
+        fs.close()
+        assert file.read() == b"wo\nthree"
+
+
+def test_a_folder_was_modified_when_its_newest_file_was(fs):
+    old, new = datetime(2001, 1, 1, tzinfo=UTC), datetime(2002, 1, 1, tzinfo=UTC)
+    fs.pipe_file("times/a", b"", modified=old)
+    fs.pipe_file("times/in/b", b"", modified=new)
+    assert (fs.modified("times/a"), fs.modified("times")) == (old, new)
+
+
+def test_closing_lets_the_home_go_in_all_threads(root):
+    def clients():
+        return {one for one in threading.enumerate() if one.name == "capsa-client"}
+
+    def use():
+        made = fsspec.filesystem("capsa", home=str(root))
+        made.exists("a")
+        return made
+
+    before = clients()
+    with ThreadPoolExecutor(1) as pool:
+        other = pool.submit(use).result()
+    assert use() is not other
+    assert len(clients() - before) == 1
+    fsspec.filesystem("capsa", home=root, skip_instance_cache=True).close()
+    assert not clients() - before
+    assert not other.exists("a")
+    other.close()
+
+
+def test_links_and_empty_folders_are_fetched_unless_they_lead_out(fs, root, tmp_path):
+    for folder in ("in", "empty"):
+        (tmp_path / "links" / folder).mkdir(parents=True)
+    (tmp_path / "links/a").write_bytes(b"a")
+    for name, leads_to in (("beside", "a"), ("in/up", "../a"), ("out", "../secret"), ("absolute", str(tmp_path))):
+        (tmp_path / "links" / name).symlink_to(leads_to)
+    with capsa.Client(root) as home:
+        list(home.put_folder(tmp_path / "links"))
+    back = tmp_path / "back"
+    for _ in range(2):
+        with pytest.warns(UserWarning, match="may lead out") as warned:
+            fs.get("links/", str(back), recursive=True)
+        assert len(warned) == 2
+    assert sorted(one.name for one in back.iterdir()) == ["a", "beside", "empty", "in"]
+    assert [str((back / name).readlink()) for name in ("beside", "in/up")] == ["a", "../a"]
+    with pytest.raises(PermissionError):
+        fs.get("links/out", str(tmp_path / "out"))
+    fs.mv("links", "linked", recursive=True)
+    assert (fs.info("linked/out")["type"], fs.isdir("linked/empty"), fs.exists("links")) == ("link", True, False)

@@ -1,3 +1,3 @@
-"""`capsa://` for fsspec, which loads it by the entry point in `pyproject.toml`: `filesystem`, and `new_file`s."""
+"""`capsa://` for fsspec, which loads it by the entry point in `pyproject.toml`; begin with `filesystem`."""
 
 from __future__ import annotations

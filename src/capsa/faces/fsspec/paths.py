@@ -1,0 +1,136 @@
+"""Find what fsspec's paths stand for, here or on the local disk, and where each file goes.
+
+The rules are those of fsspec's page "Copying files and directories", except that a name that exists wins over a
+pattern. fsspec takes every name with a bracket for a pattern, in each of its methods anew.
+"""
+
+from __future__ import annotations
+
+import os
+import unicodedata
+from glob import has_magic
+from typing import Any, NamedTuple
+
+from fsspec.implementations.dirfs import DirFileSystem
+from fsspec.spec import AbstractFileSystem
+from fsspec.utils import other_paths
+
+from capsa.core.names import SEPARATOR, folders_of, last_part
+from capsa.errors import UsageError
+
+
+class Pair(NamedTuple):
+    """A file or folder, and the name that it is to get."""
+
+    source: str
+    target: str
+    is_folder: bool
+
+
+def listed(paths: Any) -> list[Any]:
+    """Return one path, or several, as a list."""
+    return [paths] if isinstance(paths, str | os.PathLike) else list(paths)
+
+
+def is_pattern(fs: AbstractFileSystem, path: str) -> bool:
+    """Whether a path has wildcards, and nothing is called so."""
+    return has_magic(path) and not fs.lexists(path)
+
+
+def glob(fs: AbstractFileSystem, pattern: str, maxdepth: int | None, **options: Any) -> dict[str, Any]:
+    """Return the details of what a pattern matches; its first parts are names as far as they exist."""
+    path = fs._strip_protocol(pattern)
+    if not is_pattern(fs, path):
+        return {path: fs.info(path)} if fs.exists(path) else {}
+    # fsspec would take such a folder for a pattern, or miss it in another normal form.
+    special = [one for one in folders_of(path) if has_magic(one) or not one.isascii()]
+    folder = next((one for one in reversed(special) if fs.isdir(one)), None)
+    if folder is None:
+        return dict(AbstractFileSystem.glob(fs, pattern, maxdepth, detail=True, **options))
+    rest = path[len(folder) + 1 :] + SEPARATOR * pattern.endswith(SEPARATOR)
+    within = DirFileSystem(fs.info(folder)["name"], fs, skip_instance_cache=True)
+    found = AbstractFileSystem.glob(within, rest, maxdepth, detail=True, **options)
+    return {(name := _joined(within.path, one)): {**info, "name": name} for one, info in found.items()}
+
+
+def expand(fs: AbstractFileSystem, paths: Any, *, recursive: bool, maxdepth: int | None) -> dict[str, bool]:
+    """Return the names that paths stand for, in order, and whether each is a folder; `FileNotFoundError` if none.
+
+    A plain name is among them even if it does not exist, unless that is asked for `recursive`ly.
+    """
+    if maxdepth is not None and maxdepth < 1:
+        raise ValueError("maxdepth must be at least 1")
+    found: dict[str, bool] = {}
+    for path in map(fs._strip_protocol, listed(paths)):
+        if is_pattern(fs, path):
+            tops, depth = _kinds(glob(fs, path, maxdepth)), None if maxdepth is None else maxdepth - 1
+        elif fs.isdir(path):
+            tops, depth = {fs.info(path)["name"]: True}, maxdepth
+        else:
+            tops, depth = {path: False} if not recursive or fs.lexists(path) else {}, 0
+        entered: set[str] = set()
+        for top, is_folder in tops.items():
+            found[top] = is_folder
+            if is_folder and recursive and depth != 0 and (depth or entered.isdisjoint(folders_of(top))):
+                found |= _kinds(fs.find(top, maxdepth=depth, withdirs=True, detail=True))
+                entered.add(top)
+    if not found:
+        raise FileNotFoundError(f"Nothing matches {paths}.")
+    return dict(sorted(found.items()))
+
+
+def pair_up(
+    here: AbstractFileSystem, source: Any, there: AbstractFileSystem, target: Any, *, recursive: bool, maxdepth: Any
+) -> list[Pair]:
+    """Return where all that `source` stands for goes; `UsageError` if two files would get one name."""
+    if isinstance(target, str | os.PathLike):
+        found = expand(here, source, recursive=recursive, maxdepth=maxdepth)
+        if not (isinstance(source, str) and recursive and maxdepth is None):
+            found = {name: False for name, is_folder in found.items() if not is_folder}
+        targets = _targets(here, source, [*found], there, os.fspath(target)) if found else []
+        pairs = [Pair(name, goal, found[name]) for name, goal in zip(found, targets, strict=True)]
+    else:
+        names = source if isinstance(source, list) else [*expand(here, source, recursive=recursive, maxdepth=maxdepth)]
+        if len(names) != len(target):
+            raise UsageError(f"There are {len(names)} sources, but {len(target)} targets.", "Give one for each.")
+        pairs = [
+            Pair(here._strip_protocol(name), there._strip_protocol(goal), here.isdir(name))
+            for name, goal in zip(names, target, strict=True)
+        ]
+    sources: dict[str, str] = {}
+    for one in pairs:
+        if not one.is_folder and (other := sources.setdefault(normal(one.target), one.source)) != one.source:
+            raise UsageError(f"Both {other} and {one.source} would become {one.target}.", "Give each its own target.")
+    return pairs
+
+
+def normal(name: str) -> str:
+    """Return the form in which two spellings of one name are equal."""
+    return unicodedata.normalize("NFC", name)
+
+
+def _targets(here: AbstractFileSystem, source: Any, names: list[str], there: AbstractFileSystem, to: str) -> list[str]:
+    goal = there._strip_protocol(to)
+    if not isinstance(source, str):
+        return [_joined(goal, last_part(name)) for name in names]
+    top = here._strip_protocol(source)
+    if is_pattern(here, top):
+        # fsspec cuts at the last slash that all names share, and a key has none at its beginning.
+        rests = other_paths([SEPARATOR + name for name in names], "", exists=len(names) == 1)
+        return [_joined(goal, rest.lstrip(SEPARATOR)) for rest in rests]
+    if here.isdir(top):
+        top = here.info(top)["name"]
+        into = not source.endswith(SEPARATOR)
+    else:
+        into = True
+    if into and (to.endswith(SEPARATOR) or there.isdir(goal)):
+        goal = _joined(goal, last_part(top))
+    return [_joined(goal, name[len(top) :].lstrip(SEPARATOR)) for name in names]
+
+
+def _joined(folder: str, rest: str) -> str:
+    return f"{folder.rstrip(SEPARATOR)}{SEPARATOR}{rest}" if folder and rest else folder or rest
+
+
+def _kinds(details: dict[str, Any]) -> dict[str, bool]:
+    return {name: info.get("type") == "directory" for name, info in details.items()}
