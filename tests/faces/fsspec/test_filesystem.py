@@ -17,7 +17,7 @@ import fsspec
 import pytest
 
 import capsa
-from capsa.errors import HomeError, LockedError, UsageError
+from capsa.errors import HomeError, IncompleteError, IncompleteWarning, LockedError, UsageError
 from tests.node.network import noise
 
 
@@ -235,6 +235,7 @@ def test_files_are_read_as_they_were_and_cannot_be_changed_then(fs: Any, root: P
     assert fs.cat_file("days/a") == b"later"
 
 
+@pytest.mark.full
 def test_appending_keeps_the_bytes_and_the_protection_and_loses_no_other_append(fs, root):
     fs.pipe_file("log/a", b"one\n", private=True, copies=2, wait=False)
     with fsspec.open("capsa://log/a", "at", home=str(root), wait=False) as file:
@@ -303,6 +304,7 @@ def test_closing_lets_the_home_go_in_all_threads(root):
     other.close()
 
 
+@pytest.mark.full
 def test_links_and_empty_folders_are_fetched_unless_they_lead_out(fs, root, tmp_path):
     for folder in ("in", "empty"):
         (tmp_path / "links" / folder).mkdir(parents=True)
@@ -322,3 +324,20 @@ def test_links_and_empty_folders_are_fetched_unless_they_lead_out(fs, root, tmp_
         fs.get("links/out", str(tmp_path / "out"))
     fs.mv("links", "linked", recursive=True)
     assert (fs.info("linked/out")["type"], fs.isdir("linked/empty"), fs.exists("links")) == ("link", True, False)
+
+
+@pytest.mark.full
+def test_a_list_that_cannot_be_read_stops_neither_listing_nor_storing(fs, tmp_path, monkeypatch):
+    def ls(*args, whole=capsa.Client.ls, **options):
+        yield from whole(*args, **options)
+        raise IncompleteError("The laptop's list cannot be read.", "Switch it on.")
+
+    (tmp_path / "b").write_bytes(b"b")
+    fs.pipe_file("gap/a", b"a")
+    monkeypatch.setattr(capsa.Client, "ls", ls)
+    with pytest.warns(IncompleteWarning, match="laptop"):
+        fs.put(str(tmp_path / "b"), "gap/b")
+    with pytest.warns(IncompleteWarning, match="laptop"):
+        assert fs.cat("gap/*") == {"gap/a": b"a", "gap/b": b"b"}
+    with pytest.raises(IncompleteError):
+        fs.exists("gap/c")

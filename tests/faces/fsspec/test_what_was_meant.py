@@ -106,6 +106,7 @@ def test_a_name_that_exists_is_removed_and_a_repeat_takes_no_other(fs, d, name, 
         ("run[2]/*", "new", {"new/a": "run[2]/a", "new/in/b": "run[2]/in/b"}),
     ],
 )
+@pytest.mark.full
 def test_a_name_that_exists_is_transferred(fs, home, d, tmp_path, how, name, target, arrived):
     there = Folder(home)
     if how == "put":
@@ -140,6 +141,7 @@ def test_a_move_onto_the_same_name_leaves_the_file(fs, home, d):
     assert not list(home.trash(d / ""))
 
 
+@pytest.mark.full
 def test_a_move_that_would_lose_a_file_is_refused_before_any_moves(fs, d):
     files = d.fill("a/f", "a/old/g", "b/f", "x", "y")
     for source, target in [("a", "a/new"), ("a/*", "a/old/")]:
@@ -168,12 +170,14 @@ def test_a_move_that_would_lose_a_file_is_refused_before_any_moves(fs, d):
         ("a/in/", "a", {"recursive": True}, {"a/f": "a/f", "a/g": "a/in/g"}),
     ],
 )
+@pytest.mark.full
 def test_a_move_takes_away_only_what_arrived(fs, d, source, target, options, after):
     d.fill("a/f", "a/in/g")
     fs.mv(*([d / one[0]] if isinstance(one, list) else d / one for one in (source, target)), **options)
     assert d.files() == after
 
 
+@pytest.mark.full
 def test_what_lies_at_the_top_goes_into_a_folder_and_back(fs, d):
     d.fill("f")
     fs.pipe({"top": b"top", "tops/a": b"tops/a"})
@@ -184,12 +188,14 @@ def test_what_lies_at_the_top_goes_into_a_folder_and_back(fs, d):
     assert fs.cat("top") == b"top"
 
 
+@pytest.mark.full
 def test_a_folder_is_copied_into_itself_once(fs, d):
     d.fill("a/f")
     fs.copy(d / "a", d / "a/old", recursive=True)
     assert d.files() == {"a/f": "a/f", "a/old/f": "a/f"}
 
 
+@pytest.mark.full
 def test_copies_and_moves_keep_privacy_copies_and_versions(fs, home, d):
     for content in (b"1", b"2"):
         fs.pipe_file(d / "a/f", content, private=True, copies=3, wait=False)
@@ -204,6 +210,7 @@ def test_copies_and_moves_keep_privacy_copies_and_versions(fs, home, d):
     assert (home.read(d / "b/g", version=1), home.read(cap)) == (b"1", b"2")
 
 
+@pytest.mark.full
 def test_a_retained_file_is_copied_but_not_moved(fs, d):
     fs.pipe_file(d / "a", b"a", retain="1d")
     with pytest.raises(PermissionError, match="retained"):
@@ -212,6 +219,7 @@ def test_a_retained_file_is_copied_but_not_moved(fs, d):
     assert d.files() == {"a": "a", "c": "a"}
 
 
+@pytest.mark.full
 def test_a_transaction_that_fails_changes_nothing(fs, d, tmp_path):
     files = d.fill("a", "b")
     (tmp_path / "e").write_text("e")
@@ -273,6 +281,7 @@ def test_options_of_a_put_can_be_given_with_an_address(root, home, d):
     assert home.details(d / "a").private
 
 
+@pytest.mark.full
 def test_creating_replaces_nothing(fs, d, tmp_path):
     files, local = d.fill("a", "b", "in/a"), tmp_path / "local"
     local.write_text("local")

@@ -22,13 +22,14 @@ from fsspec.spec import AbstractFileSystem
 from fsspec.utils import isfilelike
 
 from capsa.api import Client, File
+from capsa.api.gaps import warn
 from capsa.api.keywords import check_keywords
 from capsa.api.looking_back import When
 from capsa.api.storing import PutArguments
 from capsa.core.caps import looks_like_cap
 from capsa.core.names import SEPARATOR, folders_of, last_part, spellings
 from capsa.core.restore import Place, check_link
-from capsa.errors import NotFoundError, RefusedError, UsageError
+from capsa.errors import IncompleteError, NotFoundError, RefusedError, UsageError
 from capsa.faces.fsspec import paths
 from capsa.faces.fsspec.clients import SharedClient
 from capsa.faces.fsspec.new_file import NewFile, NewTextFile
@@ -131,6 +132,14 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             return False
         return True
 
+    def isdir(self, path: str) -> bool:
+        """Whether a folder is known; unlike `exists`, it answers while a list of files cannot be read."""
+        return _as_far_as_known(super().isdir, path)
+
+    def lexists(self, path: str, **_: Any) -> bool:
+        """Whether a name is known, as `isdir` tells it of folders."""
+        return _as_far_as_known(self.exists, path)
+
     def glob(self, path: str, maxdepth: int | None = None, detail: bool = False, **options: Any) -> Any:
         found = paths.glob(self, os.fspath(path), maxdepth, **options)
         return found if detail else list(found)
@@ -168,7 +177,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         """Return the files and folders in a folder, so many levels deep."""
         found: dict[str, Info] = {}
         above = path.count(SEPARATOR) + 1 if path else 0
-        for file in self._home.ls(path + SEPARATOR if path else "", at=self.at):
+        for file in self._known(path + SEPARATOR if path else ""):
             parts = file.key.split(SEPARATOR)
             deepest = len(parts) if maxdepth is None else above + maxdepth
             for depth in range(above + 1, min(len(parts) - 1, deepest) + 1):
@@ -177,6 +186,12 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             if len(parts) <= deepest:
                 found[file.key] = _info(file)
         return found
+
+    def _known(self, prefix: str) -> Iterator[File]:
+        try:
+            yield from self._home.ls(prefix, at=self.at)
+        except IncompleteError as error:  # one computer's unreadable list must not hide all others
+            warn(error)
 
     # --- reading and writing
 
@@ -504,6 +519,14 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     def _check_no_folder(self, path: str) -> None:
         if self._file(path) is None:  # an empty folder is stored, and goes, like a file
             raise FileNotFoundError(f"{path} is a folder, not a file. Give recursive=True.")
+
+
+def _as_far_as_known(question: Callable[[str], bool], path: str) -> bool:
+    try:
+        return question(path)
+    except IncompleteError as error:
+        warn(error)
+        return False
 
 
 def _is_exclusive(mode: str) -> bool:
