@@ -77,7 +77,7 @@ def test_patterns_that_match_only_what_others_leave_out_are_not_idle(here: Path)
 
 def test_what_is_no_pattern_is_refused_at_once() -> None:
     with pytest.raises(UsageError):
-        Exclusions(["[[:alpha:]]"], ["photos"])
+        Exclusions(["[[:nothing:]]"], ["photos"])
 
 
 @pytest.mark.parametrize("way", ["NAME", "/NAME", "NAME/", "./NAME"])
