@@ -59,7 +59,7 @@ def test_what_moved_is_not_in_the_bin(home):
     home.write("moving", b"here")
     home.move("moving", "moved")
     assert list(home.trash("moving")) == []
-    assert list(home.find("moving")) == []
+    assert [(one.key, one.state) for one in home.find("mov")] == [("moved", "current")]
     with pytest.raises(NotFoundError, match="was moved"):
         home.restore("moving")
 

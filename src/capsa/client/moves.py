@@ -27,7 +27,7 @@ from capsa.client.puts.upload import keep_small
 from capsa.client.recording import CatalogTransaction, Published, Recorder, Replaced
 from capsa.client.versions import version_id
 from capsa.core.bins import TAKEN_BACK_MAX, TakeBack, TakenBack
-from capsa.core.catalog.entries import MOVED, REMOVES_MAX, Entry, RemovalEntry, VersionEntry
+from capsa.core.catalog.entries import REMOVES_MAX, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.reading import KeyRange
 from capsa.core.catalog.survey import KeyStatus
 from capsa.core.catalog.view import KeyView, UnionCursor
@@ -37,10 +37,10 @@ from capsa.core.commands import Committed, Offer, Wanted
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
-from capsa.core.moves import Route, Step, plan_step, root_after
+from capsa.core.moves import Route, Step, former_roots, note_of, plan_step, removals_of
 from capsa.core.names import SEPARATOR, folders_of, last_part, nothing_under
 from capsa.core.packing import batched
-from capsa.core.pages import INLINE_SIZE_MAX, Kind, Root, Shape, former_roots, name_on_page, parse_root
+from capsa.core.pages import INLINE_SIZE_MAX, Kind, Root, Shape, name_on_page, parse_root
 from capsa.core.sealing import unseal
 from capsa.core.snapshots.layers import ranges_of
 from capsa.core.tree import SealedPage
@@ -73,11 +73,13 @@ class Moved(Struct, frozen=True):
 class _Carried(Struct):
     """A version on its way: as it was, as it will be, and the least copies of its blocks so far.
 
-    `roots` has the sizes of its root page and the earlier ones. If it is `elsewhere`, its chunks need not be at home.
+    `roots` has the sizes of its root page, and of those `formers` that still exist. If it is `elsewhere`, its
+    chunks need not be at home.
     """
 
     old: VersionEntry
     new: VersionEntry
+    formers: Sequence[BlockId] = ()
     roots: dict[BlockId, int] = field(default_factory=dict)
     elsewhere: bool = False
     durable: int = 0
@@ -136,6 +138,7 @@ class Mover:
         `expected`. After a later error, or a crash, each file is under one of its two names.
         """
         await self.check(route)
+        done = False
         for keys in _ranges(route):
             rest, begun = keys, 0
             while found := await self._carry_next(route, rest, expected, begun=bool(begun)):
@@ -146,8 +149,11 @@ class Mover:
                 if route.move:
                     await self._journal.forget([step.source for step in steps])
                 for moved in await self._outcomes(steps, carried, known_by):
+                    done = True
                     yield replace(moved, versions=moved.versions + begun)
                 rest, begun = rest.after(steps[-1].source), 0
+        if not done:  # another command was first
+            raise nothing_under(route.source)
 
     async def _carry_next(
         self, route: Route, keys: KeyRange, expected: Expected | None, *, begun: bool
@@ -171,6 +177,10 @@ class Mover:
                 _Carried(one, replace(one, key=key, claim=claim, retain_until=0))
                 for (key, one), claim in zip(versions, claims, strict=True)
             ]
+            by_key = {view.key: view for view in views}
+            for one in carried:
+                if route.move and one.old.kind is Kind.FILE:  # only files can be shared
+                    one.formers = [one.old.root, *former_roots(by_key[one.old.key], one.old)]
             try:
                 await self._write_roots(route, carried)
                 await self._claim(route, carried)
@@ -206,39 +216,29 @@ class Mover:
             await self._bring_home(route, [(one, BlockId(one.old.root)) for one in some])
             found = await self._roots.read([one.old for one in some])
             roots = [found.get(one.old.claim) or await self._read_root(one.old) for one in some]
-            sealed = await self._workers.run(Lane.SEAL, self._seal, route, some, roots)
-            pages = {page.id: Block(page.id, memoryview(page.block)) for _, page in sealed if page is not None}
-            await keep_small(self._link, some[0].new.claim, 0, pages.values(), spread=False)
-            kept = [
-                (one, block)
-                for one, (root, page) in zip(some, sealed, strict=True)
-                for block in (*former_roots(root), *([BlockId(one.old.root)] if page is None else []))
-            ]
-            await self._find_kept(route, kept)
+            pages = await self._workers.run(Lane.SEAL, self._seal, some, roots)
+            blocks = {page.id: Block(page.id, memoryview(page.block)) for page in pages}
+            await keep_small(self._link, some[0].new.claim, 0, blocks.values(), spread=False)
+            kept = [(one, block) for one in some for block in {one.new.root, *one.formers} - one.roots.keys()]
+            await self._find_kept(route, sorted(kept, key=lambda pair: pair[1]))
 
     async def _read_root(self, version: VersionEntry) -> Root:
         block = await self._link.fetch(BlockId(version.root))
         return parse_root(unseal(version.root_key, Label.SEAL_PAGE, block), self._shape)
 
-    def _seal(
-        self, route: Route, carried: Sequence[_Carried], roots: Sequence[Root]
-    ) -> list[tuple[Root, SealedPage | None]]:
-        """Return each new root, and its block unless it is the old one."""
-        sealed: list[tuple[Root, SealedPage | None]] = []
+    def _seal(self, carried: Sequence[_Carried], roots: Sequence[Root]) -> list[SealedPage]:
+        """Return new root pages for the versions whose name changes."""
+        pages = []
         for one, before in zip(carried, roots, strict=True):
-            name = last_part(one.new.key)
-            media_type = before.media_type
+            name, media_type = last_part(one.new.key), before.media_type
             if before.kind is Kind.FILE:
                 media_type = media_type_after(last_part(one.old.key), name, media_type)
-            root = root_after(before, one.old, name_on_page(name), media_type, move=route.move)
-            if root == before:
-                sealed.append((root, None))
-                continue
-            page = seal_like(self._owner.keys.convergence, self._entropy, root, before, one.old.cap)
-            one.new = replace(one.new, root=page.id, root_key=page.key, media_type=media_type)
-            one.roots[page.id] = len(page.block)
-            sealed.append((root, page))
-        return sealed
+            root = replace(before, name=name_on_page(name), media_type=media_type)
+            if root != before:
+                pages.append(page := seal_like(self._owner.keys.convergence, self._entropy, root, before, one.old.cap))
+                one.new = replace(one.new, root=page.id, root_key=page.key, media_type=media_type)
+                one.roots[page.id] = len(page.block)
+        return pages
 
     async def _find_kept(self, route: Route, kept: Sequence[tuple[_Carried, BlockId]]) -> None:
         """Note the sizes of root pages that stay, without earlier ones that are gone, as after a stay in the bin."""
@@ -367,10 +367,10 @@ class Mover:
         ]
         if not route.move:
             return await transaction.publish(entries)
-        for step in steps:
-            for dots in batched(sorted(one.dot for one in step.ended), REMOVES_MAX - 1):
-                dot = transaction.dot(len(entries))
-                entries.append(RemovalEntry(step.source, dot, transaction.lamport, (MOVED, *dots)))
+        notes = [(one.new.key, note_of(one.new.root, one.roots.keys() - {one.new.root})) for one in carried]
+        for key, dots in (*notes, *((step.source, dots) for step in steps for dots in removals_of(step))):
+            for some in batched(dots, REMOVES_MAX):
+                entries.append(RemovalEntry(key, transaction.dot(len(entries)), transaction.lamport, tuple(some)))
         views = await transaction.before.look_up_all(step.source for step in steps)
         emptied = {step.source for step in steps if set(views[step.source].versions) <= set(step.ended)}
         removals, folders = await forget_folders(

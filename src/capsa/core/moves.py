@@ -1,21 +1,24 @@
-"""Decide what a copy or a move does with each key, and what the root pages of the new versions say."""
+"""Decide what a copy or a move does with each key, and what the catalog notes of it."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.entries import MOVED, REMOVES_MAX, Dot, VersionEntry
 from capsa.core.catalog.survey import KeyStatus
 from capsa.core.catalog.view import KeyView
-from capsa.core.ids import BlockId
-from capsa.core.names import SEPARATOR
-from capsa.core.pages import FORMER_ROOTS_MAX, Kind, Root, former_roots, with_former_roots
+from capsa.core.ids import BlockId, NodeId
+from capsa.core.names import SEPARATOR, last_part
+from capsa.core.packing import batched
+from capsa.core.pages import Kind
 from capsa.core.times import rfc3339
 from capsa.errors import RefusedError, UsageError
 
+RENAMES_MAX: Final = REMOVES_MAX
+"""Earlier root pages that a version keeps: as many as one note lists."""
 _OTHER_NAME: Final = "Choose another name."
 
 
@@ -78,6 +81,12 @@ def plan_step(route: Route, view: KeyView, target: KeyStatus, now: float) -> Ste
     if route.version is not None:
         versions = (route.version,)
     there = _check(route, versions, key, target, now) if versions else None
+    renamed = route.move and last_part(key) != last_part(view.key)
+    if route.move and any(len(former_roots(view, one)) + renamed > RENAMES_MAX for one in versions):
+        raise RefusedError(
+            f"{view.key} cannot be moved: it was renamed {RENAMES_MAX} times.",
+            "Copy it and remove it; that ends the caps that were handed out.",
+        )
     # Of two folders that are merged, the target keeps its time and permissions.
     is_free = not target.metadata and target.above is None and _is_folder(target.current)
     metadata = view.metadata[:1] if is_free and route.version is None else ()
@@ -114,18 +123,26 @@ def _is_folder(current: VersionEntry | None) -> bool:
     return current is None or current.kind is Kind.FOLDER
 
 
-def root_after(root: Root, version: VersionEntry, name: str, media_type: str, *, move: bool) -> Root:
-    """Return the root page of a version under a new name; it may equal the old one.
+def removals_of(step: Step) -> list[tuple[Dot, ...]]:
+    """Return the dots of the removals that end a step's versions as moved."""
+    return [(MOVED, *dots) for dots in batched(sorted(one.dot for one in step.ended), REMOVES_MAX - 1)]
 
-    After a `move` it lists the earlier roots, so that the caps which name these stay valid through later moves on any
-    device. Raises `RefusedError` if the page has no room for another.
+
+def note_of(root: BlockId, formers: Iterable[BlockId]) -> tuple[Dot, ...]:
+    """Return the dots of the removal that notes which root pages a version had under earlier names.
+
+    Any device that moves it again finds them there, and claims them, so that their caps stay valid. The dots name no
+    entry. The note is a removal because the first release refuses further kinds of entries, and further fields.
     """
-    formers: tuple[BlockId, ...] = former_roots(root) if move else ()
-    if move and (name, media_type) != (root.name, root.media_type):
-        formers = (*formers, BlockId(version.root))
-    if len(formers) > FORMER_ROOTS_MAX:
-        raise RefusedError(
-            f"{version.key} cannot be moved: it was renamed {FORMER_ROOTS_MAX:,} times.",
-            "Copy it and remove it; that ends the caps that were handed out.",
-        )
-    return with_former_roots(root, formers, name=name, media_type=media_type)
+    return tuple(sorted(Dot(NodeId(former), 0, _tag(root)) for former in formers))
+
+
+def former_roots(view: KeyView, version: VersionEntry) -> list[BlockId]:
+    """Return the root pages that notes at a key list for one of its versions."""
+    mark = 0, _tag(version.root)
+    dots = (dot for removal in view.removals for dot in removal.removes if dot != MOVED)
+    return sorted({BlockId(dot.device) for dot in dots if (dot.sequence, dot.index) == mark})
+
+
+def _tag(root: BlockId) -> int:
+    return int.from_bytes(root[:4], "big")

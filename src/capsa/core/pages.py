@@ -10,18 +10,16 @@ The root has a digest of the whole file, because AES-GCM does not commit to its 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 from enum import IntEnum
-from typing import Annotated, Any, Final, TypeAlias, TypeVar
+from typing import Annotated, Final, TypeAlias, TypeVar
 
 import msgspec
 from blake3 import blake3
 from msgspec import Meta, Struct
-from msgspec.structs import asdict
 
 from capsa.core.encoding import decode, encode
 from capsa.core.filenames import has_spelling
-from capsa.core.ids import ID_SIZE, BlockId, Buffer
+from capsa.core.ids import BlockId, Buffer
 from capsa.core.names import CONTROLS
 from capsa.core.sealing import unpad
 from capsa.errors import FormatError
@@ -37,8 +35,6 @@ INLINE_SIZE_MAX: Final = 64 * 1024
 PAGE_SIZE_MAX: Final = 128 * 1024
 NAME_SIZE_MAX: Final = 255
 LINK_TARGET_SIZE_MAX: Final = 4096
-FORMER_ROOTS_MAX: Final = 1000
-"""Renames of one version. Their ids fit on a root page beside the most entries."""
 MODE_MAX: Final = 0o777
 MTIME_MIN_NS: Final = -(2**63)
 """In September 1677."""
@@ -129,29 +125,6 @@ class Root(msgspec.Struct, frozen=True, array_like=True):
         return f"Root(kind={self.kind.name}, size={self.size}, height={self.height})"
 
 
-class _RenamedRoot(Root, frozen=True, array_like=True):
-    """The root page of a version that was renamed, with the packed ids of its earlier ones."""
-
-    formers: Annotated[bytes, Meta(min_length=ID_SIZE, max_length=FORMER_ROOTS_MAX * ID_SIZE)]
-
-
-_ROOT_ARRAY: Final = 0x90 + len(Root.__struct_fields__)
-"""The first byte of an encoded root without further fields (MessagePack: fixarray)."""
-
-
-def former_roots(root: Root) -> tuple[BlockId, ...]:
-    """Return the root pages that a version had under earlier names, the oldest first."""
-    packed = root.formers if isinstance(root, _RenamedRoot) else b""
-    return tuple(BlockId(packed[start : start + ID_SIZE]) for start in range(0, len(packed), ID_SIZE))
-
-
-def with_former_roots(root: Root, formers: Sequence[BlockId], **changes: object) -> Root:
-    """Return a root page that lists these earlier ones, with `changes` to other fields."""
-    fields: dict[str, Any] = asdict(root) | changes
-    fields.pop("formers", None)
-    return _RenamedRoot(**fields, formers=b"".join(formers)) if formers else Root(**fields)
-
-
 class _Versioned(msgspec.Struct, array_like=True):
     """The first field of a root, in every version."""
 
@@ -207,8 +180,6 @@ def parse_root(padded: Buffer, shape: Shape = DEFAULT_SHAPE) -> Root:
     if kind not in _KINDS:
         raise FormatError(f"A file is of the unknown kind {kind}.", _UPDATE)
     root = decode(Root, encoded, size_max=PAGE_SIZE_MAX, grows=True)
-    if encoded[0] != _ROOT_ARRAY:
-        root = _renamed(encoded) or root
     check_name(root.name)
     check_media_type(root.media_type)
     if root.chunk_size & (root.chunk_size - 1):
@@ -218,15 +189,6 @@ def parse_root(padded: Buffer, shape: Shape = DEFAULT_SHAPE) -> Root:
     else:
         _check_without_content(root)
     return root
-
-
-def _renamed(encoded: Buffer) -> Root | None:
-    """Return a root with its former ones; None if its further field has another form, which means nothing here."""
-    try:
-        root = decode(_RenamedRoot, encoded, size_max=PAGE_SIZE_MAX, grows=True)
-    except FormatError:
-        return None
-    return None if len(root.formers) % ID_SIZE else root
 
 
 def _peek(kind: type[P], encoded: Buffer) -> P:
