@@ -48,11 +48,11 @@ class PutArguments(TypedDict, total=False):
     """How a file is stored, and kept."""
 
     copies: int
-    """Wanted on other nodes; by default as many as the network wants."""
+    """Wanted on other nodes; by default as many as the network wants, or as the version before has, if more."""
     retain: str | timedelta | datetime | None
     """For how long, or until when, it cannot be removed: `10y`, `2036-01-31`, or as Python has it."""
     private: bool
-    """Encrypt it with a key of its own, so that equal files look different."""
+    """Encrypt it with a key of its own, so that equal files look different; by default if the version before is."""
     new_version: bool
     """Add a version where the key holds other bytes, times or permissions; else other bytes are a `RefusedError`."""
     wait: bool
@@ -85,7 +85,7 @@ def make_put_options(now: float, options: PutArguments, known: type = PutArgumen
         raise UsageError(f"A file cannot have {copies} copies on other nodes.", f"Give 0 to {COPIES_MAX}.")
     return PutOptions(
         copies,
-        private=options.get("private", False),
+        private=options.get("private"),
         new_version=options.get("new_version", False),
         wait=options.get("wait", True),
         retain_until=until,

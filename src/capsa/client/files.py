@@ -110,7 +110,7 @@ class Files:
                 if status.version and _is_kept(status, wanted) and not _has_new_metadata(status, options)
             ]
             other = {status.job.key for status in statuses if status.metadata is not None}
-            to_send = self._to_send(statuses, options)
+            to_send = await self._to_send(statuses, options)
             if to_send:
                 described = await self._describe(unchanged)
             else:  # the catalog does not change, so the next batch can be compared with it already
@@ -202,14 +202,25 @@ class Files:
         copies = self._owner.copies if options.copies is None else options.copies
         return Keeping(copies, max(0, options.retain_until - options.retain_slack))
 
-    def _to_send(self, statuses: Sequence[FileStatus], options: PutOptions) -> list[tuple[Job, Keeping]]:
+    async def _to_send(self, statuses: Sequence[FileStatus], options: PutOptions) -> list[tuple[Job, Keeping]]:
         wanted = self._wanted(options)
-        return [
-            (status.job, _at_least(status, wanted, options))
+        sent = [
+            status
             for status in statuses
             if _refusal(status, options) is None
             and not _is_kept(status, wanted)
             and not _has_new_metadata(status, options)
+        ]
+        return await self._with_keeping(sent, options)
+
+    async def _with_keeping(self, statuses: Sequence[FileStatus], options: PutOptions) -> list[tuple[Job, Keeping]]:
+        """Return how to keep each file. One that follows a private version is private, unless the options say no."""
+        wanted = self._wanted(options)
+        before = [status.version for status in statuses if status.version and options.private is None]
+        private = await self._metadata.find_private(before)
+        return [
+            (one.job, replace(_at_least(one, wanted, options), private=options.private or one.job.key in private))
+            for one in statuses
         ]
 
     async def _store_metadata(
@@ -226,7 +237,7 @@ class Files:
         stored = await self._metadata.store(changes) if changes else {}
         for one in stored.values():
             progress(one.size)
-        left = [(status.job, _at_least(status, wanted, options)) for status in changed if status.job.key not in stored]
+        left = await self._with_keeping([status for status in changed if status.job.key not in stored], options)
         if not left:
             return list(stored.values())
         options = replace(options, new_metadata=True)
@@ -275,7 +286,7 @@ class Files:
 
     async def _begin(self, batch: Sequence[Job], options: PutOptions, progress: Progress) -> _Begun:
         statuses = await self._detect(batch, options)
-        to_send = self._to_send(statuses, options)
+        to_send = await self._to_send(statuses, options)
         return _Begun(statuses, await self._send(to_send, options, progress) if to_send else None)
 
     async def _store(
@@ -375,12 +386,13 @@ def _is_kept(status: FileStatus, wanted: Keeping) -> bool:
 
 
 def _at_least(status: FileStatus, wanted: Keeping, options: PutOptions) -> Keeping:
-    """Return how to keep a file: no worse than the same bytes were kept before."""
+    """Return how to keep a file: no worse than the same bytes before; by default in as many copies as its key has."""
     version = status.version
-    if version is None or status.what not in (What.UNCHANGED, What.LOST):
+    if version is None:
         return Keeping(wanted.copies, options.retain_until)
-    copies = max(wanted.copies, version.copies) if _is_same(status) else wanted.copies
-    return Keeping(copies, max(options.retain_until, version.retain_until))
+    copies = max(wanted.copies, version.copies) if _is_same(status) or options.copies is None else wanted.copies
+    retained = version.retain_until if status.what in (What.UNCHANGED, What.LOST) else 0
+    return Keeping(copies, max(options.retain_until, retained))
 
 
 def _refusal(status: FileStatus, options: PutOptions) -> CapsaError | None:

@@ -55,6 +55,7 @@ class PutOptions(Struct, frozen=True):
     """The options of a put.
 
     `copies` are wanted on other nodes (default: the network's); `private` encrypts each file with a secret of its own;
+    where these two are None, a file is protected no worse than the version that its key holds;
     `new_version` adds a version if a key holds other bytes; without `wait` a file is done once it is durable at home;
     `reread` reads files whatever their fingerprints are. Nobody can remove the files until `retain_until` (Unix
     seconds, 0: at any time); a stored file that is retained to within `retain_slack` seconds of that stays as it is.
@@ -62,7 +63,7 @@ class PutOptions(Struct, frozen=True):
     """
 
     copies: int | None = None
-    private: bool = False
+    private: bool | None = None
     new_version: bool = False
     wait: bool = True
     reread: bool = False
@@ -72,10 +73,11 @@ class PutOptions(Struct, frozen=True):
 
 
 class Keeping(Struct, frozen=True):
-    """How to keep a version: copies on other nodes, and the end of its retention (Unix seconds, 0: none)."""
+    """How to keep a version: copies on other nodes, the end of its retention (Unix seconds, 0: none), privacy."""
 
     copies: int
     retain_until: int = 0
+    private: bool = False
 
 
 class Stored(Struct, frozen=True):

@@ -29,7 +29,6 @@ from capsa.core.pages import (
     Root,
     Shape,
     parse_root,
-    with_former_roots,
 )
 from capsa.core.private import SECRET_SIZE
 from capsa.core.sealing import unseal
@@ -117,6 +116,17 @@ class MetadataUpdater:
             stored |= await self._store(some)
         return stored
 
+    async def find_private(self, versions: Sequence[VersionEntry]) -> set[str]:
+        """Return the keys of those versions that are private, as far as their root pages are available."""
+        keys: set[str] = set()
+        for some in batched(versions, size_max=_ROOTS_SIZE, size=lambda one: min(one.size, INLINE_SIZE_MAX)):
+            keys |= await self._workers.run(Lane.SEAL, self._private_of, some, await self._roots.read(some))
+        return keys
+
+    def _private_of(self, versions: Sequence[VersionEntry], roots: Mapping[bytes, Root]) -> set[str]:
+        known = [version for version in versions if version.claim in roots]
+        return {one.key for one in known if is_private(self._convergence, roots[one.claim], one.cap)}
+
     async def _store(self, changes: Sequence[MetadataChange]) -> dict[str, Stored]:
         began_ns = int(self._clock.now() * 1e9)
         roots = await self._roots.read([change.version for change in changes])
@@ -146,8 +156,7 @@ class MetadataUpdater:
         return [self._seal_one(change, roots[change.version.claim]) for change in changes]
 
     def _seal_one(self, change: MetadataChange, before: Root) -> SealedPage:
-        found = change.fingerprint
-        root = with_former_roots(before, (), mtime_ns=found.mtime_ns, mode=found.mode & MODE_MAX)
+        root = replace(before, mtime_ns=change.fingerprint.mtime_ns, mode=change.fingerprint.mode & MODE_MAX)
         return seal_like(self._convergence, self._entropy, root, before, change.version.cap)
 
 

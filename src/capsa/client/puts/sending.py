@@ -120,7 +120,7 @@ class Sender:
         Returns, in order, a draft to be recorded or the error of each file. While some files are sent, the next ones
         are encrypted. If the home has no room, all of them are given up.
         """
-        openings = await self._journal.open([job for job, _ in jobs], private=options.private)
+        openings = await self._open(jobs)
         tasks = [_Task(opening, keeping) for opening, (_, keeping) in zip(openings, jobs, strict=True)]
         outcomes: dict[str, Draft | Stored] = {}
         slots = asyncio.Semaphore(SENT_AT_ONCE)
@@ -144,6 +144,13 @@ class Sender:
                 await self._signer.give_up([opening.claim for opening in openings])
             raise error from None
         return [outcomes[job.key] for job, _ in jobs]
+
+    async def _open(self, jobs: Sequence[tuple[Job, Keeping]]) -> list[Opening]:
+        opened: dict[str, Opening] = {}
+        for private in (False, True):
+            if some := [job for job, keeping in jobs if keeping.private is private]:
+                opened |= {one.job.key: one for one in await self._journal.open(some, private=private)}
+        return [opened[job.key] for job, _ in jobs]
 
     async def _send(
         self, tasks: Sequence[_Task], found: Sequence[_Found], options: PutOptions, progress: Progress

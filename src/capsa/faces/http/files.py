@@ -68,19 +68,22 @@ class Which(Struct, frozen=True):
 class Keep(Struct, frozen=True):
     """How to store a file: `copies` on other nodes, `retain` as in `--retain`; `wait` for the copies.
 
-    The file keeps the time when it was `modified`, by default now.
+    The file keeps the time when it was `modified`, by default now. By default, too, a new version is `private` if the
+    one before is, and has at least its copies.
     """
 
     copies: int | None = None
     retain: str | None = None
-    private: bool = False
+    private: bool | None = None
     wait: bool = True
     modified: datetime | None = None
 
     @property
     def options(self) -> PutArguments:
         """Return the options of a put, which adds a version where the key holds other bytes."""
-        options: PutArguments = {"new_version": True, "private": self.private, "wait": self.wait}
+        options: PutArguments = {"new_version": True, "wait": self.wait}
+        if self.private is not None:
+            options["private"] = self.private
         if self.copies is not None:
             options["copies"] = self.copies
         if self.retain is not None:

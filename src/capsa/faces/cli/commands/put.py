@@ -129,7 +129,7 @@ def main(options: Namespace, screen: Screen) -> Coroutine[None, None, Exit]:
         screen.note(f"--retain {options.retain} means minutes: write mo for months.")
     wish = PutOptions(
         copies,
-        private=options.private,
+        private=options.private or None,
         new_version=options.new_version or options.mirror,
         wait=not options.no_wait,
         reread=options.reread,
