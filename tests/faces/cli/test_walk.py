@@ -134,6 +134,8 @@ def walk_the_keys(walk: Walk, opened: tuple[str, ...]) -> None:
         ("snapshots", ()),
         ("diff", ("today", "now")),
         ("forget", ("small",)),
+        ("cp", ("small", "other")),
+        ("mv", ("small", "other")),
         ("rm", ("small",)),
         ("wait", ("small",)),
         ("verify", ()),
@@ -181,6 +183,9 @@ def walk_the_files(walk: Walk, out: Path) -> None:
     walk("ann", "put", "--watch", song, code=2)  # a file; `test_keeping` watches folders
     walk("ann", "put", "--as", "dump", "--stdin-from", "false", code=1)
     walk("ann", "put", "--as", "dump", "--stdin-from", "printf", "a dump")
+    flags = ("-r", "--merge", "--new-version")
+    has(walk("ann", "cp", "dump", "twin", *flags)[0], "source key cap size versions unchanged copies")
+    has(walk("ann", "mv", "twin", "dump", *flags)[0], "source key cap size versions unchanged copies")
     walk("ann", "rm", "dump")
     walk("ann", "put", sea, "--as", "song", code=7)
     walk("ann", "put", sea, "--as", "song", "--new-version")

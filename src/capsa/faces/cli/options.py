@@ -10,7 +10,7 @@ from capsa.core.typedpaths import with_tilde
 from capsa.errors import UsageError
 from capsa.faces.cli.arranging import SHIELD
 
-_VERSIONED: Final = ("capsa get", "capsa rm", "capsa bin restore")
+_VERSIONED: Final = ("capsa get", "capsa cp", "capsa rm", "capsa bin restore")
 """The commands whose `--version` may name one of a file's versions."""
 
 PASSPHRASE: Final = (

@@ -12,6 +12,7 @@ from starlette.responses import Response
 
 from capsa.api.results import StoredFile
 from capsa.core.caps import looks_like_cap
+from capsa.core.names import check_new_key
 from capsa.errors import NotFoundError, SurpriseError, UsageError
 from capsa.faces.http.files import content_headers, send_content
 from capsa.faces.http.operations import Call, Operation
@@ -111,15 +112,15 @@ async def copy(call: Call) -> StoredFile:
         with suppress(NotFoundError):
             await call.client.look_up(body.to)
             raise SurpriseError(body.to)
-    modified, version = None, body.version
+    expected = (lambda version: version is None) if body.only_new else None
     if not looks_like_cap(body.source):
-        found = await call.client.look_up(body.source, version=version)
-        modified, version = found.mtime, found.version  # a newer one may come before it is opened
-    async with await call.client.open(body.source, version=version) as file:
-        expected = (lambda version: version is None) if body.only_new else None
-        return await call.client.write(
-            body.to, pieces(), modified=modified, expected=expected, new_version=True, wait=False
+        found = await call.client.look_up(body.source, version=body.version)
+        [copied] = await call.client.copy(
+            found.key, check_new_key(body.to), version=found.version, new_version=True, expected=expected
         )
+        return copied
+    async with await call.client.open(body.source, version=body.version) as file:
+        return await call.client.write(body.to, pieces(), expected=expected, new_version=True, wait=False)
 
 
 def _shared(call: Call) -> SharedFiles:

@@ -31,6 +31,8 @@ PURPOSES: Final = {
         "share": "print the cap of one file, which lets others read it",
         "publish": "let all members read a folder, and what you add to it",
         "unpublish": "let others read a folder no longer",
+        "cp": "copy stored files and folders, without sending them again",
+        "mv": "rename or move stored files and folders",
         "rm": "remove files and free their space",
         "offload": "free this disk of files that other nodes keep",
         "bin": "list or restore removed files, or free their space now",

@@ -26,9 +26,9 @@ export function openDetails(entry, remove) {
     dialog.close();
     const end = notify(`Renaming ${entry.name} …`, { seconds: 3600 });
     try {
-      const stored = await call("POST", "/copies", { source: key, to, only_new: true });
-      await call("DELETE", `/files/${keyPath(key)}`);
-      dispatchEvent(new CustomEvent("renamed", { detail: { from: key, file: { kind: "file", media_type: entry.type, mtime: entry.time, ...stored } } }));
+      const { files: [moved] } = await call("POST", "/move", { source: key, to, only_new: true });
+      const file = await call("GET", `/info/${keyPath(moved.key)}`); // a new extension may give it another type
+      dispatchEvent(new CustomEvent("renamed", { detail: { from: key, file } }));
     } finally {
       end();
     }

@@ -1,0 +1,121 @@
+"""`cp`: stored files get further names. `mv` takes its options and its report from here."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from capsa.api.moves import carry, find_route
+from capsa.client.moves import Moved
+from capsa.core.caps import format_cap
+from capsa.core.names import SEPARATOR, as_key
+from capsa.core.quantities import count_of, show_size
+from capsa.errors import IntegrityError, NotFoundError, RefusedError, UsageError
+from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.gathering import gathering
+from capsa.faces.cli.options import add_keys
+from capsa.faces.cli.output import Screen, one_line
+from capsa.faces.cli.reports import Report
+from capsa.faces.cli.showing import copies_as_json, show_copies
+from capsa.faces.cli.start import at_home
+
+TARGETS: Final = (
+    "The last key is the new name. With a slash at its end it is the folder to go into, and '.' is the top. Nothing "
+    "of a folder is changed if one of its files is in the way. After an interruption, repeat the command with --merge."
+)
+EXPLANATION: Final = (
+    "A copy shares its data with the source, so it takes next to no time and space, and it stays when the source is "
+    "removed. It is as private as the source, in as many copies, with the same time and permissions. It has no older "
+    f"versions, and is not retained.\n\n{TARGETS}"
+)
+EXAMPLES: Final = (
+    ("capsa cp report.txt report-2026.txt", "copy a file"),
+    ("capsa cp photos/2019 archive/", "copy a folder, to archive/2019"),
+    ("capsa cp report.txt first.txt --version 1", "copy one version, as numbered by 'capsa history'"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("sources", nargs="+", metavar="KEY", help="stored files or folders")
+    parser.add_argument("target", metavar="PREFIX", help="the new name, or FOLDER/ to go into")
+    parser.add_argument("--recursive", "-r", action="store_true", help="changes nothing: folders are taken whole")
+    parser.add_argument("--merge", action="store_true", help="join a folder with one that exists")
+    parser.add_argument("--new-version", action="store_true", help="merge, and add versions where content differs")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> Exit:
+    """Copy files and folders; a source that fails does not stop the rest."""
+    return await carry_all(options, screen, move=False)
+
+
+async def carry_all(options: Namespace, screen: Screen, *, move: bool) -> Exit:
+    """Copy or move each source, and tell of each file."""
+    sources, target = list(dict.fromkeys(options.sources)), options.target
+    version = None if move else options.version
+    if len(sources) > 1 and not target.endswith(SEPARATOR) and as_key(target):
+        raise UsageError("Several sources need a folder to go into.", "End the last key with a slash.")
+    if len(sources) > 1 and version is not None:
+        raise UsageError("--version is for one file.", "Copy versions one file at a time.")
+    report = _MoveReport(screen, "moved" if move else "copied")
+    async with at_home(options, keys=True, members=True) as context, gathering(screen):
+        for source in sources:
+            try:
+                route = await find_route(
+                    *(context, source, target),
+                    move=move,
+                    new_version=options.new_version,
+                    merge=options.merge,
+                    version=version,
+                )
+                async for moved in carry(context, route):
+                    report.tell(moved)
+            except (IntegrityError, NotFoundError, RefusedError) as error:
+                report.fail(source, error)
+    report.sum_up()
+    return report.exit
+
+
+class _MoveReport(Report):
+    """Tells of each file that is copied or moved."""
+
+    def __init__(self, screen: Screen, done: str) -> None:
+        super().__init__(screen)
+        self._done = done
+        self._size = 0
+        self._short = False
+
+    @property
+    def exit(self) -> Exit:
+        """Return the exit code: a failure beats missing copies."""
+        return super().exit or (Exit.FEWER_COPIES if self._short else Exit.DONE)
+
+    def tell(self, moved: Moved) -> None:
+        """Tell of one file."""
+        stored = moved.stored
+        assert stored.cap is not None
+        self._files[self._done] += 1
+        self._size += stored.size
+        self._short = self._short or stored.durable < stored.wanted
+        self._screen.document(
+            {
+                "source": moved.source,
+                "key": stored.key,
+                "cap": format_cap(stored.cap),
+                "size": stored.size,
+                "versions": moved.versions,
+                "unchanged": stored.unchanged,
+                "copies": copies_as_json(stored),
+            }
+        )
+        what = "is already at" if stored.unchanged else f"{self._done} to"
+        versions = "" if moved.versions == 1 else f", {count_of(moved.versions, 'version')}"
+        copies = show_copies(stored.durable, stored.wanted, stored.offline, stored.away)
+        self._screen.say(f"{one_line(moved.source)}: {what} {one_line(stored.key)}{versions}, {copies}")
+
+    def sum_up(self) -> None:
+        """Tell of many files in one line."""
+        if self._files[self._done] > 1:
+            self._screen.say(f"{count_of(self._files[self._done], 'file')} {self._done}; {show_size(self._size)}")
+        if self._short:
+            self._screen.note("The node makes the missing copies when more members are online.")

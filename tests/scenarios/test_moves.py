@@ -1,0 +1,285 @@
+"""Copies and moves among other nodes and computers: protection stays, and whatever fails, no file is lost."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.client.copies import ask_copies
+from capsa.client.offloading import FileOffloader
+from capsa.client.puts.jobs import PutOptions
+from capsa.core import commands as c
+from capsa.core.inquiries import Status, StatusReply
+from capsa.core.keys import Label
+from capsa.core.moves import Route
+from capsa.core.pages import parse_root
+from capsa.core.sealing import unseal
+from capsa.core.tree import seal_page
+from capsa.errors import CapsaError, NotFoundError, UnreachableError
+from capsa.testing.world.inspection import holdings
+from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle
+from capsa.testing.world.world import simulate
+
+DATA = b"".join(number.to_bytes(2, "big") for number in range(3_500))
+"""Seven chunks, in a tree of two levels."""
+
+
+def carrying(source, target, *, move=True, **options):
+    async def work(desk):
+        return [one async for one in desk.files.mover.carry(Route(source, target, move, **options))]
+
+    return work
+
+
+def removing(key):
+    async def work(desk):
+        assert [one.error async for one in desk.files.remover.remove([key])] == [None]
+
+    return work
+
+
+async def gathered(world, names="ann ben cat", *, copies=1, laptop=False):
+    circle = Circle(world, names.split(), copies=copies)
+    if laptop:
+        circle.add(circle.another("laptop", of="ann", via="ben"))
+    for name in circle.members:
+        circle.change(name, timing=replace(TIMING, collect=60.0, mend=10.0))
+    await circle.gather()
+    return circle
+
+
+async def empty_bins(circle):
+    await asyncio.sleep(10)  # releases have arrived
+    for name in circle.members:
+        await circle.run(name, lambda desk: desk.link.ask(c.EmptyBin(), c.BinEmptied))
+
+
+async def look(circle, key, name="ann"):
+    """The copies of a file, its root page, and whether it is private."""
+
+    async def work(desk):
+        version = (await (await desk.files.catalog.contents()).look_up(key)).current
+        [copies] = await ask_copies(desk.link, [version], home=circle.members[name].device.node)
+        root = parse_root(unseal(version.root_key, Label.SEAL_PAGE, await desk.link.fetch(version.root)), SHAPE)
+        return copies, root, seal_page(circle.members[name].keys.convergence, root).id != version.root
+
+    return await circle.run(name, work)
+
+
+async def sizes(circle):
+    told = [await circle.run(name, lambda desk: desk.link.ask(Status(), StatusReply)) for name in circle.members]
+    return [one.size_bytes for one in told]
+
+
+@pytest.mark.parametrize("private", [True, pytest.param(False, marks=pytest.mark.full)])
+@pytest.mark.parametrize("move", [True, pytest.param(False, marks=pytest.mark.full)])
+def test_privacy_and_copies_stay_and_the_data_outlasts_its_source(move, private):
+    async def main(world):
+        circle = await gathered(world)
+        await circle.put("ann", {"old": DATA}, PutOptions(copies=2, private=private))
+        _, before, _ = await look(circle, "old")
+        [moved] = await circle.run("ann", carrying("old", "new", move=move))
+        assert (moved.stored.durable, moved.stored.wanted) == (3, 3)
+        if not move:
+            await circle.run("ann", removing("old"))
+        await empty_bins(circle)
+        copies, root, is_private = await look(circle, "new")
+        assert (copies.durable, root.name, root.entries, is_private) == (3, "new", before.entries, private)
+        await circle.cut_power("ann")
+        await circle.cut_power("ben")
+        assert await circle.get("cat", moved.stored.cap) == DATA
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("data", [b"small", DATA], ids=["small", "large"])
+def test_caps_outlast_renames_on_two_computers_and_end_with_the_file(data):
+    async def main(world):
+        circle = await gathered(world, laptop=True)
+        caps = [(await circle.put("ann", {"a": data}, PutOptions(private=True)))["a"].cap]
+        for home, source, target in (("ann", "a", "b"), ("laptop", "b", "in/b"), ("ann", "in", "out")):
+            [moved] = await circle.run(home, carrying(source, target))
+            assert moved.stored.durable == 2
+            caps.append(moved.stored.cap)
+        caps.append((await circle.run("laptop", carrying("out/b", "c")))[0].stored.cap)
+        await empty_bins(circle)
+        assert [await circle.get("cat", cap) for cap in caps] == [data] * 5
+        await circle.run("ann", removing("c"))
+        await empty_bins(circle)
+        for cap in caps:
+            assert isinstance(await circle.attempt("cat", lambda desk, cap=cap: desk.get(cap)), NotFoundError)
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_an_offloaded_file_stays_offloaded_and_is_not_moved_while_its_holders_are_off():
+    async def main(world):
+        circle = await gathered(world)
+        await circle.put("ann", {"film": DATA * 3})
+
+        def offloading(key, undo):
+            async def work(desk):
+                contents, home = await desk.files.catalog.contents(), circle.members["ann"].device.node
+                offloader = FileOffloader(desk.link, contents, home=home, undo=undo, small=PAGE_SIZE)
+                assert [one.error async for one in offloader.offload([key])] == [None]
+
+            return work
+
+        await circle.run("ann", offloading("film", undo=False))
+        before = await sizes(circle)
+        await circle.run("ann", carrying("film", "movie"))
+        await empty_bins(circle)
+        copies, _, _ = await look(circle, "movie")
+        assert (copies.offloaded, copies.durable, copies.wanted) == (True, 2, 2)
+        assert max(now - then for now, then in zip(await sizes(circle), before, strict=True)) < 2_000
+        for name in ("ben", "cat"):
+            await circle.cut_power(name)
+        assert isinstance(await circle.attempt("ann", carrying("movie", "other")), UnreachableError)
+        circle.start("ben", "cat")
+        await circle.met()
+        await empty_bins(circle)
+        await circle.run("ann", offloading("movie", undo=True))
+        assert not (await look(circle, "movie"))[0].offloaded
+        assert (await circle.get_key("ann", "movie"), await circle.get_key("ann", "other")) == (DATA * 3, None)
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_a_holder_that_is_off_keeps_its_copy_until_the_new_claim_has_all():
+    async def main(world):
+        circle = await gathered(world, copies=1)
+        await circle.put("ann", {"a": DATA}, PutOptions(copies=2))
+        claim = (await look(circle, "a"))[0].version.claim
+        await circle.cut_power("cat")
+        [moved] = await circle.run("ann", carrying("a", "b"))
+        assert (moved.stored.durable, moved.stored.wanted) == (2, 3)
+        await asyncio.sleep(10)
+        await circle.cut_power("ben")
+        assert claim in {claim for claim, _ in await holdings(circle, "ben")}
+        circle.start("ben", "cat")
+        await circle.completed("ann", within=120)
+        assert (await look(circle, "b"))[0].durable == 3
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_a_file_that_one_computer_moves_while_the_other_removes_it_stays_whole():
+    async def main(world):
+        circle = await gathered(world, "ann ben", laptop=True)
+        await circle.put("ann", {"a": DATA})
+        assert await circle.get_key("laptop", "a") == DATA
+        await circle.cut_power("laptop")
+        await circle.run("ann", carrying("a", "b"))
+        for name in ("ann", "ben"):
+            await circle.cut_power(name)
+        circle.start("laptop")
+        await circle.run("laptop", removing("a"))
+        circle.start("ann", "ben")
+        await circle.met()
+        await empty_bins(circle)
+        assert await circle.get_key("laptop", "b") == DATA
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(3))
+def test_of_two_moves_at_once_one_wins_and_a_version_that_comes_meanwhile_is_not_lost(seed):
+    async def main(world):
+        circle = await gathered(world, "ann ben")
+        await circle.put("ann", {"a": DATA})
+        outcomes = await asyncio.gather(
+            circle.attempt("ann", carrying("a", "b")),
+            circle.attempt("ann", carrying("a", "c")),
+            circle.put("ann", {"a": b"later"}, PutOptions(new_version=True)),
+        )
+        assert any(isinstance(one, list) for one in outcomes[:2])
+        await empty_bins(circle)
+
+        async def read_all(desk):
+            contents = await desk.files.catalog.contents()
+            return [await desk.get(one.cap) async for view in contents.scan() for one in view.versions]
+
+        assert sorted(await circle.run("ann", read_all)) == [DATA, b"later"]
+
+    simulate(main, seed)
+
+
+@pytest.mark.full
+def test_a_move_that_loses_the_race_does_not_say_that_it_is_done():
+    async def main(world):
+        circle = await gathered(world, "ann ben")
+        await circle.put("ann", {"a": DATA})
+        outcomes = await asyncio.gather(*(circle.attempt("ann", carrying("a", key)) for key in "bc"))
+        assert sorted(isinstance(one, CapsaError) for one in outcomes) == [False, True]
+
+    simulate(main, 0)
+
+
+class Cut:
+    """Cuts the power of a machine before a command's request with some number."""
+
+    def __init__(self, host, at):
+        self.left = at
+        self._host = host
+
+    def asked(self, home, message):
+        self.left -= 1
+        if not self.left:
+            self._host.power_off()
+
+    def answered(self, home, message, answer):
+        pass
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("dies", ["command", "node"])
+def test_after_a_crash_at_any_step_the_file_has_one_name_and_a_repeat_finishes(dies):
+    async def main(world):
+        circle = await gathered(world, "ann ben")
+        caps = [
+            (await circle.put("ann", {"0": data}, PutOptions(new_version=True)))["0"].cap for data in (b"old", b"new")
+        ]
+        for at in range(1, 200):
+            source, target, failures = str(at - 1), str(at), []
+            command = circle.command("ann", carrying(source, target), failed=failures.append)
+            circle.observer = cut = Cut(command if dies == "command" else circle.host("ann"), at)
+            await asyncio.sleep(2)
+            if not circle.host("ann").running:
+                await circle.host("ann").ended()
+                circle.start("ann")
+            await command.ended()
+            circle.observer = None
+            found = [await circle.get_key("ann", key) for key in (source, target)]
+            assert failures == []
+            assert found == [None, b"new"] or (dies == "command" and found == [b"new", None])
+            if found[0]:
+                await circle.run("ann", carrying(source, target))
+            if cut.left > 0:
+                break
+        assert 12 < at < 199
+        await empty_bins(circle)
+        assert [await circle.get("ben", cap) for cap in caps] == [b"old", b"new"]
+
+    simulate(main, 0)
+
+
+@pytest.mark.parametrize(
+    ("options", "kept"),
+    [(PutOptions(new_version=True), (3, True)), (PutOptions(1, private=False, new_version=True), (2, False))],
+)
+def test_a_new_version_is_protected_as_the_one_before_unless_told_otherwise(options, kept):
+    async def main(world):
+        circle = await gathered(world)
+        await circle.put("ann", {"diary": b"first"}, PutOptions(copies=2, private=True))
+        await circle.put("ann", {"diary": b"second", "list": b"milk"}, options)
+        found = [await look(circle, key) for key in ("diary", "list")]
+        assert [(copies.durable, private) for copies, _, private in found] == [kept, (2, False)]
+
+    simulate(main, 0)
