@@ -17,7 +17,7 @@ from capsa.client.puts.upload import Signer, keep_small
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.pages import NewPage, Page
 from capsa.core.catalog.update import Update, insert
-from capsa.core.claims import RELEASE_CLAIMS_MAX, ClaimItem, make_release
+from capsa.core.claims import RELEASE_CLAIMS_MAX, ClaimItem, make_release, page_claim
 from capsa.core.commands import (
     RELEASES_MAX,
     Done,
@@ -244,7 +244,7 @@ class CatalogTransaction:
                 entries,
                 taken=[entry for share in shares for entry in share.entries],
                 secret=owner.keys.convergence,
-                new_claim=recorder.new_claim,
+                new_claim=lambda: page_claim(recorder.new_claim()),
             )
             try:
                 return await self.before.drive(steps), [share.fold for share in shares]

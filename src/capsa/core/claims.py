@@ -28,6 +28,8 @@ PART_ITEMS_MAX: Final = 1024
 RELEASE_CLAIMS_MAX: Final = 1024
 COPIES_MAX: Final = 255
 RETAIN_UNTIL_MAX: Final = 2**63 - 1
+PAGE_MARK: Final = b"page"
+"""With this begin the ids of claims on catalog pages, which holders take beyond their limits."""
 
 _KIND_CLAIM: Final = "claim"
 _KIND_RELEASE: Final = "release"
@@ -116,6 +118,11 @@ class ClaimPart:
             (block, size, item) for item in self.items for block, size in zip(item.ids, item.sizes, strict=True)
         )
 
+    @property
+    def is_of_pages(self) -> bool:
+        """Whether it claims nothing but catalog pages, by its owner's word."""
+        return all(is_page_claim(item.claim) and not item.retain_until for item in self.items)
+
 
 @dataclass(frozen=True, slots=True)
 class ReleaseNote:
@@ -134,6 +141,16 @@ class ReleaseNote:
         packed = decode(_ReleaseBody, envelope.body, size_max=SIGNED_SIZE_MAX, grows=True).claims
         claims = tuple(ClaimId(claim) for claim in _unpack(packed, CLAIM_ID_SIZE))
         return cls(OwnerId(envelope.signer), claims, verbatim, blake3(verbatim).digest())
+
+
+def page_claim(random: ClaimId) -> ClaimId:
+    """Return the id of a claim on a catalog page, made from a random one."""
+    return ClaimId(PAGE_MARK + random[len(PAGE_MARK) :])
+
+
+def is_page_claim(claim: bytes) -> bool:
+    """Whether a claim's id says that it is one on a catalog page."""
+    return claim.startswith(PAGE_MARK)
 
 
 def make_part(key: SigningKey, network: NetworkId, home: NodeId, number: int, items: Sequence[ClaimItem]) -> ClaimPart:

@@ -6,6 +6,7 @@ import asyncio
 
 from capsa.core.uplink import Uplink
 from capsa.net.session import Session
+from capsa.node.allowance import PageAllowance
 from capsa.node.arrivals import Arrivals
 from capsa.node.balances import Balances
 from capsa.node.comparing import Comparing
@@ -141,6 +142,7 @@ class Copying:
         self.former_members = FormerMemberClaims(
             config, storage=storage, members=peers.members, workers=workers, clock=clock
         )
+        self.allowance = PageAllowance(storage, workers)
         self.limits = OwnerLimits(config, storage=storage, balances=self.balances)
         self.last_copies = LastCopies(
             config,

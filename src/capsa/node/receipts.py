@@ -45,7 +45,11 @@ class Receipts:
         several pieces name is sent once, under the first one's claim.
         """
         lacking, sent = await self._ask(session, part, pieces, held), 0
-        if lacking and part.home == self._config.node and session.peer.node in self._sending.refusing():
+        if (
+            lacking
+            and part.home == self._config.node
+            and session.peer.node in self._sending.refusing(pages=part.is_of_pages)
+        ):
             raise NoSpaceError("This node had no room for blocks of this home.")
         distinct: dict[BlockId, Piece] = {}
         for piece in lacking:

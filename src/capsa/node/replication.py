@@ -79,6 +79,8 @@ class Replicator:
         """By part: the nodes that were there at the last attempt, and did not fail. The next one waits for others."""
         self._gave: dict[bytes, set[NodeId]] = {}
         """By part: the nodes that gave a receipt for any of it. They are asked again, even if they are full now."""
+        self._of_pages = set[bytes]()
+        """The under-replicated parts that claim catalog pages: nodes without room take these, too."""
         self.fickle = FickleHolders()
         self._hurried: dict[bytes, int] = {}
         """By part: how often `hurry` was called for it, until it was attended to since."""
@@ -167,7 +169,8 @@ class Replicator:
         `held` are the blocks that nodes gave receipts for before. Those of nodes that are offline count: home machines
         sleep, and nothing is sent in their place. Of `offloaded` claims, one more node gets a copy.
         """
-        there, answers = self._placement.takers(), Answers()
+        pages = part.is_of_pages
+        there, answers = self._placement.takers() | (self._placement.full() if pages else set()), Answers()
         statuses = self._attendance.holders()
         counting = {node: bits for node, bits in held.items() if statuses.get(node, _LOST) is not _LOST}
         # What holders lost need not be made again in a hurry, while others have it.
@@ -178,7 +181,7 @@ class Replicator:
         copies = await self._workers.run(
             Lane.DISK, self._copies.note, part.digest, answers.noted(), self._attendance.holders(), self._clock.now()
         )
-        still_there = self._sending.takers()
+        still_there = self._sending.takers(pages=pages)
         if part.digest in self._asked:  # else copies were lost meanwhile: everybody is asked again
             self._asked[part.digest] = (there & asked & still_there) - answers.failed
         self._gave[part.digest] = self._gave.get(part.digest, set()) | answers.holders
@@ -220,6 +223,11 @@ class Replicator:
                 preferring(block, holders[index] | gave) if item.claim in claims and item.claim not in offloaded else ()
                 for index, (block, _, item) in enumerate(part.blocks)
             ]
+            if part.is_of_pages and (full := self._placement.full() - self._sending.refusing(pages=True)):
+                preferences = [  # full nodes come last
+                    list(dict.fromkeys([*first, *preferring(block, full)])) if item.claim in claims else ()
+                    for first, (block, _, item) in zip(preferences, part.blocks, strict=True)
+                ]
             for index, having_it in having.items():
                 there = having_it | holders[index]
                 preferences[index] = holders_first(preferring(part.blocks[index][0], there | gave), there)
@@ -254,7 +262,7 @@ class Replicator:
         except NotFoundError:
             answers.failed.add(node)
         except CapsaError as error:
-            self._sending.notice_failure(node, error)
+            self._sending.notice_failure(node, error, pages=part.is_of_pages)
             _log.debug("node %s gave no receipt: %s", node.hex()[:8], error.message)
             answers.failed.add(node)
 
@@ -280,6 +288,7 @@ class Replicator:
             return  # `HolderWatch` wakes us
         hurried = self._hurried.copy()
         parts = await self._workers.run(Lane.DISK, self._copies.under_replicated_parts)
+        self._of_pages = await self._workers.run(Lane.DISK, self._copies.under_replicated_pages) if parts else set()
         if self._attendance.vanished():  # if it is this node that is cut off, the others have all that they had
             waiting = await self._workers.run(Lane.DISK, self._copies.parts_that_can_wait, self._attendance.holders())
             parts = [digest for digest in parts if digest in self._hurried or digest not in waiting]
@@ -322,7 +331,7 @@ class Replicator:
 
     def _can_gain(self, digest: bytes) -> bool:
         """Whether another attempt may make more copies of a part: a node is there that was not at the last one."""
-        takers = self._sending.takers() - self.fickle.of(digest)
+        takers = self._sending.takers(pages=digest in self._of_pages) - self.fickle.of(digest)
         return digest not in self._replicating and bool(takers - self._asked.get(digest, set()))
 
     async def _complete_part(self, digest: bytes) -> None:

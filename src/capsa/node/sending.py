@@ -18,7 +18,7 @@ from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
 from capsa.core.messages import PAYLOAD_SIZE_MAX, ROUTE_MAX, PassedOn, PassOn, Put
 from capsa.core.packing import BlockBatch, pack
 from capsa.core.uplink import Uplink
-from capsa.errors import CapsaError, DeadlineError, NoSpaceError, ProtocolError, RefusedError
+from capsa.errors import CapsaError, DeadlineError, DiskError, NoSpaceError, ProtocolError, RefusedError
 from capsa.net.rpc import HANDLERS_MAX, REQUEST_BYTES_MAX, RequestLimiter
 from capsa.net.session import Session
 from capsa.node.links import Links
@@ -71,6 +71,8 @@ class Sending:
         self._without_room: dict[NodeId, float] = {}
         """Until when a node gets no new blocks of ours that had no room for them: it keeps enough for our owner, or is
         full and has not said so yet. It still gives receipts for what it has."""
+        self._without_page_room: dict[NodeId, float] = {}
+        """The same for pages of our catalog, which a node takes beyond its limits, unless it runs an older capsa."""
         self._held_up: dict[NodeId, float] = {}
         """Until when nothing of others is passed on to a node. It need not be at fault: our own line may be slow."""
         self._ours: defaultdict[NodeId, RequestLimiter] = defaultdict(_passing)
@@ -82,25 +84,31 @@ class Sending:
         able = self._links.reachable() - self._standings.distrusted
         return {node for node in able if max(self._silent.get(node, 0.0), self._refused.get(node, 0.0)) <= now}
 
-    def refusing(self) -> set[NodeId]:
-        """Nodes that have no room for new blocks of ours, though they say that they are not full."""
+    def refusing(self, *, pages: bool = False) -> set[NodeId]:
+        """Nodes that have no room for new blocks of ours, though they say that they are not full; or for `pages`."""
         now, full = self._now(), self._placement.full()
+        if pages:
+            return {node for node, until in self._without_page_room.items() if until > now}
         self._without_room = {
             node: until for node, until in self._without_room.items() if until > now and node not in full
         }
         return set(self._without_room)
 
-    def takers(self) -> set[NodeId]:
-        """Nodes that take new blocks of ours now."""
-        return (self._placement.takers() & self.willing()) - self.refusing()
+    def takers(self, *, pages: bool = False) -> set[NodeId]:
+        """Nodes that take new blocks of ours now; or `pages` of our catalog, as full ones do, too."""
+        able = self._placement.takers() | (self._placement.full() if pages else set())
+        return (able & self.willing()) - self.refusing(pages=pages)
 
     def met(self, node: NodeId) -> None:
         """Forget that a node refused blocks: a session with it opened."""
         self._refused.pop(node, None)
         self._without_room.pop(node, None)
+        self._without_page_room.pop(node, None)
 
-    def notice_failure(self, node: NodeId, error: CapsaError) -> None:
+    def notice_failure(self, node: NodeId, error: CapsaError, *, pages: bool = False) -> None:
         """Pass over a node for a while that did not answer, or that refuses our blocks: others would fare no better."""
+        if pages and isinstance(error, NoSpaceError | DiskError) and node not in self.refusing(pages=True):
+            self._without_page_room[node] = self._now() + _REFUSED_SECONDS
         if isinstance(error, DeadlineError):
             self._silent[node] = self._after_silence()
         elif isinstance(error, RefusedError):

@@ -57,6 +57,7 @@ from capsa.core.rumours import ProbeFor, ProbePing
 from capsa.core.secrets import GetSecrets, TakeSecret
 from capsa.errors import (
     IntegrityError,
+    NoSpaceError,
     NotFoundError,
     NotMemberError,
     ProtocolError,
@@ -91,6 +92,7 @@ class Serving:
         self._offloader = copying.offloader
         self._moving = copying.moving
         self._limits = copying.limits
+        self._allowance = copying.allowance
         self._former_members = copying.former_members
         self._orphans = copying.orphans
         self._reading_whole = asyncio.Lock()
@@ -163,8 +165,11 @@ class Serving:
         self._moving.check_welcome(owner)
         await self._former_members.check(ClaimId(message.claim))
         batch = unpack(message.ids, message.sizes, payload)
-        async with self._limits.taking(owner, batch):
-            await self._guests.put(ClaimId(message.claim), batch)
+        try:
+            async with self._limits.taking(owner, batch):
+                await self._guests.put(ClaimId(message.claim), batch)
+        except NoSpaceError as refusal:
+            await self._allowance.put(owner, ClaimId(message.claim), batch, refusal)
         self._transfers.taken(session.peer.node, len(payload))
         return PutDone(), ()
 
@@ -232,8 +237,11 @@ class Serving:
         if any(index >= len(part.blocks) for index in message.indexes):
             raise ProtocolError("A claim names blocks that its part does not have.")
         asked = [part.blocks[index][0] for index in message.indexes]
-        await self._limits.check_claim(part, asked)
-        await self._guests.claim(part)
+        try:
+            await self._limits.check_claim(part, asked)
+            await self._guests.claim(part)
+        except NoSpaceError as refusal:
+            await self._allowance.claim(part, refusal)
         held = await self._held(asked)
         missing = tuple(index for index in message.indexes if part.blocks[index][0] not in held)
         promised = [block for block in asked if block in held]

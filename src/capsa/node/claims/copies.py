@@ -15,8 +15,8 @@ from typing import Final
 import apsw
 from msgspec import Struct
 
-from capsa.core.claims import ClaimPart
-from capsa.core.ids import ClaimId, NodeId
+from capsa.core.claims import PAGE_MARK, ClaimPart
+from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
 from capsa.core.repair import SILENT, ClaimRange, CopyStatus, HolderStatus, count_copies, worst
 from capsa.node.database import Database, durably
 
@@ -276,6 +276,11 @@ class Copies:
     def under_replicated_parts(self) -> list[bytes]:
         """Return the digests of the parts that have under-replicated claims, those with the rarest blocks first."""
         return self.database.blobs("SELECT part FROM short GROUP BY part ORDER BY min(durable)")
+
+    def under_replicated_pages(self) -> set[bytes]:
+        """Return the digests of those of these parts that claim catalog pages."""
+        sql = "SELECT DISTINCT part FROM short WHERE claim BETWEEN ? AND ?"
+        return set(self.database.blobs(sql, PAGE_MARK, PAGE_MARK + b"\xff" * CLAIM_ID_SIZE))
 
     def parts_that_can_wait(self, statuses: Mapping[NodeId, HolderStatus]) -> set[bytes]:
         """Return the parts whose missing copies exist if it is this node that is cut off: on nodes that count as lost.

@@ -73,6 +73,11 @@ class SpaceGuard(StoreWrapper):
             # They are here: to hold them under one more claim takes next to nothing.
         await self._inner.put(claim, blocks)
 
+    async def put_pages(self, claim: ClaimId, blocks: Sequence[tuple[BlockId, Buffer]]) -> None:
+        """Store catalog pages of others, which are refused only at 99 %, as their claims are."""
+        await self._take(sum(len(data) for _, data in blocks), LAST_PERCENT)
+        await self._inner.put(claim, blocks)
+
     async def claim(self, part: ClaimPart) -> None:
         if part.owner != self._own:
             await self._take(len(part.signed), LAST_PERCENT)

@@ -1,0 +1,70 @@
+"""Take members' catalog pages beyond this node's limits, within a bound.
+
+A head whose pages are nowhere else hides what it added from its owner's other computers. Pages are encrypted, so only
+the ids of their claims tell them from other blocks, and any member may lie about that: hence the bound.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from capsa.core.catalog.pages import PAGE_SIZE_MAX
+from capsa.core.claims import ClaimPart, is_page_claim
+from capsa.core.encoding import decode, encode
+from capsa.core.ids import BlockId, ClaimId, OwnerId
+from capsa.core.packing import BlockBatch
+from capsa.core.sealing import sealed_size
+from capsa.errors import NoSpaceError
+from capsa.node.storage import Storage
+from capsa.runtime import Lane, Workers
+
+ALLOWANCE: Final = 64 * 1024 * 1024
+"""Bytes for one owner: the catalog of some 200,000 files."""
+_CHARGE_MIN: Final = 16 * 1024
+"""What the smallest page or claim part counts for, which bounds their number."""
+_BLOCK_SIZE_MAX: Final = sealed_size(PAGE_SIZE_MAX)
+_KEY: Final = "allowance "
+_KEPT_SIZE_MAX: Final = 64 * (ALLOWANCE // _CHARGE_MIN)
+
+
+class PageAllowance:
+    """Counts in `state.db` what was taken beyond the limits for each owner, for as long as the store has it."""
+
+    def __init__(self, storage: Storage, workers: Workers) -> None:
+        self._store = storage.store
+        self._state = storage.state
+        self._workers = workers
+        self._turn = asyncio.Lock()
+
+    async def put(self, owner: OwnerId, claim: ClaimId, batch: BlockBatch, refusal: NoSpaceError) -> None:
+        """Store blocks that a limit refused if they are catalog pages within the bound; else raise the `refusal`."""
+        if not is_page_claim(claim) or any(len(data) > _BLOCK_SIZE_MAX for _, data in batch):
+            raise refusal
+        async with self._turn:
+            await self._charge(owner, {block: len(data) for block, data in batch}, refusal)
+            await self._store.put_pages(claim, batch)
+
+    async def claim(self, part: ClaimPart, refusal: NoSpaceError) -> None:
+        """Store a claim part that a limit refused, as `put` does blocks."""
+        if not part.is_of_pages or any(size > _BLOCK_SIZE_MAX for _, size, _ in part.blocks):
+            raise refusal
+        async with self._turn:
+            await self._charge(part.owner, {part.digest: len(part.signed)}, refusal)
+            await self._store.claim(part)
+
+    async def _charge(self, owner: OwnerId, sizes: dict[bytes, int], refusal: NoSpaceError) -> None:
+        """Count blocks or parts, by their ids, before they are stored: a crash between must not hide them."""
+        key = _KEY + owner.hex()
+        kept = await self._workers.run(Lane.DISK, self._state.value, key)
+        taken = dict(decode(list[tuple[bytes, int]], kept, size_max=_KEPT_SIZE_MAX)) if kept else {}
+        new = {name: max(size, _CHARGE_MIN) for name, size in sizes.items() if name not in taken}
+        if not new:
+            return
+        if sum(taken.values()) + sum(new.values()) > ALLOWANCE:
+            gone = set[bytes](await self._store.missing([BlockId(name) for name in taken]))
+            gone -= {*await self._store.parts(owner), *sizes}
+            taken = {name: size for name, size in taken.items() if name not in gone}
+            if sum(taken.values()) + sum(new.values()) > ALLOWANCE:
+                raise refusal
+        await self._workers.run(Lane.DISK, self._state.set_value, key, encode(list((taken | new).items())))

@@ -1,0 +1,145 @@
+"""What each face does while the newest list of files from another computer of the owner cannot be read."""
+
+import fsspec
+import pytest
+
+import capsa
+from capsa.errors import IncompleteError, IncompleteWarning
+from capsa.faces.cli.demo.processes import NodeProcess
+from tests.faces.cli.inprocess import run, run_well
+from tests.faces.cli.networks import until_alive
+from tests.faces.http.conftest import Site
+
+pytestmark = pytest.mark.big
+
+
+@pytest.fixture(scope="module")
+def desktop(tmp_path_factory):
+    """A desktop that keeps nothing for others. It has read the laptop's first put, and only heard of its second."""
+    folder = tmp_path_factory.mktemp("gaps")
+    home, laptop = folder / "desktop", folder / "laptop"
+    phrase = capsa.create_home(home, name="Ann", copies=1).phrase
+    (folder / "docs").mkdir()
+    for name in ("thesis", "draft"):
+        (folder / "docs" / name).write_text(name)
+    options = ("--listen", "tcp://127.0.0.1:0", "--http", "127.0.0.1:0", "--capacity", "0")
+    with NodeProcess.started(home, *options) as node:
+        until_alive(home, 1)
+        assert run(home, "put", "-r", "--snapshot", str(folder / "docs")).code == 4
+        run_well(home, "rm", "docs/draft")
+        run_well(home, "publish", "docs")
+        capsa.recover(phrase, run_well(home, "card").last["card"], laptop, name="laptop")
+        with capsa.Client(laptop) as client:
+            client.write("early", b"early")
+        with capsa.Client(laptop) as client:
+            client.write("fetched", b"fetched")
+            assert run_well(home, "find", "early").documents
+            client.write("note", b"note")
+        yield Site(home, str(node.http))
+
+
+@pytest.mark.parametrize(
+    ("words", "shown"),
+    [
+        ("ls", "early"),
+        ("info docs/thesis", "docs/thesis"),
+        ("history docs/thesis", "docs/thesis"),
+        ("find thesis", "docs/thesis"),
+        ("du", "docs"),
+        ("snapshots", "docs"),
+        ("diff today", "docs/draft"),
+        ("bin list", "docs/draft"),
+        ("verify docs", "files"),
+        ("share docs/thesis", "cap"),
+        ("info note", ""),
+        ("rm docs/thesis", "Nothing can be removed"),
+        ("mv docs/thesis elsewhere", "Nothing can be moved"),
+        ("forget --all --yes", "No snapshot can be forgotten"),
+        ("publish docs --as again", "Published folders stay"),
+    ],
+)
+def test_a_command_does_what_it_can_names_the_computer_and_ends_with_6(desktop, words, shown):
+    outcome = run(desktop.home, *words.split())
+    assert outcome.code == 6, outcome
+    assert shown in str(outcome.documents)
+    assert outcome.last["error"]["kind"] == "incomplete"
+    assert "from laptop" in outcome.last["error"]["message"]
+
+
+def test_files_are_fetched(desktop, tmp_path):
+    assert run(desktop.home, "get", "docs/thesis", "-o", str(tmp_path / "one")).code == 6
+    assert run(desktop.home, "get", "-r", "docs", "-o", str(tmp_path / "all")).code == 6
+    assert [path.read_text() for path in tmp_path.rglob("*") if path.is_file()] == ["thesis", "thesis"]
+
+
+def test_put_works_but_mirrors_nothing(desktop, tmp_path):
+    for name in ("stays", "goes"):
+        (tmp_path / name).write_text(name)
+    put = ("put", "-r", "--snapshot", "--mirror", "--copies", "0", "--as", "mirrored", str(tmp_path))
+    outcome = run(desktop.home, *put)
+    assert outcome.code in (0, 4), outcome
+    assert "from laptop" in outcome.stderr
+    (tmp_path / "goes").unlink()
+    assert run(desktop.home, *put).code == 6
+    assert "mirrored/goes" in str(run(desktop.home, "ls", "mirrored").documents)
+
+
+def test_status_and_doctor_name_the_computer(desktop):
+    status = run_well(desktop.home, "status").last
+    assert status["health"] != "ok"
+    assert any("from laptop" in reason for reason in status["reasons"])
+    assert "from laptop" in status["files"]["sentence"]
+    doctor = run(desktop.home, "doctor")
+    assert doctor.code
+    assert "from laptop" in str(doctor.documents)
+
+
+def test_a_program_gets_what_there_is_and_is_told(desktop):
+    with capsa.Client(desktop.home) as client:
+        with pytest.warns(IncompleteWarning, match="from laptop"):
+            assert client.read("docs/thesis") == b"thesis"
+        listed = []
+        with pytest.raises(IncompleteError, match="from laptop"):
+            listed.extend(file.key for file in client.ls("docs/"))
+        assert listed == ["docs/thesis"]
+        with pytest.raises(IncompleteError):
+            client.read("note")
+        with pytest.raises(IncompleteError):
+            client.write("note", b"mine", expected=lambda held: held is None)
+        client.write("by a program", b"stored")
+    told = []
+    with capsa.Client(desktop.home, on_incomplete=told.append) as client:
+        assert [file.key for file in client.ls("docs/")] == ["docs/thesis"]
+    assert [len(error.devices) for error in told] == [1]
+
+
+def test_http_answers_with_a_header(desktop):
+    answer = desktop.file("GET", "docs/thesis")
+    assert (answer.status, answer.body) == (200, b"thesis")
+    assert answer.headers["capsa-incomplete"]
+    for path in ("/files", "/trash", "/snapshots"):
+        answer = desktop.call("GET", path)
+        assert (answer.status, bool(answer.headers["capsa-incomplete"])) == (200, True), path
+    assert desktop.file("PUT", "by http", b"stored").status == 201
+    refused = (
+        desktop.file("GET", "note"),
+        desktop.file("PUT", "note", b"mine", if_none_match="*"),
+        desktop.file("DELETE", "docs/thesis"),
+    )
+    assert [(answer.status, answer.json["kind"]) for answer in refused] == [(503, "incomplete")] * 3
+
+
+def test_fsspec_reads_and_writes_with_a_warning(desktop):
+    files = fsspec.filesystem("capsa", home=desktop.home, skip_instance_cache=True)
+    try:
+        with pytest.warns(IncompleteWarning, match="from laptop"):
+            files.pipe("by fsspec", b"stored")
+            assert files.cat("docs/thesis") == b"thesis"
+            assert files.ls("docs", detail=False) == ["docs/thesis"]
+            assert not files.exists("note")
+            with pytest.raises(IncompleteError):
+                files.cat("note")
+            with pytest.raises(IncompleteError):
+                files.pipe_file("note", b"mine", mode="create")
+    finally:
+        files.close()
