@@ -1,9 +1,20 @@
 """What each face does while the newest list of files from another computer of the owner cannot be read."""
 
+from __future__ import annotations
+
+import asyncio
+import warnings
+from contextlib import closing
+
 import fsspec
 import pytest
 
 import capsa
+from capsa.api.connection import connect_home
+from capsa.api.keys.unlocking import unlock_with
+from capsa.core.chains import new_chain
+from capsa.core.ids import format_id
+from capsa.core.publishing import PublishStatements, StatementsPublished
 from capsa.errors import IncompleteError, IncompleteWarning
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import run, run_well
@@ -25,7 +36,8 @@ def desktop(tmp_path_factory):
     options = ("--listen", "tcp://127.0.0.1:0", "--http", "127.0.0.1:0", "--capacity", "0")
     with NodeProcess.started(home, *options) as node:
         until_alive(home, 1)
-        assert run(home, "put", "-r", "--snapshot", str(folder / "docs")).code == 4
+        assert run(home, "put", "-r", str(folder / "docs")).code == 4
+        assert run(home, "snapshot", "docs", "--name", "first").code in (0, 4)
         run_well(home, "rm", "docs/draft")
         run_well(home, "publish", "docs")
         capsa.recover(phrase, run_well(home, "card").last["card"], laptop, name="laptop")
@@ -47,15 +59,15 @@ def desktop(tmp_path_factory):
         ("find thesis", "docs/thesis"),
         ("du", "docs"),
         ("snapshots", "docs"),
-        ("diff today", "docs/draft"),
+        ("diff today now", "docs/draft"),
         ("bin list", "docs/draft"),
         ("verify docs", "files"),
         ("share docs/thesis", "cap"),
         ("info note", ""),
         ("rm docs/thesis", "Nothing can be removed"),
         ("mv docs/thesis elsewhere", "Nothing can be moved"),
-        ("forget --all --yes", "No snapshot can be forgotten"),
-        ("publish docs --as again", "Published folders stay"),
+        ("forget first", "No snapshot can be forgotten"),
+        ("publish docs --name again --yes", "Published folders stay"),
     ],
 )
 def test_a_command_does_what_it_can_names_the_computer_and_ends_with_6(desktop, words, shown):
@@ -84,6 +96,18 @@ def test_put_works_but_mirrors_nothing(desktop, tmp_path):
     assert "mirrored/goes" in str(run(desktop.home, "ls", "mirrored").documents)
 
 
+def test_the_id_under_which_a_copied_home_writes_can_be_revoked(tmp_path):
+    async def add_chain():
+        async with connect_home(tmp_path / "home", unlock=unlock_with(None)) as home:
+            device, statements = new_chain(home.keys, home.home.network, bytes(32), int(home.clock.now()))
+            await home.link.ask(PublishStatements(statements), StatementsPublished)
+            return format_id(device)[:12]
+
+    capsa.create_home(tmp_path / "home", name="Ann", copies=0)
+    chain = asyncio.run(add_chain())
+    assert [run_well(tmp_path / "home", "revoke", chain, "--yes").last["changed"] for _ in range(2)] == [True, False]
+
+
 def test_status_and_doctor_name_the_computer(desktop):
     status = run_well(desktop.home, "status").last
     assert status["health"] != "ok"
@@ -106,6 +130,8 @@ def test_a_program_gets_what_there_is_and_is_told(desktop):
             client.read("note")
         with pytest.raises(IncompleteError):
             client.write("note", b"mine", expected=lambda held: held is None)
+        with pytest.raises(IncompleteError, match="Nothing can be moved"):
+            client.move("docs/thesis", "elsewhere")
         client.write("by a program", b"stored")
     told = []
     with capsa.Client(desktop.home, on_incomplete=told.append) as client:
@@ -131,15 +157,13 @@ def test_http_answers_with_a_header(desktop):
 
 def test_fsspec_reads_and_writes_with_a_warning(desktop):
     files = fsspec.filesystem("capsa", home=desktop.home, skip_instance_cache=True)
-    try:
+    with closing(files):
         with pytest.warns(IncompleteWarning, match="from laptop"):
-            files.pipe("by fsspec", b"stored")
             assert files.cat("docs/thesis") == b"thesis"
+        with pytest.warns(IncompleteWarning):
             assert files.ls("docs", detail=False) == ["docs/thesis"]
-            assert not files.exists("note")
-            with pytest.raises(IncompleteError):
-                files.cat("note")
-            with pytest.raises(IncompleteError):
-                files.pipe_file("note", b"mine", mode="create")
-    finally:
-        files.close()
+        with warnings.catch_warnings(action="ignore", category=IncompleteWarning):
+            files.pipe("by fsspec", b"stored")
+            for unknown in (files.exists, files.cat, lambda path: files.pipe_file(path, b"mine", mode="create")):
+                with pytest.raises(IncompleteError):
+                    unknown("note")

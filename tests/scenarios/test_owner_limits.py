@@ -8,6 +8,7 @@ from collections import Counter
 import pytest
 
 from capsa.core.inquiries import Balance, BalanceLine, BalanceReply, Status, StatusReply
+from capsa.node import allowance
 from capsa.testing.world.members import Circle
 from capsa.testing.world.world import World, simulate
 
@@ -16,6 +17,12 @@ pytestmark = pytest.mark.full
 CAPACITY = 100_000
 """Of small nodes."""
 LIMIT = 100_000
+
+
+@pytest.fixture(autouse=True)
+def _no_allowance(monkeypatch):
+    """Limits are exact here: what is taken beyond them is the subject of `test_allowance.py`."""
+    monkeypatch.setattr(allowance, "ALLOWANCE", 0)
 
 
 async def line_of(circle: Circle, owner: str, *, at: str) -> BalanceLine:

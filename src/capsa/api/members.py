@@ -17,10 +17,12 @@ from capsa.api.node_status import PeerLine, ask_peers
 from capsa.api.results import moment
 from capsa.api.rotating import Rotation
 from capsa.client.statements import publish, read_roster
+from capsa.core.chains import ChainTold, TellChain
 from capsa.core.ids import format_id
 from capsa.core.member_list import DeviceEntry, MemberEntry, list_members
 from capsa.core.publishing import PUBLISHED_MAX
 from capsa.core.revoking import RevocationPlan, check_revoker, plan_revocation
+from capsa.core.statements import CHAIN_NAME
 from capsa.core.trust import Roster
 from capsa.errors import NotFoundError, RefusedError, UsageError
 
@@ -119,7 +121,7 @@ async def revoke(
             return False
         return True
 
-    meant = find_subjects(name, entries, peers)
+    meant = await _find_chains(connection, roster, name) or find_subjects(name, entries, peers)
     allowed = [subject for subject in meant if may(subject)] or meant[:1]
     if len(allowed) > 1:
         raise _ambiguous(name, allowed, entries, peers)
@@ -142,6 +144,22 @@ async def revoke(
     for start in range(0, len(plan.statements), PUBLISHED_MAX):
         told = await publish(connection.link, plan.statements[start : start + PUBLISHED_MAX])
     return replace(found, told=told)
+
+
+async def _find_chains(connection: HomeConnection, roster: Roster, word: str) -> list[bytes]:
+    """Return the ids that a word names under which other copied homes of this owner write (`capsa.core.chains`).
+
+    They run no node and are in no list, but a message names one whose catalog cannot be read.
+    """
+    wanted = word.strip().casefold()
+    found = [
+        node
+        for node, certificates in roster.ledger.certificates.items()
+        if len(wanted) >= ID_SHOWN and format_id(node).startswith(wanted)
+        if any((one.signer, one.body.name) == (connection.home.owner, CHAIN_NAME) for one in certificates)
+    ]
+    own = (await connection.link.ask(TellChain(), ChainTold)).device if found else None
+    return [node for node in found if node != own]
 
 
 def find_subjects(word: str, entries: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]) -> list[bytes]:
@@ -215,7 +233,7 @@ async def _foresee(
     subject, owner = format_id(plan.subject), format_id(plan.owner)
     return Revocation(
         subject=subject,
-        name=names.get(subject, ""),
+        name=names.get(subject, CHAIN_NAME),
         owner=owner,
         device=plan.is_device,
         leaving=leaving,

@@ -49,6 +49,11 @@ def holders_first(preferred: Sequence[NodeId], having: Container[NodeId]) -> lis
     return sorted(preferred, key=lambda node: node not in having)
 
 
+def room_first(preferred: Sequence[NodeId], full: Sequence[NodeId], refusing: Container[NodeId]) -> list[NodeId]:
+    """Order the nodes for a catalog page: those that take it only beyond their limits come last."""
+    return list(dict.fromkeys([*(node for node in preferred if node not in refusing), *preferred, *full]))
+
+
 def missing_size(
     part: ClaimPart,
     claims: Container[ClaimId],

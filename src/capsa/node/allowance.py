@@ -9,6 +9,8 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
+from msgspec import Struct
+
 from capsa.core.catalog.pages import PAGE_SIZE_MAX
 from capsa.core.claims import ClaimPart, is_page_claim
 from capsa.core.encoding import decode, encode
@@ -26,6 +28,10 @@ _CHARGE_MIN: Final = 16 * 1024
 _BLOCK_SIZE_MAX: Final = sealed_size(PAGE_SIZE_MAX)
 _KEY: Final = "allowance "
 _KEPT_SIZE_MAX: Final = 64 * (ALLOWANCE // _CHARGE_MIN)
+
+
+class _Kept(Struct, frozen=True, array_like=True):
+    sizes: tuple[tuple[bytes, int], ...]
 
 
 class PageAllowance:
@@ -57,7 +63,7 @@ class PageAllowance:
         """Count blocks or parts, by their ids, before they are stored: a crash between must not hide them."""
         key = _KEY + owner.hex()
         kept = await self._workers.run(Lane.DISK, self._state.value, key)
-        taken = dict(decode(list[tuple[bytes, int]], kept, size_max=_KEPT_SIZE_MAX)) if kept else {}
+        taken = dict(decode(_Kept, kept, size_max=_KEPT_SIZE_MAX).sizes) if kept else {}
         new = {name: max(size, _CHARGE_MIN) for name, size in sizes.items() if name not in taken}
         if not new:
             return
@@ -67,4 +73,4 @@ class PageAllowance:
             taken = {name: size for name, size in taken.items() if name not in gone}
             if sum(taken.values()) + sum(new.values()) > ALLOWANCE:
                 raise refusal
-        await self._workers.run(Lane.DISK, self._state.set_value, key, encode(list((taken | new).items())))
+        await self._workers.run(Lane.DISK, self._state.set_value, key, encode(_Kept(tuple((taken | new).items()))))

@@ -23,6 +23,7 @@ from capsa.core.messages import LIST_MAX, Got, Message
 from capsa.core.offloading import Offload
 from capsa.core.publications import Publish
 from capsa.core.secrets import ChangeSecret
+from capsa.core.statements import CHAIN_NAME
 from capsa.errors import DiskError, RefusedError, UnknownKindError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
@@ -278,10 +279,13 @@ class Control:
     async def _tell_device(self, session: Session, message: h.TellDevice, payload: memoryview) -> Answer:
         device, chain = NodeId(message.device), self._members.chain.own
         record, earlier = self._members.record(device), self._members.earlier_heads(device)
+        certificates = self._members.roster.ledger.certificates.get(device, ())
+        names = [one.body.name for one in certificates if one.signer == self._config.owner]
+        names = [*(name for name in names if name != CHAIN_NAME), record.name if record else ""]
         while sum(len(head.signed) for head in earlier) > _HEADS_SIZE_MAX:
             del earlier[-2]  # the last one is the complete one
         return h.DeviceTold(
-            record.name if record else "",
+            next(filter(None, names), ""),
             own=device in (self._config.node, chain.device, *chain.ended),
             revoked=self._members.roster.owner_of(device) != self._config.owner and self._members.admitted,
             earlier=tuple(head.signed for head in earlier),

@@ -14,7 +14,7 @@ from typing import Final
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.repair import CopyStatus, HolderStatus, counting_holders
-from capsa.core.replication import holders_first, missing_size, plan
+from capsa.core.replication import holders_first, missing_size, plan, room_first
 from capsa.errors import (
     CapsaError,
     IntegrityError,
@@ -223,10 +223,13 @@ class Replicator:
                 preferring(block, holders[index] | gave) if item.claim in claims and item.claim not in offloaded else ()
                 for index, (block, _, item) in enumerate(part.blocks)
             ]
-            if part.is_of_pages and (full := self._placement.full() - self._sending.refusing(pages=True)):
-                preferences = [  # full nodes come last
-                    list(dict.fromkeys([*first, *preferring(block, full)])) if item.claim in claims else ()
-                    for first, (block, _, item) in zip(preferences, part.blocks, strict=True)
+            if part.is_of_pages:
+                full, refusing = self._placement.full(), self._sending.refusing()
+                preferences = [
+                    room_first(first, preferring(block, full), refusing - holders[index])
+                    if item.claim in claims
+                    else ()
+                    for index, (first, (block, _, item)) in enumerate(zip(preferences, part.blocks, strict=True))
                 ]
             for index, having_it in having.items():
                 there = having_it | holders[index]
