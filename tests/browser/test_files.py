@@ -50,6 +50,7 @@ def test_a_file_is_found_shown_shared_and_removed_by_keyboard(site: Site, open_p
     expect(page.get_by_role("dialog")).to_have_count(0)
     expect(page.get_by_role("link", name="Müllers Brief.txt")).to_be_visible()
     assert site.file("GET", "papers/2024/Brief an Müller.txt").status == 404
+    assert len(site.call("GET", "/versions/papers/2024/M%C3%BCllers%20Brief.txt").json["versions"]) == 3
     page.get_by_role("link", name="Müllers Brief.txt").click()
     expect(page.get_by_role("dialog")).to_have_count(1)
     page.keyboard.press("Escape")

@@ -17,10 +17,11 @@ from capsa.core.moves import Route
 from capsa.core.pages import parse_root
 from capsa.core.sealing import unseal
 from capsa.core.tree import seal_page
-from capsa.errors import CapsaError, NotFoundError, UnreachableError
+from capsa.errors import CapsaError, IncompleteError, NotFoundError, UnreachableError
 from capsa.testing.world.inspection import holdings
 from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle
 from capsa.testing.world.world import simulate
+from tests.scenarios.test_gaps import household, leave_with_note, seen
 
 DATA = b"".join(number.to_bytes(2, "big") for number in range(3_500))
 """Seven chunks, in a tree of two levels."""
@@ -218,6 +219,18 @@ def test_a_move_that_loses_the_race_does_not_say_that_it_is_done():
         await circle.put("ann", {"a": DATA})
         outcomes = await asyncio.gather(*(circle.attempt("ann", carrying("a", key)) for key in "bc"))
         assert sorted(isinstance(one, CapsaError) for one in outcomes) == [False, True]
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+def test_nothing_is_moved_while_a_computer_hides_a_part_of_the_catalog():
+    async def main(world):
+        circle = await household(world)
+        await leave_with_note(circle)
+        assert isinstance(await circle.attempt("ann", carrying("thesis", "book")), IncompleteError)
+        await circle.run("ann", carrying("thesis", "copy", move=False))
+        assert await seen(circle) == ({"thesis", "copy", "early"}, ["laptop"])
 
     simulate(main, 0)
 

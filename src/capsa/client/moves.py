@@ -60,6 +60,7 @@ VERSIONS_MAX: Final = 1000
 _ROOTS_SIZE: Final = 16 * 1024 * 1024
 """Bytes of root pages in memory together."""
 _TRIES: Final = 3
+_NOT_NOW: Final = "Nothing can be moved now"
 
 
 class Moved(Struct, frozen=True):
@@ -112,7 +113,7 @@ class Mover:
         route.check()
         contents = await self._recorder.contents()
         if route.move:
-            contents.check_whole("Nothing can be moved now")
+            contents.check_whole(_NOT_NOW)
         current = (await contents.look_up(route.source)).current
         is_folder = bool(await contents.views(KeyRange.under(route.source + SEPARATOR), 1))
         if current is None and not is_folder:
@@ -344,6 +345,8 @@ class Mover:
 
         async def record(transaction: CatalogTransaction) -> Published | None:
             before = transaction.before
+            if route.move:  # before any claim is retired
+                before.check_whole(_NOT_NOW)
             if expected is not None:
                 before.check_whole(CONDITION_UNKNOWN)
             if carried:
