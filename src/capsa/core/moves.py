@@ -132,7 +132,7 @@ def note_of(root: BlockId, formers: Iterable[BlockId]) -> tuple[Dot, ...]:
     """Return the dots of the removal that notes which root pages a version had under earlier names.
 
     Any device that moves it again finds them there, and claims them, so that their caps stay valid. The dots name no
-    entry. The note is a removal because the first release refuses further kinds of entries, and further fields.
+    entry. The note is a removal because capsa 0.1.0 refuses further kinds of entries, and further fields.
     """
     return tuple(sorted(Dot(NodeId(former), 0, _tag(root)) for former in formers))
 
