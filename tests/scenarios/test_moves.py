@@ -17,8 +17,7 @@ from capsa.core.moves import Route
 from capsa.core.pages import parse_root
 from capsa.core.sealing import unseal
 from capsa.core.tree import seal_page
-from capsa.errors import CapsaError, IncompleteError, NotFoundError, UnreachableError
-from capsa.testing.world.inspection import holdings
+from capsa.errors import CapsaError, IncompleteError, LostConnectionError, NotFoundError, UnreachableError
 from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle
 from capsa.testing.world.world import simulate
 from tests.scenarios.test_gaps import household, leave_with_note, seen
@@ -159,10 +158,9 @@ def test_a_holder_that_is_off_keeps_its_copy_until_the_new_claim_has_all():
         await circle.cut_power("cat")
         [moved] = await circle.run("ann", carrying("a", "b"))
         assert (moved.stored.durable, moved.stored.wanted) == (2, 3)
-        await asyncio.sleep(10)
-        await circle.cut_power("ben")
-        assert claim in {claim for claim, _ in await holdings(circle, "ben")}
-        circle.start("ben", "cat")
+        kept = await circle.run("ann", lambda desk: desk.link.ask(c.Copies((claim,)), c.CopiesReply))
+        assert kept.durable == (3,)
+        circle.start("cat")
         await circle.completed("ann", within=120)
         assert (await look(circle, "b"))[0].durable == 3
 
@@ -231,6 +229,33 @@ def test_nothing_is_moved_while_a_computer_hides_a_part_of_the_catalog():
         assert isinstance(await circle.attempt("ann", carrying("thesis", "book")), IncompleteError)
         await circle.run("ann", carrying("thesis", "copy", move=False))
         assert await seen(circle) == ({"thesis", "copy", "early"}, ["laptop"])
+
+    simulate(main, 0)
+
+
+class LostAnswer:
+    """The node publishes the first head, and the command does not learn of it."""
+
+    lost = False
+
+    def asked(self, home, message):
+        pass
+
+    def answered(self, home, message, answer):
+        if isinstance(message, c.PublishHead) and not self.lost:
+            self.lost = True
+            raise LostConnectionError("The node went away.")
+
+
+@pytest.mark.full
+def test_a_move_whose_last_answer_is_lost_is_reported_as_done():
+    async def main(world):
+        circle = await gathered(world, "ann ben")
+        await circle.put("ann", {"a": DATA})
+        circle.observer = LostAnswer()
+        [moved] = await circle.run("ann", carrying("a", "b"))
+        await empty_bins(circle)
+        assert await circle.get("ben", moved.stored.cap) == DATA
 
     simulate(main, 0)
 
