@@ -26,7 +26,7 @@ async def restart(circle, name):
 
 
 @pytest.mark.parametrize(("name", "replaced"), [("store", False), ("store", True), ("store/index.db", False)])
-def test_a_holder_without_its_store_counts_for_nothing_until_it_is_restarted(name, replaced):
+def test_a_holder_without_its_store_counts_for_nothing_until_it_is_restarted(name, replaced, caplog):
     async def main(world):
         circle = Circle(world, ["ann", "ben"], copies=1)
         await circle.gather()
@@ -37,6 +37,7 @@ def test_a_holder_without_its_store_counts_for_nothing_until_it_is_restarted(nam
         await asyncio.sleep(120)  # nothing is written, and no audit is due
         assert (await status_of(circle, "ann")).underreplicated
         assert "deleted, moved or replaced" in find_troubles(await status_of(circle, "ben"))[0]
+        assert "deleted, moved or replaced" in caplog.text
         new = (await circle.put("ann", {"new": files["new"]}))["new"]
         assert new.durable == 1
 

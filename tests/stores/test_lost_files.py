@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 
 import pytest
@@ -50,7 +51,7 @@ async def test_without_its_index_or_folder_a_store_confirms_nothing(name, replac
         for change in (keep(store, 3, NEW), keep(store, 2, OPEN), store.release(release_of(claim_id(1)))):
             with pytest.raises(DiskError, match="deleted, moved or replaced"):
                 await change
-        assert await store.claimed(ids_of(BOTH)) == []
+        assert await store.claimed(ids_of(BOTH)) == await store.present(ids_of(BOTH)) == []
         assert store.failure is not None
         assert store.lost_files.is_set()
         assert disk.contents() == found
@@ -154,3 +155,19 @@ async def test_a_real_store_that_is_replaced_by_its_copy_is_noticed(tmp_path):
         shutil.copytree((tmp_path / "store").rename(tmp_path / "aside"), tmp_path / "store")
         with pytest.raises(DiskError, match="replaced"):
             await keep(store, 3, NEW)
+
+
+@pytest.mark.parametrize("older", [True, False])
+async def test_a_copy_that_is_written_over_the_open_segment_counts_only_if_it_has_all_records(older, tmp_path):
+    async with running(store_on(SystemDisk(tmp_path))) as store:
+        await keep(store, 1, NEW)
+        backup = (tmp_path / FIRST).read_bytes()
+        await keep(store, 2, OPEN)
+        newest = (tmp_path / FIRST).read_bytes()
+        assert len(backup) == len(newest)
+        (tmp_path / FIRST).write_bytes(backup if older else newest)
+        os.utime(tmp_path / FIRST, (1, 1))
+        assert await store.claimed(ids_of(OPEN)) == ([] if older else ids_of(OPEN))
+        await keep(store, 2, OPEN)
+    async with running(store_on(SystemDisk(tmp_path))) as store:
+        assert await store.get(OPEN[0][0]) == OPEN[0][1]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 
 from capsa.node.active_puts import ActivePuts
 from capsa.node.collection import Collector
@@ -15,6 +16,8 @@ from capsa.node.scrubbing import Scrubber
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
 from capsa.runtime import Clock, Workers
+
+_log = logging.getLogger(__name__)
 
 
 class Care:
@@ -32,7 +35,7 @@ class Care:
     ) -> None:
         state, guests, fetcher = storage.state, storage.guests, copying.fetcher
         self.active_puts = ActivePuts(state, workers)
-        self._lost_files = storage.segments.lost_files
+        self._segments = storage.segments
         self._peers = peers
         store = storage.store
         self.collector = Collector(
@@ -90,8 +93,10 @@ class Care:
     async def _tell_of_losses(self) -> None:
         """End all sessions when files of the store are lost: with the next one, a home asks for proof of its copies."""
         while True:
-            await self._lost_files.wait()
-            self._lost_files.clear()
+            await self._segments.lost_files.wait()
+            self._segments.lost_files.clear()
+            if (failure := self._segments.pins.failure) is not None:
+                _log.warning("%s %s", failure.message, failure.hint)
             self._mender.wake()
             members = self._peers.members
             self._peers.links.renew({owner for node in members.others() if (owner := members.roster.owner_of(node))})

@@ -188,7 +188,7 @@ class Inquiries:
 
     async def _holders(self, session: Session, message: q.Holders, payload: memoryview) -> Answer:
         blocks = tuple(BlockId(block) for block in message.ids)
-        here = set(blocks) - set(await self._storage.store.missing(blocks))
+        here = set(await self._storage.segments.present(blocks))
         others = () if message.here_only else self._peers.links.within_reach()
         async with asyncio.TaskGroup() as group:
             asked = {node: group.create_task(self._held_by(node, blocks, here)) for node in others}

@@ -98,16 +98,18 @@ class DiskFile(ReadableFile, Protocol):
 
 
 class FileStatus(Struct, frozen=True):
-    """What a name leads to: an `identity` that no other file has while this one is open, and its size in bytes."""
+    """What a name leads to: an `identity` that no other file has while this one is open, its size in bytes, and
+    when it was `modified`, in nanoseconds. None where the disk does not tell."""
 
     identity: Hashable
     size: int | None
+    modified: int | None = None
 
 
 class Disk(Protocol):
     """A folder on a disk.
 
-    It may also have `status(name)`, as `SystemDisk` does. Without that, a store notices that one of its files was
+    It may also have `file_status(name)`, as `SystemDisk` does. Without that, a store notices that one of its files was
     deleted, but not that it was replaced.
     """
 
@@ -153,9 +155,9 @@ class Disk(Protocol):
 
 def file_status(disk: Disk, name: str) -> FileStatus | None:
     """Return what a name leads to, without opening it; None if there is no such file or folder."""
-    if (status := getattr(disk, "status", None)) is not None and isinstance(found := status(name), FileStatus):
+    if (status := getattr(disk, "file_status", None)) is not None and isinstance(found := status(name), FileStatus):
         return found
-    # Also where `status` knows no such file: a subclass may keep files elsewhere, without having that method follow.
+    # Also where the disk knows no such file: a subclass may keep files elsewhere, without having that method follow.
     folder, _, last = name.rpartition("/")
     return FileStatus(None, None) if last in disk.names(folder) else None
 
@@ -243,13 +245,13 @@ class SystemDisk:
         path = self._root / folder
         return sorted(entry.name for entry in path.iterdir()) if path.is_dir() else []
 
-    def status(self, name: str) -> FileStatus | None:
+    def file_status(self, name: str) -> FileStatus | None:
         """Return what a name leads to, through links; None if there is no such file or folder."""
         try:
             found = (self._root / name).stat()
         except (FileNotFoundError, NotADirectoryError):
             return None
-        return FileStatus((found.st_dev, found.st_ino), found.st_size)
+        return FileStatus((found.st_dev, found.st_ino), found.st_size, found.st_mtime_ns)
 
     def make_folder(self, name: str) -> None:
         make_folder(self._root / name)

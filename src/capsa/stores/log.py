@@ -14,7 +14,7 @@ from __future__ import annotations
 import errno
 import re
 from collections.abc import Hashable, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Final
 
 from msgspec import Struct
@@ -46,6 +46,7 @@ CACHED_TAIL_SIZE: Final = 64 * 1024 * 1024
 read soon, and memory pages that are used over and over cost less than ever new ones."""
 _NO_FILES: Final = (errno.EMFILE, errno.ENFILE)
 """Errors that say that no more files can be opened."""
+_MARK_SIZE: Final = 64
 _NAME: Final = re.compile(r"(\d{10})\.segment")
 
 
@@ -57,6 +58,14 @@ def segment_name(folder: str, number: int) -> str:
 def segment_numbers(disk: Disk, folder: str) -> list[int]:
     """The numbers of the segment files in a folder, sorted."""
     return [int(match[1]) for name in disk.names(folder) if (match := _NAME.fullmatch(name))]
+
+
+class Mark(Struct, frozen=True):
+    """The last committed bytes of a segment, from `offset` on, and when its file had been `modified` by then."""
+
+    offset: int
+    data: bytes
+    modified: int
 
 
 class OpenSegment(Struct, eq=False):
@@ -77,6 +86,7 @@ class OpenSegment(Struct, eq=False):
     """The index does not know it yet."""
     identity: Hashable = None
     """That of its file (`FileStatus`)."""
+    mark: Mark | None = None
 
     def state(self, frontier: int) -> SegmentState:
         """What the index is to know about it."""
@@ -126,6 +136,7 @@ class SegmentLog:
         self._next_number = next_number
         if current is not None:
             self._identify(current)
+            self._mark(current)
         self._current = current
 
     def lost(self) -> dict[int, int]:
@@ -138,6 +149,8 @@ class SegmentLog:
             return {}
         frontier = current.frontier
         left = self._left_of(current, frontier)
+        if left == frontier and self._is_overwritten(current):
+            left = 0
         return {current.header.number: left} if left < frontier else {}
 
     def give_up(self, number: int) -> None:
@@ -180,6 +193,8 @@ class SegmentLog:
             segment.frontier, segment.fresh = segment.end, False
             if segment.sealed:
                 segment.file.close()
+            else:
+                self._mark(segment)
         self._touched.clear()
         self._abandoned.clear()
 
@@ -290,6 +305,25 @@ class SegmentLog:
     def _identify(self, segment: OpenSegment) -> None:
         status = file_status(self._disk, segment_name(self._folder, segment.header.number))
         segment.identity = status and status.identity
+
+    def _mark(self, segment: OpenSegment) -> None:
+        with suppress(OSError):  # the mark before still holds
+            status = file_status(self._disk, segment_name(self._folder, segment.header.number))
+            if status is not None and status.modified is not None:
+                offset = max(0, segment.frontier - _MARK_SIZE)
+                segment.mark = Mark(offset, segment.file.read(offset, segment.frontier - offset), status.modified)
+
+    def _is_overwritten(self, segment: OpenSegment) -> bool:
+        """Whether an older copy was written over the file, as `cp` does it.
+
+        Identity and length are the same then, but the last records have turned into the zeros of room taken ahead.
+        """
+        name, mark = segment_name(self._folder, segment.header.number), segment.mark
+        if mark is None or (status := file_status(self._disk, name)) is None or status.modified == mark.modified:
+            return False
+        with suppress(OSError), closing(self._disk.open(name)) as file:
+            return any(mark.data) and not any(file.read(mark.offset, len(mark.data)))
+        return False
 
     def _left_of(self, segment: OpenSegment, size: int) -> int:
         """Return how many of a segment's first `size` bytes lie under its name."""

@@ -385,6 +385,15 @@ class SegmentStore:
     async def missing(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         return await self._read(self._reading.index.missing, blocks)
 
+    async def present(self, blocks: Sequence[BlockId]) -> list[BlockId]:
+        """Those of `blocks` that are here, in files that a restart will find."""
+
+        def find() -> list[BlockId]:
+            missing = set(self._reading.index.missing(blocks))
+            return [block for block in blocks if block not in missing]
+
+        return await self._confirmed(find)
+
     async def claimed(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         return await self._confirmed(partial(self._reading.index.claimed, blocks))
 

@@ -280,7 +280,7 @@ class SimDisk:
         names = [name.rpartition("/") for name in self._seen.names]
         return sorted(name for of, _, name in names if of == folder and name)
 
-    def status(self, name: str) -> FileStatus | None:
+    def file_status(self, name: str) -> FileStatus | None:
         """Return what a name leads to; None if there is no such file or folder."""
         self.check_power()
         if (folder := self._seen.names.get(f"{name}/")) is not None:
