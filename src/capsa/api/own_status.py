@@ -11,7 +11,8 @@ from capsa.api import node_status
 from capsa.api.connection import HomeConnection
 from capsa.api.gaps import find_gaps
 from capsa.api.keeping.status import kept_folders, with_overdue
-from capsa.api.results import KeptFolder, NodeOffline, moment, offline_of
+from capsa.api.keeping.watches import watched_folders
+from capsa.api.results import KeptFolder, NodeOffline, WatchedFolder, moment, offline_of
 from capsa.core.catalog.gaps import tell_gaps
 from capsa.core.ids import format_id
 
@@ -92,6 +93,7 @@ class Status(Struct, frozen=True):
     left: bool
     copied: JoinedCopies
     slowed: tuple[SlowedMember, ...]
+    watched: tuple[WatchedFolder, ...]
 
 
 async def ask_status(connection: HomeConnection) -> Status:
@@ -132,6 +134,7 @@ async def ask_status(connection: HomeConnection) -> Status:
         left=told.left,
         copied=JoinedCopies(told.joining, moment(told.joined) if told.joined else None),
         slowed=tuple(SlowedMember(format_id(one.owner), one.name, one.work) for one in told.slowed),
+        watched=tuple(watched_folders(home.root)),
     )
 
 

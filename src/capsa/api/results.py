@@ -206,6 +206,13 @@ class KeptFolder(Struct, frozen=True):
     slower: str = ""
 
 
+class WatchedFolder(Struct, frozen=True):
+    """A folder that a running `capsa put --watch` stores; `slower` as in `KeptFolder`."""
+
+    folder: str
+    slower: str
+
+
 class Peer(Struct, frozen=True):
     """A node of the network; `state` is alive, suspect or gone, `free` and `capacity` are bytes.
 

@@ -21,7 +21,7 @@ from capsa.client.puts.jobs import Stored
 from capsa.core.keeping import FolderHistory, FolderRule, Round, RoundOrder
 from capsa.core.mirroring import MirrorLimit
 from capsa.core.snapshots.rules import KeepRules
-from capsa.errors import DiskError, NoSpaceError
+from capsa.errors import ChangedError, DiskError, NoSpaceError
 from capsa.faces.cli.demo.processes import NodeProcess, run
 
 
@@ -132,6 +132,9 @@ async def test_a_full_disk_is_a_problem_and_one_bad_file_is_none(
     assert await keep_once(order) == Round(files=1, failed=1, failure="It cannot be read", changed=True)
     outcomes[1] = Stored("b", error=DiskError("caf\udce9 cannot be read."))
     assert json.decode(json.encode(await keep_once(order)))["failure"] == "caf\\xe9 cannot be read"
+    outcomes[1] = Stored("b", error=ChangedError("It changes."))
+    assert await keep_once(replace(order, quiet_s=5.0)) == Round(files=1, busy=1, changed=True)
+    assert await keep_once(order) == Round(files=1, failed=1, busy=1, failure="It changes", changed=True)
     outcomes.append(Stored("c", error=NoSpaceError("The disk is full.")))
     assert (await keep_once(order)).problem == "The disk is full"
 

@@ -12,8 +12,10 @@ import pytest
 
 import capsa
 from capsa.api.keeping.records import KeptRecords, write_records, write_troubles
+from capsa.api.keeping.watches import announce_watch
 from capsa.core.alarms import Problem, Trouble
 from capsa.core.keeping import FolderHistory
+from capsa.faces.cli import main
 from capsa.faces.cli.demo.processes import NodeProcess, command
 from tests.faces.cli.inprocess import run_well
 from tests.faces.cli.networks import until
@@ -49,6 +51,7 @@ def test_a_watched_folder_is_stored_until_ctrl_c(home: Path, photos: Path) -> No
         (photos / "hill").write_text("a hill")
         (photos / "sea").unlink()
         until(lambda: keys(home) == ["photos/hill", "photos/sea"])
+        assert run_well(home, "status").last["watched"] == [{"folder": str(photos), "slower": None}]
         watching.send_signal(signal.SIGINT)
         out, _ = watching.communicate()
     assert watching.returncode == 0
@@ -95,3 +98,23 @@ def test_an_owner_is_told_of_a_folder_that_was_not_stored_for_long(home: Path, t
     with NodeProcess.started(home, "--listen", "none", "--http", "off"):
         until(told.exists)
     assert "stick not backed up since" in json.loads(told.read_text())["message"]
+
+
+def test_status_says_why_changes_are_stored_slower(
+    home: Path, photos: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{photos}"\nwatch = true\n')
+    write_records(home, KeptRecords(slower={"photos": "one reason"}))
+    with announce_watch(home, ["/caf\udce9"]) as note:
+        with announce_watch(home, ["/ended"]):
+            note("/caf\udce9", "another reason")
+        told = run_well(home, "status").last
+        assert main(["--home", str(home), "status"]) == 0
+        text = " ".join(capsys.readouterr().out.split())
+        with capsa.Client(home) as client:
+            status = client.status()
+    assert told["kept"][0]["slower"] == status.kept[0].slower == "one reason"
+    assert told["watched"] == [{"folder": "/caf\\xe9", "slower": "another reason"}]
+    assert status.watched[0].slower == "another reason"
+    assert "not at once: one reason" in text
+    assert "not at once: another reason" in text

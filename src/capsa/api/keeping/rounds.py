@@ -103,6 +103,8 @@ async def _keep(connection: HomeConnection, order: RoundOrder) -> Round:
             full = outcome.error
         elif isinstance(outcome.error, ChangedError):
             settled.busy.add(outcome.key)
+            if not order.quiet_s:  # it was waited for long enough: the owner is to know
+                first, failed = first or outcome.error, failed + 1
         elif not isinstance(outcome.error, NotFoundError):  # else it was removed meanwhile
             first = first or outcome.error
             failed += 1

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from capsa.api.connection import HomeConnection
 from capsa.api.keeping.following import follow
 from capsa.api.keeping.settled import SettledSources, check_folder
+from capsa.api.keeping.watches import announce_watch
 from capsa.api.keys.unlocking import are_lent, ask_how_long, unlock_with
 from capsa.api.mirroring import Mirror
 from capsa.api.put_run import Outcome, PutRun
@@ -252,6 +253,7 @@ async def _watch(options: Namespace, sources: PutSources, wish: PutOptions, scre
         return True
 
     def slow(folder: str, reason: str) -> None:
+        note_slower(folder, reason)
         screen.note(one_line(f"{folder}: {describe_slower(reason) if reason else 'changes are stored at once again'}."))
 
     async def put(quiet_s: float) -> bool:
@@ -271,7 +273,8 @@ async def _watch(options: Namespace, sources: PutSources, wish: PutOptions, scre
             # Keys that the node keeps open are taken from it each time, so that 'capsa lock' holds here, too.
             lent = are_lent(context.home, options.passphrase_file) and await ask_how_long(context.link) > 0
             screen.note(f"Storing what changes in {', '.join(map(one_line, sources.paths))}, until Ctrl-C.")
-            await follow(sources.paths, [str(context.home.root)], put, screen.complain, slow)
+            with announce_watch(context.home.root, sources.paths) as note_slower:
+                await follow(sources.paths, [str(context.home.root)], put, screen.complain, slow)
     return Exit.DONE
 
 

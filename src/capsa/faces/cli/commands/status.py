@@ -11,9 +11,10 @@ from typing import Final
 from capsa.api.health import FileCounter, ask_health
 from capsa.api.homes import Home
 from capsa.api.keeping.status import kept_folders, with_overdue
+from capsa.api.keeping.watches import watched_folders
 from capsa.api.keys.unlocking import ask_how_long
 from capsa.api.node_status import NamedNode, NodeCare, NodeStatus, SlowedOwner, ask_care, ask_status, judge_health
-from capsa.api.results import KeptFolder
+from capsa.api.results import KeptFolder, WatchedFolder
 from capsa.client.link import HomeLink
 from capsa.core.catalog.gaps import tell_gaps
 from capsa.core.diagnosis.network import describe_copies
@@ -50,6 +51,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         if kept and not told.serving:
             overdue = [f"no node runs, so {count_of(len(kept), 'folder is', 'folders are')} not kept", *overdue]
         overdue = [*tell_gaps(context.link.gaps.since()), *overdue]  # `ask_health` has looked
+    watched = watched_folders(home.root)
     health, reasons = with_overdue(*judge_health(told), overdue)
     screen.document(
         {
@@ -87,6 +89,7 @@ async def main(options: Namespace, screen: Screen) -> None:
             "version": context.facts.version or None,
             "files": {"safety": files.safety, "sentence": files.sentence},
             "kept": [_kept_as_json(folder) for folder in kept],
+            "watched": [{"folder": one.folder, "slower": one.slower or None} for one in watched],
             "slowed": [
                 {"owner": format_id(one.owner), "name": one.name, "work": list(one.work)} for one in told.slowed
             ],
@@ -95,7 +98,9 @@ async def main(options: Namespace, screen: Screen) -> None:
     )
     width, sentence = columns_of(sys.stdout), safe_line(files.sentence)
     copied = describe_copies(joining=told.joining, joined=told.joined, now=now)
-    lines = status_lines(told, care, home.node, keys, width, sentence, kept=kept, overdue=overdue, copied=copied)
+    lines = status_lines(
+        told, care, home.node, keys, width, sentence, kept=kept, watched=watched, overdue=overdue, copied=copied
+    )
     screen.result("\n".join(lines))
     if not told.serving:
         screen.note(NO_NODE)
@@ -110,6 +115,7 @@ def status_lines(
     files: str = "",
     *,
     kept: Sequence[KeptFolder] = (),
+    watched: Sequence[WatchedFolder] = (),
     overdue: Sequence[str] = (),
     copied: str = "",
 ) -> list[str]:
@@ -127,6 +133,7 @@ def status_lines(
         ("reachable", f"{told.reachable}, from outside" if told.reachable == "yes" else told.reachable),
         ("keys", keys),
         *(("keeps", _kept(folder)) for folder in kept),
+        *(("watches", safe_line(f"{one.folder}: by 'capsa put --watch'{_slower(one.slower)}")) for one in watched),
         *([("copied", copied)] if copied else []),
         ("listens", ", ".join(map(safe_line, told.listening)) or "nowhere"),
         *([("distrusts", _names(told.distrusted))] if told.distrusted else []),
@@ -162,8 +169,11 @@ def _kept(folder: KeptFolder) -> str:
     last = f"stored {rfc3339(folder.last.timestamp())}" if folder.last else "not stored yet"
     failed = f", but {count_of(folder.failed, 'file')} could not be" if folder.failed else ""
     problem = f"; the last try failed: {folder.problem}" if folder.problem else ""
-    slower = f"; {describe_slower(folder.slower)}" if folder.slower else ""
-    return safe_line(f"{folder.folder}: {last}{failed}{problem}{slower}")
+    return safe_line(f"{folder.folder}: {last}{failed}{problem}{_slower(folder.slower)}")
+
+
+def _slower(reason: str) -> str:
+    return f"; {describe_slower(reason)}" if reason else ""
 
 
 def _names(nodes: Sequence[NamedNode]) -> str:
