@@ -54,7 +54,7 @@ def line_like(rng, path):
         parts += rng.choice([[part]] * 5 + [[b"**"], [b"***", part], [b"*"], [part, b"**"]])
     before = rng.choice([b""] * 8 + [b"!", b"!", b"/", b"/", b"!/", b"#", b" ", b"//"])
     after = rng.choice([b""] * 12 + [b"/", b"/", b" ", b"/ ", b"\\ ", b"\\", b"\t", b"\r", b"//"])
-    return (before + rng.choice([b"/"] * 9 + [b"\\/"]).join(parts) + after).replace(b"\n", b"?")
+    return (before + rng.choice([b"/"] * 9 + [b"\\/", b"[!a]", b"[/]", b"?"]).join(parts) + after).replace(b"\n", b"?")
 
 
 def plant(rng, folder, depth):
