@@ -362,10 +362,18 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         """Fetch a file to a path: whole, or not at all, and faster than by reading it."""
         check_keywords(_without_hints(options), {"version"})
         version, overwrite = options.get("version"), not _is_exclusive(mode)
-        if outfile is not None or isfilelike(lpath) or (info := self.info(rpath))["type"] == "directory":
-            super().get_file(rpath, lpath, callback=callback, outfile=outfile, **options)
+        if outfile is not None or isfilelike(lpath):
+            out = lpath if outfile is None else outfile
+            with self.open(rpath, **options) as file:
+                callback.set_size(file.size)
+                while data := file.read(self.blocksize):
+                    out.write(data)
+                    callback.relative_update(len(data))
             return
-        target = Path(lpath)
+        info, target = self.info(rpath), Path(lpath)
+        if info["type"] == "directory":
+            target.mkdir(parents=True, exist_ok=True)
+            return
         if not overwrite and os.path.lexists(target):
             raise FileExistsError(f"{target} exists.")
         if version is None:
