@@ -190,7 +190,11 @@ def test_another_device_keeps_what_both_stored_though_neither_copy_runs_again() 
         circle, backup = await begin(world)
         await use(circle, world, circle.host("ann").disk, {"one": b"1"}, alone=False)
         disk = await use(circle, world, backup, {"two": b"2"}, alone=True)
-        await use(circle, world, disk, {}, alone=False)
+        circle.host("ann").disk = disk
+        circle.start("ann")
+        await circle.met("ann", *OTHERS)
+        await circle.completed("ann", within=60)
+        await circle.host("ann").stop()
         files = only({"common": b"common", "ended": b"ended", "one": b"1", "two": b"2"})
         assert await forks_known(circle, *OTHERS) == [1] * 3
         assert await listed(circle, "desk") == files

@@ -30,10 +30,14 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/serving.py",
             """
-        await self._guests.claim(part)
+            await self._guests.claim(part)
+        except NoSpaceError as refusal:
+            await self._allowance.claim(part, refusal)
         held = await self._held(asked)
 """,
             """
+        except NoSpaceError as refusal:
+            await self._allowance.claim(part, refusal)
         held = set(asked) - set(await self._store.missing(asked))
 """,
         ),

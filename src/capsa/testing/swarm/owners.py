@@ -106,7 +106,9 @@ class Owners:
 
     async def _get(self, desk: Desk, home: str, key: str) -> None:
         begun = asyncio.get_running_loop().time()
-        view = await (await desk.files.catalog.contents()).look_up(key)
+        contents = await desk.files.catalog.contents()
+        contents.check_whole("The read is not judged")  # a command ends with 6
+        view = await contents.look_up(key)
         found = None if view.current is None else await desk.get(view.current.cap)
         self._ledger(home).check_read(key, found, begun, home)
         if view.current is not None and self._cluster.is_rare(view.current.cap.root):

@@ -72,7 +72,7 @@ class Book(Struct):
         self.shown[made.name] = Shown(home, _roots(entries), made.record.lacking == 0, claims)
         if made.record.files != sum(not entry.is_folder_metadata for entry in entries):
             violated(Invariant.READS_BACK, f"{made.name} of {home} counts {made.record.files} files")
-        if sure:
+        if sure and not desk.link.gaps.since():
             found = {entry.key: self.contents[entry.digest] for entry in entries}
             selection = Selection(made.prefix)
             for key in self.ledger.keys:
