@@ -17,7 +17,7 @@ export const icon = "network";
 const ALONE = "Only you so far. Invite a person: you then keep each other's files.";
 const HINT = "Click a house or a person to see what you would lose without them.";
 
-export async function show(place, main) {
+export async function show(_place, main) {
   const [status, { nodes }] = await Promise.all([call("GET", "/status"), call("GET", "/peers")]);
   const ground = h("div", { class: "ground" });
   const answer = h("p", { class: "answer", role: "status" });

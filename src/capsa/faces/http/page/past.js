@@ -112,7 +112,7 @@ class Past {
     this.loading.abort();
     const { signal } = (this.loading = new AbortController());
     this.body.classList.add("stale");
-    let entries = new Entries();
+    const entries = new Entries();
     for (let after = ""; after !== null;) {
       const query = new URLSearchParams({ prefix: this.folder, delimiter: "/", after, at: this.at, limit: after ? 1000 : FIRST });
       let listing;

@@ -19,9 +19,9 @@ export async function remind() {
   return title !== before;
 }
 
-export async function show(place, main) {
+export async function show(_place, main) {
   const known = await look();
-  const parts = [people(known), firstFile(known), words(known), service(known)].filter(Boolean);
+  const parts = [people(), firstFile(known), words(known), service(known)].filter(Boolean);
   const lead = h("p", { class: "lead" });
   main.append(h("div", { class: "steps" }, h("h1", {}, title === "This computer" ? title : known.name ? `Welcome, ${known.name}` : "Welcome"), lead, h("ol", { class: "todo" }, parts.map((part) => part.element)),
     h("section", { class: "sheet phone" }, draw("picture"), h("div", {}, h("h2", {}, "Are your photos on your phone?"),
@@ -66,7 +66,7 @@ function part(heading, ...content) {
 
 const names = (nodes) => new Intl.ListFormat("en").format([...new Set(nodes.map((node) => node.name || "somebody"))]);
 
-function people(first) {
+function people() {
   const text = h("p", { role: "status" });
   const invite = h("div", {});
   const far = h("details", {}, h("summary", {}, "Does the person live elsewhere?"), h("p", { class: "note" }, "Your router must let connections to port 4747 in. If neither of you can change that, first invite a third computer that both can reach, such as a friend's: it passes everything on, and sees only encrypted bytes. To let it in, start capsa here with its address: ", h("code", {}, "capsa up --peer tcp://ADDRESS:4747"), "."));
