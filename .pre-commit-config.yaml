@@ -13,7 +13,7 @@ repos:
         language: system
         types_or: [python, pyi]
       - id: mypy
-        name: mypy --strict
+        name: mypy --strict, on src
         entry: .venv/bin/mypy
         language: system
         types_or: [python, pyi]

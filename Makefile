@@ -14,13 +14,21 @@ FLAGS =
 COMPILE = .venv/bin/python -m compileall -q src/capsa
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: demo test test-all check big long torture mutants bench curves bench-store deb single-file program clean
+.PHONY: demo test gate steady test-all check big big-machines big-faces long \
+	torture mutants bench curves bench-store deb single-file program clean
 
 demo: .venv/.installed
 	@.venv/bin/capsa demo
 
 test: .venv/.installed-dev
 	@.venv/bin/pytest -n 2 --dist worksteal $(FLAGS)
+
+# What `.ci/run` tries besides `make test`.
+gate: .venv/.installed-dev
+	@.venv/bin/pytest -m "(gate or steady) and not full and not big and not long" -n 2 --dist worksteal $(FLAGS)
+
+steady: .venv/.installed-dev
+	@.venv/bin/python -m tests.steady $(FLAGS)
 
 test-all: .venv/.installed-dev
 	@.venv/bin/pytest -m "not big and not long" -n 2 --dist worksteal $(FLAGS)
@@ -30,9 +38,17 @@ check: .venv/.installed-dev
 	@.venv/bin/ruff check .
 	@.venv/bin/mypy
 	@.venv/bin/lint-imports
+	@DENO_NO_UPDATE_CHECK=1 .venv/bin/deno lint --quiet --no-config --rules-include=eqeqeq --rules-exclude=no-window \
+		src/capsa/faces/http/page
 
-big: .venv/.installed-dev
-	@.venv/bin/pytest -m big $(FLAGS)
+# In parts, none of which may take more than 45 minutes.
+big: test-all big-machines big-faces
+
+big-machines: .venv/.installed-dev
+	@.venv/bin/pytest -m "big and not long" tests/big tests/torture $(FLAGS)
+
+big-faces: .venv/.installed-dev
+	@.venv/bin/pytest -m "big and not long" --ignore tests/big --ignore tests/torture $(FLAGS)
 
 long: .venv/.installed-dev
 	@.venv/bin/python -m pip install --quiet --disable-pip-version-check --only-binary atheris --editable '.[fuzz]' || \

@@ -5,9 +5,10 @@ from __future__ import annotations
 import gc
 import random
 import socket
+import subprocess
 from collections.abc import Generator, Iterator
 from ipaddress import ip_address
-from typing import Any
+from typing import Any, NoReturn
 
 import pytest
 from hypothesis import settings
@@ -16,6 +17,7 @@ from tests.progress import Progress
 from tests.variants import leave_out, some
 
 _NAMES_OF_THIS_MACHINE = (None, "", "localhost")
+_BEYOND_MAKE_TEST = ("gate", "steady", "full", "big", "long")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -49,7 +51,7 @@ def pytest_report_header(config: pytest.Config) -> str:
 
 @pytest.fixture(scope="session")
 def fresh_seed(pytestconfig: pytest.Config) -> int:
-    """Another one in each run, for searches of `make test-all`. A test that fails with it tells how to repeat that."""
+    """Another one in each run, for the seeded searches. A test that fails with it tells how to repeat that."""
     seed: int = pytestconfig.option.fresh
     return seed
 
@@ -89,6 +91,19 @@ def _no_outside_names(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     monkeypatch.setattr(socket, "getaddrinfo", at_home)
     yield
     assert not outside, "use an address of this machine"
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    """Keep other programs out of `make test`: a machine may lack them, and they bring races."""
+    with pytest.MonkeyPatch.context() as patch:
+        if not any(mark.name in _BEYOND_MAKE_TEST for mark in item.iter_markers()):
+            patch.setattr(subprocess.Popen, "__init__", _refuse_process)
+        return (yield)
+
+
+def _refuse_process(process: subprocess.Popen[bytes], command: object, *_: object, **__: object) -> NoReturn:
+    pytest.fail(f"This test starts {command}. Mark it `full`, or `steady` once it has passed `make steady`.")
 
 
 def _is_address(host: object) -> bool:

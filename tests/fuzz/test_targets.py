@@ -45,7 +45,7 @@ def test_a_little_garbage(target: Target) -> None:
     feed(target, target.rounds // SHARE, seed=0)
 
 
-@pytest.mark.full
+@pytest.mark.gate
 @pytest.mark.parametrize("target", TARGETS, ids=lambda target: target.name)
 def test_fresh_garbage(target: Target, fresh_seed: int) -> None:
     feed(target, target.rounds, seed=fresh_seed)

@@ -1,4 +1,4 @@
-"""`make mutants`: look for the first seed that catches each planted bug, and record it for `make test-all`.
+"""`make mutants`: look for the first seed that catches each planted bug, and record it for `make gate`.
 
 `python -m tests.mutants.search [--seeds 200] [PART OF A NAME ...]`
 """

@@ -16,14 +16,14 @@ _LIVES = [life for life, _ in Counter((bug.workload, read_seeds()[bug.name]) for
 """Workloads and seeds; those that catch most come first."""
 
 
-@pytest.mark.full
+@pytest.mark.gate
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_the_bug_is_caught(bug: Mutant) -> None:
     seed = read_seeds()[bug.name]
     assert first_seen(bug, [seed]), f"seed {seed} does not catch it any more: run 'make mutants'"
 
 
-@pytest.mark.full
+@pytest.mark.gate
 @pytest.mark.parametrize("life", few({f"{workload}-{seed}": (workload, seed) for workload, seed in _LIVES}))
 def test_without_a_bug_nothing_is_seen(life: tuple[str, int]) -> None:
     workload, seed = life

@@ -26,7 +26,7 @@ async def test_a_random_history(seed: int) -> None:
         await History(seed).run()
 
 
-@pytest.mark.full
+@pytest.mark.gate
 @pytest.mark.parametrize("number", range(10))
 async def test_a_fresh_history(number: int, fresh_seed: int) -> None:
     async with asyncio.timeout(60):

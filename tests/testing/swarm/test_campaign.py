@@ -22,7 +22,7 @@ AT_ONCE = 5
 """In one process, whose start takes as long as a seed."""
 
 
-@pytest.mark.full
+@pytest.mark.gate
 @pytest.mark.parametrize("part", range(LIVES // AT_ONCE))
 def test_every_invariant_holds_in_fresh_lives(part: int, fresh_seed: int) -> None:
     first = fresh_seed + part * AT_ONCE

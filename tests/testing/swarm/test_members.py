@@ -54,7 +54,7 @@ def test_a_founder_who_was_invited_again_does_not_go_with_the_inviter() -> None:
     assert not account.invariant, account.found
 
 
-@pytest.mark.full
+@pytest.mark.gate
 def test_every_invariant_holds_in_fresh_lives(fresh_seed: int) -> None:
     seeds = range(fresh_seed, fresh_seed + LIVES)
     failed = [account for account in run_seeds(seeds, jobs=1, workload=MEMBERS) if account.invariant]

@@ -63,7 +63,7 @@ class SimulatedHttp(_SimulatedWeb):
 _names = count()
 
 
-@pytest.mark.full
+@pytest.mark.gate
 @pytest.mark.parametrize("web", [SimulatedWebSockets, SimulatedHttp])
 def test_every_invariant_holds_over_the_web(fresh_seed: int, web: type[_SimulatedWeb]) -> None:
     for seed in range(fresh_seed, fresh_seed + 3):

@@ -32,7 +32,7 @@ def test_every_invariant_holds(seed: int) -> None:
     assert not account.invariant, account.found
 
 
-@pytest.mark.full
+@pytest.mark.gate
 def test_every_invariant_holds_in_fresh_lives(fresh_seed: int) -> None:
     seeds = range(fresh_seed, fresh_seed + LIVES)
     failed = [account for account in run_seeds(seeds, jobs=1, workload=SNAPSHOTS) if account.invariant]
