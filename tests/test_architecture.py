@@ -149,6 +149,7 @@ def _tree(module: Path) -> ast.AST:
     return ast.parse(module.read_text("utf-8"))
 
 
+@pytest.mark.gate
 def test_core_is_pure() -> None:
     core = [module for module in MODULES if _where(module).startswith("core/")]
     assert core
@@ -156,6 +157,7 @@ def test_core_is_pure() -> None:
     assert not found, "core/ takes bytes, values, `now` and entropy as arguments, and decides at once: no I/O, no async"
 
 
+@pytest.mark.gate
 def test_only_the_composition_root_names_concrete_stores_and_transports() -> None:
     found = {}
     for module in MODULES:

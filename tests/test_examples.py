@@ -34,6 +34,7 @@ def run(code: str, folder: Path) -> str:
     return result.stdout
 
 
+@pytest.mark.steady
 def test_the_network_library_needs_nothing_else(tmp_path: Path) -> None:
     [example] = [code for code in examples("python.md") if "capsa.net.pool" in code]
     assert run(example, tmp_path) == "HELLO (14 bytes)\n"
@@ -59,6 +60,7 @@ def test_python_programs_run_from_the_first_example_to_the_last(tmp_path: Path) 
     assert (tmp_path / "again.mkv").read_bytes() == (tmp_path / "film.mkv").read_bytes()
 
 
+@pytest.mark.steady
 def test_a_block_is_named_without_capsa(tmp_path: Path) -> None:
     (tmp_path / "BLOCK").write_bytes(b"Salve!")
     [example] = examples("format.md")

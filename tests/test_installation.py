@@ -70,6 +70,7 @@ def test_a_program_with_its_own_python_is_not_sent_to_pip(monkeypatch, program, 
     assert advice in how_to_add("keychain") and "pip" not in how_to_add("keychain")
 
 
+@pytest.mark.gate
 def test_nothing_advises_to_install_capsa_by_its_name():
     """On PyPI, that name may be anybody's."""
     by_name = re.compile(rb"""\b(pipx?3?|uv tool|uv)\s+(install|add)\s+(-\S+\s+)*\\?['"]?capsa\b(?![/_-])""")

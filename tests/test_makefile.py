@@ -23,6 +23,7 @@ case "$*" in *ensurepip*) exit 1 ;; esac
 """
 
 
+@pytest.mark.steady
 @pytest.mark.parametrize("python", [OLD, WITHOUT_VENV], ids=["older Python", "no venv module"])
 @pytest.mark.parametrize("target", ["demo", "test"])
 def test_one_sentence_says_what_the_machine_lacks(tmp_path: Path, python: str, target: str) -> None:

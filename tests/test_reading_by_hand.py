@@ -56,6 +56,7 @@ def read_by_hand(folder: Path, cap: Cap) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=folder, check=False, capture_output=True, text=True, timeout=60)
 
 
+@pytest.mark.steady
 @pytest.mark.parametrize("size", [0, 100, 101, 1024, 70_001])
 async def test_a_file_is_read_without_capsa(tmp_path: Path, size: int) -> None:
     content = SeededEntropy(2, "content").take(size)
@@ -66,6 +67,7 @@ async def test_a_file_is_read_without_capsa(tmp_path: Path, size: int) -> None:
     assert (tmp_path / "out").read_bytes() == content
 
 
+@pytest.mark.steady
 async def test_rot_is_noticed(tmp_path: Path) -> None:
     cap, blocks = seal(bytes(3000))
     await store(tmp_path, blocks)

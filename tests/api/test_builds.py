@@ -25,6 +25,7 @@ def package(tmp_path: Path) -> Path:
     return folder
 
 
+@pytest.mark.steady
 def test_a_clone_names_its_commit_and_whether_files_changed(package: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     clone = package.parents[1]
     git(clone, "init", "-q")
@@ -43,6 +44,7 @@ def test_a_wheel_brings_its_commit(package: Path) -> None:
     assert build_of(package) == Build(__version__, "0123456789", changed=True)
 
 
+@pytest.mark.steady
 def test_without_git_two_builds_differ_by_their_source(package: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (package.parents[1] / ".git").mkdir()
     monkeypatch.setenv("PATH", "")

@@ -50,6 +50,7 @@ def test_a_name_that_is_no_text_comes_back_to_the_byte(home: capsa.Client, tmp_p
     assert (back / odd.name).read_bytes() == b"soup"
 
 
+@pytest.mark.gate
 def test_what_was_put_comes_back(home: capsa.Client, tmp_path: Path) -> None:
     film = tmp_path / "film.mkv"
     film.write_bytes(noise(3 * MEGABYTE))
@@ -71,6 +72,7 @@ def test_what_was_put_comes_back(home: capsa.Client, tmp_path: Path) -> None:
         home.get("films/film.mkv", tmp_path / "back.mkv")
 
 
+@pytest.mark.gate
 def test_a_stored_file_is_read_like_a_local_one(home: capsa.Client) -> None:
     data = noise(6 * MEGABYTE + 7, "seek")
     home.write("seek", data)
@@ -87,6 +89,7 @@ def test_a_stored_file_is_read_like_a_local_one(home: capsa.Client) -> None:
         assert file.read(1) == data[100:101]  # and is closed while it fetches ahead
 
 
+@pytest.mark.gate
 def test_a_stored_file_is_stored_again_while_it_is_read(home: capsa.Client) -> None:
     data = noise(3 * MEGABYTE, "copy")
     home.write("one", data)
@@ -107,6 +110,7 @@ def test_a_text_is_no_content(home: capsa.Client) -> None:
         home.write("text", "soup")  # type: ignore[arg-type]
 
 
+@pytest.mark.gate
 def test_files_are_listed_shared_removed_and_restored(home: capsa.Client) -> None:
     home.write("notes/a", b"1")
     home.write("notes/b", io.BytesIO(b"22"))
@@ -155,6 +159,7 @@ def test_folders_go_in_and_come_out(home: capsa.Client, tmp_path: Path) -> None:
         break  # who stops listening ends it
 
 
+@pytest.mark.gate
 def test_what_is_deleted_in_a_folder_leaves_the_view_if_that_is_wanted(home: capsa.Client, tmp_path: Path) -> None:
     for name in ("a", "b"):
         (tmp_path / name).write_text(name)
@@ -189,6 +194,7 @@ def test_the_node_and_its_network_are_described(home: capsa.Client) -> None:
     assert home.invite(expires="1h").invite.startswith("capsa-invite:")
 
 
+@pytest.mark.gate
 def test_threads_share_a_client(home: capsa.Client) -> None:
     failed: list[BaseException] = []
 
@@ -273,6 +279,7 @@ def test_a_passphrase_opens_the_keys_when_they_are_needed(tmp_path: Path, monkey
         assert (list(home.ls()), list(home.ls()), len(asked)) == ([], [], 1)
 
 
+@pytest.mark.gate
 async def test_asyncio_has_the_same(root: Path) -> None:
     async with capsa.AsyncClient(root) as home:
         await asyncio.gather(*(home.write(f"async/{number}", b"x") for number in range(5)))
@@ -303,6 +310,7 @@ def test_a_client_works_after_a_fork_and_need_not_be_closed(root: Path) -> None:
     assert (done.returncode, done.stderr) == (0, "")
 
 
+@pytest.mark.steady
 def test_import_capsa_imports_nothing_else() -> None:
     code = (
         "import sys, capsa; print([name for name in sys.modules if name.startswith(('capsa.', 'msgspec', 'asyncio'))])"

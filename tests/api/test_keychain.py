@@ -39,6 +39,7 @@ class Pocket:
             raise OSError("a window was closed")
 
 
+@pytest.mark.gate
 def test_keys_come_back_until_they_are_forgotten_and_only_if_they_fit(tmp_path: Path) -> None:
     capsa.create_home(tmp_path / "ann", passphrase=SECRET)
     home, pocket = Home.open(tmp_path / "ann"), Pocket()

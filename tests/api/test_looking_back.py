@@ -9,6 +9,7 @@ from capsa.api import FailedFile, KeepRules
 from capsa.errors import NotFoundError, UsageError
 
 
+@pytest.mark.gate
 def test_a_folder_is_read_compared_and_brought_back_as_a_snapshot_shows_it(tmp_path: Path) -> None:
     capsa.create_home(tmp_path / "ann", copies=0)
     with capsa.Client(tmp_path / "ann") as home:
@@ -50,6 +51,7 @@ def test_a_folder_is_read_compared_and_brought_back_as_a_snapshot_shows_it(tmp_p
             home.read("notes/a", version=1, at=when)
 
 
+@pytest.mark.gate
 def test_snapshots_are_listed_and_forgotten(tmp_path: Path) -> None:
     capsa.create_home(tmp_path / "ann", copies=0)
     with capsa.Client(tmp_path / "ann") as home:

@@ -85,6 +85,7 @@ async def listed(ann: HomeConnection) -> list[str]:
     return [view.key async for view in (await ann.contents()).scan()]
 
 
+@pytest.mark.gate
 async def test_what_was_deleted_or_renamed_goes_and_comes_back_from_the_bin(ann: HomeConnection, photos: Path) -> None:
     assert await put(ann, photos) == []
     (photos / "1").unlink()
@@ -97,6 +98,7 @@ async def test_what_was_deleted_or_renamed_goes_and_comes_back_from_the_bin(ann:
     assert await put(ann, photos) == []
 
 
+@pytest.mark.gate
 async def test_what_came_from_elsewhere_stays(ann: HomeConnection, photos: Path, tmp_path: Path) -> None:
     fill(other := tmp_path / "other", "more", "1")
     await put(ann, photos)
@@ -110,6 +112,7 @@ async def test_what_came_from_elsewhere_stays(ann: HomeConnection, photos: Path,
     assert await put(ann, other, key="photos") == ["photos/1"]
 
 
+@pytest.mark.gate
 async def test_a_whole_folder_goes_only_if_that_is_allowed_and_after_a_snapshot(
     ann: HomeConnection, photos: Path
 ) -> None:
@@ -132,6 +135,7 @@ async def test_a_whole_folder_goes_only_if_that_is_allowed_and_after_a_snapshot(
         await put(ann, photos, limit="100%")
 
 
+@pytest.mark.gate
 async def test_a_put_that_died_early_leaves_the_rest_to_the_next(ann: HomeConnection, photos: Path) -> None:
     sources = PutSources([str(photos)], None, Exclusions((), [str(photos)]), Borders())
     async with aclosing(PutRun(sources, NEW).put(ann.files(), uncounted)) as outcomes:  # type: ignore[type-var]
@@ -150,6 +154,7 @@ async def test_a_put_that_died_early_leaves_the_rest_to_the_next(ann: HomeConnec
     assert await put(ann, photos) == ["photos/3", "photos/4"]
 
 
+@pytest.mark.gate
 async def test_what_is_retained_stays_and_is_named(ann: HomeConnection, photos: Path) -> None:
     await put(ann, photos, options=PutOptions(retain_until=int(ann.clock.now()) + 10**6))
     fill(photos, "new")
@@ -160,6 +165,7 @@ async def test_what_is_retained_stays_and_is_named(ann: HomeConnection, photos: 
     assert await put(ann, photos) == ["!photos/1", "photos/new"]
 
 
+@pytest.mark.gate
 async def test_a_renamed_file_that_cannot_be_stored_keeps_its_old_key(
     ann: HomeConnection, photos: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -171,6 +177,7 @@ async def test_a_renamed_file_that_cannot_be_stored_keeps_its_old_key(
     assert await put(ann, photos) == ["photos/1"]
 
 
+@pytest.mark.gate
 async def test_a_folder_that_was_emptied_stays_as_an_empty_one(ann: HomeConnection, photos: Path) -> None:
     fill(photos, "few/1", "few/2")
     await put(ann, photos)

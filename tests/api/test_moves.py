@@ -40,6 +40,7 @@ def fill(home, **files):
         home.write(key.replace("_", "/"), data)
 
 
+@pytest.mark.gate
 def test_a_move_keeps_versions_caps_and_time_and_the_file_has_its_new_name(home):
     contents = [b"first", noise(100_000), b"third"]
     caps = [home.write("draft.tmp", data, new_version=True).cap for data in contents]
@@ -73,6 +74,7 @@ def test_a_copy_has_one_version_and_a_repeat_changes_nothing(home):
     assert len(home.history("b")) == 1
 
 
+@pytest.mark.gate
 def test_an_older_version_is_copied_onto_its_own_key(home):
     for data in (b"old", b"new"):
         home.write("back", data, new_version=True)
@@ -80,6 +82,7 @@ def test_an_older_version_is_copied_onto_its_own_key(home):
     assert (home.read("back"), len(home.history("back"))) == (b"old", 3)
 
 
+@pytest.mark.gate
 def test_a_retained_file_is_copied_but_not_moved_and_nor_is_its_folder(home):
     home.write("retained/a", b"free")
     home.write("retained/z", b"kept", retain=timedelta(days=1))
@@ -110,6 +113,7 @@ def test_nothing_is_moved_onto_or_into_itself(client, source, target):
     assert stored(client, "dir") == {"dir/café": b"only copy"}
 
 
+@pytest.mark.gate
 def test_names_that_differ_in_case_or_begin_alike_are_others(home):
     fill(home, a_x=b"1", ab=b"2")
     home.write("a.txt", b"3")
@@ -117,6 +121,7 @@ def test_names_that_differ_in_case_or_begin_alike_are_others(home):
     assert stored(home) == {"A/x": b"1", "a.txt": b"3", "ab": b"2"}
 
 
+@pytest.mark.gate
 def test_other_bytes_at_the_target_are_refused_or_stay_as_a_version(home):
     fill(home, one=b"1", two=b"2", same=b"1")
     with pytest.raises(RefusedError, match="other content"):
@@ -129,6 +134,7 @@ def test_other_bytes_at_the_target_are_refused_or_stay_as_a_version(home):
     assert [home.read(one.file.cap) for one in home.history("two")] == [b"1", b"1", b"2"]
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(("source", "target"), [("f", "d"), ("d", "f"), ("d", "f/"), ("d/x", "d"), ("d/d", "d")])
 def test_a_file_does_not_become_a_folder_nor_does_a_folder_overwrite_itself(home, source, target):
     fill(home, f=b"1", d_x=b"2", d_d_x=b"2", d_d_d_x=b"4")
@@ -138,6 +144,7 @@ def test_a_file_does_not_become_a_folder_nor_does_a_folder_overwrite_itself(home
     assert stored(home) == before
 
 
+@pytest.mark.gate
 def test_folders_are_merged_only_on_request_and_not_at_all_if_one_file_is_in_the_way(home):
     fill(home, a_1=b"1", a_2=b"2", b_2=b"other", c_3=b"3")
     with pytest.raises(RefusedError, match="folder c exists"):
@@ -158,6 +165,7 @@ def test_a_key_that_would_be_too_long_stops_the_move_before_it_begins(home):
     assert len(stored(home, "a/")) == 2
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("act", ["copy", "move"])
 def test_links_empty_folders_times_and_permissions_come_along(home, tmp_path, act):
     tree = tmp_path / "tree"
@@ -190,6 +198,7 @@ def test_a_folder_keeps_its_permissions_when_its_only_file_is_renamed(home, tmp_
     assert (tmp_path / "out" / "only").stat().st_mode & 0o777 == 0o710
 
 
+@pytest.mark.gate
 def test_more_versions_than_one_head_takes_keep_their_order(home):
     for number in range(5):
         home.write("many/a", b"%d" % number, new_version=True)
@@ -200,6 +209,7 @@ def test_more_versions_than_one_head_takes_keep_their_order(home):
     assert stored(home, "many") == {}
 
 
+@pytest.mark.gate
 def test_a_snapshot_shows_the_old_name(home):
     home.write("snapped/old", b"then")
     snapshot = home.snapshot("snapped")

@@ -39,6 +39,7 @@ def run(measured: dict[Unit, float], record: Path, tmp_path: Path, monkeypatch: 
     return lambda *words: bench(["made", "--folder", str(tmp_path), "--repeat", "2", *words], record)
 
 
+@pytest.mark.steady
 def test_what_got_worse_is_named_and_fails(
     run: Bench, measured: dict[Unit, float], capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -54,6 +55,7 @@ def test_what_got_worse_is_named_and_fails(
     assert "put: 7 B of reference 0.8 0.72 -10% ≥ 0.75 goal missed" in rows
 
 
+@pytest.mark.steady
 def test_another_machines_record_says_so(
     run: Bench, measured: dict[Unit, float], record: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -110,6 +110,7 @@ def install_box(says: str, folder: Path) -> None:
     (folder / "bin" / "box").chmod(0o755)
 
 
+@pytest.mark.steady
 def test_a_program_comes_from_tools_or_path_or_is_installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
     package = Package("box", "1.2", "box", install_box)
@@ -119,6 +120,7 @@ def test_a_program_comes_from_tools_or_path_or_is_installed(tmp_path: Path, monk
     assert package.obtain(tmp_path / "empty") == Program(tmp_path / "bin" / "box", "3.4.5")
 
 
+@pytest.mark.steady
 def test_a_version_is_never_guessed(tmp_path: Path) -> None:
     install_box("git:23647ad", tmp_path)
     package = Package("box", "1.2", "box", install_box)
@@ -128,6 +130,7 @@ def test_a_version_is_never_guessed(tmp_path: Path) -> None:
     assert package.obtain(tmp_path).version == "2.0"
 
 
+@pytest.mark.steady
 def test_a_row_says_why_a_program_is_missing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     peer = replace(box("missing"), obtain=Package("box", "1.2", "box", from_conda_forge).obtain)

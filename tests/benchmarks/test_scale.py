@@ -9,6 +9,7 @@ from benchmarks.scale.measuring import cut, lose_probes, usual
 SIZES = [40, pytest.param(200, marks=pytest.mark.full)]
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("nodes", SIZES)
 def test_all_learn_of_a_new_member_and_of_a_death(nodes: int) -> None:
     row = usual(nodes)
@@ -17,6 +18,7 @@ def test_all_learn_of_a_new_member_and_of_a_death(nodes: int) -> None:
     assert row.bytes < 1000
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("nodes", SIZES)
 def test_no_node_counts_as_gone_because_probes_get_lost(nodes: int) -> None:
     suspected, gone = lose_probes(nodes)
@@ -24,6 +26,7 @@ def test_no_node_counts_as_gone_because_probes_get_lost(nodes: int) -> None:
     assert gone == 0
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("nodes", SIZES)
 def test_after_a_partition_all_know_and_see_each_other(nodes: int) -> None:
     known, alive = cut(nodes)

@@ -111,6 +111,7 @@ def check_days(there: Nights, home: Path) -> None:
         assert look(back / "photos") == there.photos.on_night(there.night_of(one)), one
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("count", [4, pytest.param(10, marks=pytest.mark.full)])
 def test_a_few_nights_come_back_as_they_were(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, count: int) -> None:
     with nights(tmp_path, 20, monkeypatch, alone=True) as there:

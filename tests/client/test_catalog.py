@@ -37,6 +37,7 @@ async def test_heads_are_published_to_all_members(tmp_path: Path) -> None:
         await until(learnt)
 
 
+@pytest.mark.gate
 async def test_heads_are_numbered_upwards_over_restarts(tmp_path: Path) -> None:
     source = write(tmp_path / "note.bin", noise(10))
     sequences = []
@@ -55,6 +56,7 @@ async def test_heads_are_numbered_upwards_over_restarts(tmp_path: Path) -> None:
     assert sequences[0] < sequences[1] < taken.sequence
 
 
+@pytest.mark.gate
 async def test_heads_that_are_outdone_leave_the_state_at_the_next_start(tmp_path: Path) -> None:
     async with live(tmp_path, "ann", copies=0) as network:
         for key in "abc":
@@ -98,6 +100,7 @@ async def test_one_that_dies_while_it_waits_for_the_head_lock_blocks_nobody(tmp_
             assert (await third.put(source, "note.bin")).error is None
 
 
+@pytest.mark.gate
 async def test_a_home_publishes_and_claims_for_itself_only(tmp_path: Path) -> None:
     source = write(tmp_path / "note.bin", noise(10))
     async with (

@@ -105,6 +105,7 @@ async def test_a_stream_gets_a_type_and_is_put_whole(tmp_path: Path) -> None:
         assert again.unchanged and again.cap == stored.cap
 
 
+@pytest.mark.gate
 async def test_many_small_files_are_stored_together(tmp_path: Path) -> None:
     paths = [write(tmp_path / f"{n}.txt", noise(50, str(n))) for n in range(150)]
     async with live(tmp_path, "ann bob", copies=1) as network, network.client("ann") as ann:
@@ -145,6 +146,7 @@ async def test_more_copies_make_a_new_claim_and_release_the_old(tmp_path: Path) 
         await until(unclaimed)  # so the first claim had ended too
 
 
+@pytest.mark.gate
 async def test_an_old_claim_stays_until_the_new_one_has_as_many_copies(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(20_000))
     asked: list[Message] = []

@@ -36,6 +36,7 @@ async def mode_of(client: Client, stored: Stored) -> tuple[int, int]:
     return root.mode, root.mtime_ns
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("size", few([20_000, 100]))
 @pytest.mark.parametrize("private", [False, True])
 async def test_new_permissions_and_times_are_a_new_version_of_the_same_blocks(
@@ -64,6 +65,7 @@ async def test_new_permissions_and_times_are_a_new_version_of_the_same_blocks(
         assert await ann.get(third, tmp_path / "third") == await ann.get(first, tmp_path / "first") == noise(size)
 
 
+@pytest.mark.gate
 async def test_a_version_whose_blocks_are_gone_is_sent_whole(tmp_path: Path, folder: Folder) -> None:
     folder.write("a", noise(20_000))
     async with live(tmp_path, "ann ben", copies=1) as network:  # Ben has the catalog
@@ -131,6 +133,7 @@ async def test_a_sticky_folder_comes_back_no_more_open_than_it_was(tmp_path: Pat
         assert not [one for one in await put_tree(ann, tree) if one.metadata_changed]
 
 
+@pytest.mark.gate
 async def test_folders_come_back_with_their_times_and_permissions(tmp_path: Path, tree: Path) -> None:
     before = looks(tree)
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann", clock=Later()) as ann:

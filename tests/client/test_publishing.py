@@ -65,6 +65,7 @@ async def keys(network: Network, client: Client, path: str) -> list[str]:
     return [view.key async for view in (await seen(network, client, path)).scan()]
 
 
+@pytest.mark.gate
 async def test_members_read_a_published_folder_and_its_later_versions_until_it_is_unpublished(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben cleo") as network, network.client("ben") as ben:
         async with network.client("ann") as client:
@@ -105,6 +106,7 @@ async def test_members_read_a_published_folder_and_its_later_versions_until_it_i
             await seen(network, ben, "@ann/films")
 
 
+@pytest.mark.gate
 async def test_a_renewal_writes_only_the_pages_around_what_changed(tmp_path: Path) -> None:
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as client:
         ann = Library(client, tmp_path)

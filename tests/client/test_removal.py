@@ -93,6 +93,7 @@ async def test_a_file_that_looks_as_it_did_is_stored_again(tmp_path: Path) -> No
         assert await keys_of(ann) == []
 
 
+@pytest.mark.gate
 async def test_many_go_with_few_heads_and_one_after_the_other(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(removal, "KEYS_MAX", 16)
     names = [f"a/{number:03}" for number in range(50)]
@@ -145,6 +146,7 @@ async def test_a_key_of_more_versions_than_one_head_takes(tmp_path: Path, monkey
         assert await keys_of(ann) == []
 
 
+@pytest.mark.gate
 async def test_two_commands_that_remove_the_same_at_once(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob", copies=1) as network:
         async with network.client("ann") as ann, network.client("ann") as other:

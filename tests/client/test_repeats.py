@@ -96,6 +96,7 @@ async def test_a_rewrite_that_is_dated_back_is_found(tmp_path: Path, folder: Fol
         assert isinstance(stored.error, RefusedError)
 
 
+@pytest.mark.gate
 async def test_a_rewrite_that_no_time_tells_of_is_found_by_rereading(tmp_path: Path, folder: Folder) -> None:
     folder.write("a", noise(100))
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann", clock=Later()) as ann:
@@ -110,6 +111,7 @@ async def test_a_rewrite_that_no_time_tells_of_is_found_by_rereading(tmp_path: P
         assert added.error is None and not added.unchanged
 
 
+@pytest.mark.gate
 async def test_rereading_looks_whether_the_home_still_has_its_copy(
     tmp_path: Path, folder: Folder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -196,6 +198,7 @@ async def test_what_is_remembered_is_of_the_file_that_was_read(tmp_path: Path, f
         assert not folder.opened
 
 
+@pytest.mark.gate
 async def test_links_and_folders_are_kept_as_such(tmp_path: Path, folder: Folder) -> None:
     (folder.root / "link").symlink_to("some/where")
     (folder.root / "empty").mkdir()
@@ -222,6 +225,7 @@ async def test_links_and_folders_are_kept_as_such(tmp_path: Path, folder: Folder
         assert [one.error for one in await put(ann, other, PutOptions(new_version=True))] == [None]
 
 
+@pytest.mark.gate
 async def test_only_a_folder_can_hold_keys(tmp_path: Path, folder: Folder) -> None:
     folder.write("file", b"x")
     (folder.root / "link").symlink_to("x")
@@ -245,6 +249,7 @@ async def test_only_a_folder_can_hold_keys(tmp_path: Path, folder: Folder) -> No
         assert {one.key: one.error is None for one in outcomes} == {"n": True, "n/x": False, "m": True, "m/x": True}
 
 
+@pytest.mark.gate
 async def test_a_further_version_takes_the_keys_place_and_leaves_the_old_one(tmp_path: Path, folder: Folder) -> None:
     folder.write("a", noise(5_000))
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann", clock=Later()) as ann:
@@ -290,6 +295,7 @@ async def test_a_preview_says_what_a_put_would_do_and_does_nothing(tmp_path: Pat
         assert [view.key async for view in contents.scan()] == ["other", "same", "touched"]
 
 
+@pytest.mark.gate
 async def test_jobs_are_taken_two_batches_ahead_at_the_most(tmp_path: Path) -> None:
     taken = 0
 

@@ -75,6 +75,7 @@ def test_no_memory_is_taken_for_a_length_out_of_bounds() -> None:
         tracemalloc.stop()
 
 
+@pytest.mark.gate
 @given(
     messages=st.lists(
         st.lists(st.sampled_from([0, 1, 50, 8_191, 8_192, 16_000, 70_000]), min_size=1, max_size=4).filter(any),

@@ -317,6 +317,7 @@ subsets = st.builds(
 )
 
 
+@pytest.mark.gate
 @given(subsets, subsets)
 def test_two_rounds_make_any_two_nodes_equal(first: list[tuple[str, bytes]], second: list[tuple[str, bytes]]) -> None:
     one, other = node(), node()
@@ -343,6 +344,7 @@ def compared(one: Gossip[Roster], other: Gossip[Roster]) -> list[int]:
     return names
 
 
+@pytest.mark.gate
 @given(subsets, subsets)
 def test_sums_tell_whether_two_nodes_keep_the_same(
     first: list[tuple[str, bytes]], second: list[tuple[str, bytes]]

@@ -123,6 +123,7 @@ def search(examples: int, steps: int) -> None:
     run_state_machine_as_test(GossipMachine, settings=settings(max_examples=examples, stateful_step_count=steps))
 
 
+@pytest.mark.gate
 def test_all_nodes_come_to_have_what_any_kept() -> None:
     search(examples=some(30), steps=20)
 

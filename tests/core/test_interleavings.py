@@ -130,6 +130,7 @@ def schedules(count: int) -> Iterator[tuple[int, ...]]:
     return combinations_with_replacement(range(WRITES_MAX), count)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("first", few(SIZES))
 def test_all_interleavings_of_three_messages(first: int) -> None:
     for sizes in product([first], SIZES, SIZES):

@@ -134,6 +134,7 @@ def test_a_folder_that_takes_over_a_key_was_not_stored_yet() -> None:
     assert history_of(moved, {"photos": stored}, 70.0) == FolderHistory(70.0, folder="/mnt/photos")
 
 
+@pytest.mark.gate
 def test_folders_that_always_change_make_one_snapshot_an_hour_together_and_one_each_at_night() -> None:
     rules = [FolderRule(f"/{number}", str(number), at=3 * 60, watch=True) for number in range(10)]
     now = midnight = berlin(2026, 12, 21)

@@ -164,6 +164,7 @@ def test_the_table_and_the_notes_agree_after_all_short_sequences() -> None:
     try_all(4)
 
 
+@pytest.mark.gate
 def test_the_table_and_the_notes_agree() -> None:
     search(examples=some(100), steps=40)
 

@@ -74,6 +74,7 @@ def test_a_node_without_capacity_is_no_candidate() -> None:
     assert [c.node for c in order(1, [candidate("a", capacity=0), candidate("b", capacity=1)])] == [node("b")]
 
 
+@pytest.mark.gate
 def test_the_median_ignores_nodes_without_capacity() -> None:
     idle = [candidate(f"idle {n}", capacity=0) for n in range(10)]
     some = [candidate("a", capacity=1024), candidate("b", capacity=1024), candidate("c", capacity=2048)]

@@ -29,6 +29,7 @@ def accuse(crowd: Crowd, liars: list[NodeId], victim: NodeId) -> None:
                 crowd.tables[other].take([Rumour(victim, incarnation, liar)], crowd.now)
 
 
+@pytest.mark.gate
 def test_a_quiet_network_costs_each_node_one_probe_a_second_and_no_rumour() -> None:
     crowd = crowd_of()
     crowd.run(60)
@@ -37,6 +38,7 @@ def test_a_quiet_network_costs_each_node_one_probe_a_second_and_no_rumour() -> N
     assert sum(crowd.messages.values()) <= SIZE * (60 + 1) * 2  # probes and answers
 
 
+@pytest.mark.gate
 def test_all_learn_of_a_death_and_of_a_return() -> None:
     crowd = crowd_of()
     dead = crowd.nodes[7]
@@ -63,6 +65,7 @@ def test_nobody_is_taken_for_gone_while_a_third_of_the_probes_is_lost(seed: int)
     assert crowd.judged(NodeState.GONE) == {dead}
 
 
+@pytest.mark.gate
 def test_a_node_that_hangs_doubts_itself_and_accuses_nobody() -> None:
     """It gets no answers, as if it were too slow to read them."""
     crowd = crowd_of()
@@ -76,6 +79,7 @@ def test_a_node_that_hangs_doubts_itself_and_accuses_nobody() -> None:
     assert {view.state for view in crowd.tables[slow].view(crowd.now)} == {NodeState.ALIVE}
 
 
+@pytest.mark.gate
 def test_one_owners_nodes_make_nobody_believe_that_another_is_gone() -> None:
     crowd = crowd_of()
     victim = crowd.nodes[7]
@@ -86,6 +90,7 @@ def test_one_owners_nodes_make_nobody_believe_that_another_is_gone() -> None:
     assert crowd.changes == []
 
 
+@pytest.mark.gate
 def test_who_is_slandered_by_many_objects_in_time() -> None:
     crowd = crowd_of()
     victim = crowd.nodes[7]
@@ -95,6 +100,7 @@ def test_who_is_slandered_by_many_objects_in_time() -> None:
     assert crowd.states(victim) == {NodeState.ALIVE: OTHERS}
 
 
+@pytest.mark.gate
 def test_nobody_is_gone_on_the_word_of_others_alone() -> None:
     """What the suspect says for itself gets lost on its way."""
     crowd = crowd_of()
@@ -113,6 +119,7 @@ def test_nobody_is_gone_on_the_word_of_others_alone() -> None:
     assert NodeState.GONE not in judged
 
 
+@pytest.mark.gate
 def test_a_liar_cannot_say_that_the_dead_are_there() -> None:
     """It has their old words only, since it cannot sign new ones."""
     crowd = crowd_of()

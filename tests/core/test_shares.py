@@ -68,6 +68,7 @@ def test_at_the_cap_nobody_else_is_refused_and_who_floods_is_named_and_revoked(m
     assert not gossip.flooding()
 
 
+@pytest.mark.gate
 @settings(max_examples=some(60))
 @given(st.integers(0, 2**32), st.integers(0, len(FLOOD)), st.integers(1, 30))
 def test_nodes_come_to_keep_the_same_whatever_came_first(number: int, count: int, portion: int) -> None:

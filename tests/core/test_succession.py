@@ -159,6 +159,7 @@ SOME = st.sampled_from(["cde", "bcd", "abc", "ade", "c", ""])
 NAMINGS = st.lists(st.tuples(ONE, ONE, SOME, st.integers(NOW, NOW + 2)), min_size=1, max_size=5)
 
 
+@pytest.mark.gate
 @settings(max_examples=some(300))
 @given(NAMINGS, st.data(), st.randoms(use_true_random=False))
 def test_the_order_does_not_matter_and_a_proof_suffices(

@@ -465,6 +465,7 @@ def everything(roster: Roster) -> object:
     )
 
 
+@pytest.mark.gate
 @given(ACTS, st.randoms(use_true_random=False))
 def test_the_order_of_statements_does_not_matter(acts: list[tuple[str, str, str, str]], random: Random) -> None:
     cast = play(acts)
@@ -473,6 +474,7 @@ def test_the_order_of_statements_does_not_matter(acts: list[tuple[str, str, str,
     assert everything(Roster.evaluate(cast.network, shuffled)) == everything(cast.roster())
 
 
+@pytest.mark.gate
 @given(ACTS)
 def test_every_proof_holds(acts: list[tuple[str, str, str, str]]) -> None:
     cast = play(acts)
@@ -482,6 +484,7 @@ def test_every_proof_holds(acts: list[tuple[str, str, str, str]]) -> None:
         assert Roster.evaluate(cast.network, proof).owner_of(node) == owner
 
 
+@pytest.mark.gate
 @given(ACTS)
 def test_a_revocation_that_keeps_all_works_costs_only_its_subject(acts: list[tuple[str, str, str, str]]) -> None:
     cast = play(acts)
@@ -493,6 +496,7 @@ def test_a_revocation_that_keeps_all_works_costs_only_its_subject(acts: list[tup
         cast.statements.remove(revoked)
 
 
+@pytest.mark.gate
 @given(st.lists(st.tuples(st.integers(0, 5), st.integers(0, 5)), max_size=8), st.data())
 def test_revocations_in_a_tree_follow_a_simple_model(revocations: list[tuple[int, int]], data: st.DataObject) -> None:
     """In a tree of invites, an owner is in if nobody on its branch, itself included, was revoked by who may."""

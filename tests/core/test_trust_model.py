@@ -108,6 +108,7 @@ def check(members_invite: bool, acts: list[WayIn | Out], backwards: bool) -> Non
     assert roster.nodes == expected.nodes
 
 
+@pytest.mark.gate
 @settings(max_examples=some(1_000))
 @given(st.sampled_from([True, True, True, False]), acts_of_owners, st.booleans())
 def test_the_roster_and_the_rules_agree(members_invite: bool, acts: list[WayIn | Out], backwards: bool) -> None:

@@ -292,6 +292,7 @@ async def test_a_malformed_answer_fails_the_call_that_waits_for_it() -> None:
         await serving
 
 
+@pytest.mark.gate
 async def test_more_payload_than_allowed_is_left_on_the_wire() -> None:
     release, full = asyncio.Event(), asyncio.Event()
     held = most = 0

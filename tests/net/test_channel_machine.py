@@ -134,6 +134,7 @@ def search(examples: int) -> None:
     run_state_machine_as_test(ChannelMachine, settings=settings(max_examples=examples, stateful_step_count=40))
 
 
+@pytest.mark.gate
 def test_channels_and_lists_agree() -> None:
     search(some(60))
 

@@ -198,6 +198,7 @@ def test_a_dearer_address_of_a_node_that_is_connected_is_not_needed() -> None:
     run(main())
 
 
+@pytest.mark.gate
 def test_a_pool_that_ends_at_any_moment_of_a_race_leaves_nothing() -> None:
     async def reached(a: Pool) -> bool:
         try:

@@ -74,6 +74,7 @@ def test_all_sessions_together_keep_to_the_limit_and_share_it(direction: str) ->
     assert all(0.95 * expected < ended < 1.05 * expected for ended in traffic.ended)
 
 
+@pytest.mark.gate
 def test_small_messages_wait_for_little_of_what_is_sent() -> None:
     traffic = Traffic("upload")
     run(traffic.flow())

@@ -34,6 +34,7 @@ async def end(sockets: list[Socket]) -> None:
             await writer.wait_closed()
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("said", [b"", b"\x16\x03\x01\x02\x00\x01"], ids=["silent", "half a hello"])
 async def test_the_oldest_unfinished_handshakes_make_room(tmp_path: Path, said: bytes) -> None:
     files = make_certificate(tmp_path)

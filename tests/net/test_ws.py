@@ -90,6 +90,7 @@ async def test_fragments_arrive_as_they_come() -> None:
         assert server.accepted[0].data == b"one two"
 
 
+@pytest.mark.gate
 async def test_thousands_of_tiny_messages_arrive_in_order() -> None:
     async with _visiting() as (server, reader, writer):
         await reader.readuntil(b"\r\n\r\n")

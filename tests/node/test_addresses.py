@@ -5,10 +5,13 @@ from __future__ import annotations
 import sqlite3
 from pathlib import Path
 
+import pytest
+
 from capsa.core import inquiries as q
 from tests.node.network import live, until
 
 
+@pytest.mark.gate
 async def test_a_member_is_found_again_after_a_restart_when_all_known_addresses_are_gone(tmp_path: Path) -> None:
     async with live(tmp_path, "ann") as network:
         here = network.address("ann")

@@ -6,10 +6,13 @@ import socket
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import pytest
+
 from capsa.core import inquiries as q
 from tests.node.network import live, until
 
 
+@pytest.mark.gate
 async def test_others_dial_what_a_node_advertises(tmp_path: Path) -> None:
     async with live(tmp_path, "ann") as network:
         port = network.address("ann").rpartition(":")[2]
@@ -39,6 +42,7 @@ async def test_who_advertises_nothing_keeps_its_sessions_itself(tmp_path: Path) 
             assert (await client.status()).reachable == "no"
 
 
+@pytest.mark.gate
 async def test_nodes_on_any_port_find_each_other_when_all_have_ended_and_start_again(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob") as network:
         before = {name: network.address(name) for name in ("ann", "bob")}

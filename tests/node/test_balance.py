@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from capsa.core.inquiries import Balance, BalanceReply
 from tests.node.network import Network, live, noise, write
 
@@ -14,6 +16,7 @@ async def balance_of(network: Network, name: str) -> dict[bytes, tuple[int, int]
     return {line.owner: (line.kept_for, line.kept_by) for line in told.owners}
 
 
+@pytest.mark.gate
 async def test_both_sides_tell_the_same(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(300_000))
     async with live(tmp_path, "ann bob eve", copies=0) as network:

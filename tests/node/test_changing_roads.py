@@ -66,6 +66,7 @@ async def test_a_cheaper_road_is_taken_when_it_opens_while_files_are_fetched(tmp
                 assert await ben.get(stored, tmp_path / f"back {fetched}") == noise(SIZE)
 
 
+@pytest.mark.gate
 async def test_a_relay_is_left_when_the_node_itself_can_be_dialled(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -130,6 +131,7 @@ class _Carried:
             self._connection.resume_reading()
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("noticed", [True, pytest.param(False, marks=pytest.mark.full)])
 async def test_a_laptop_that_changes_networks_goes_on_fetching(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, noticed: bool

@@ -70,6 +70,7 @@ async def sent(client: Client) -> int:
     return sum(line.copies_size for line in (await client.link.ask(Transfers(), TransfersReply)).nodes)
 
 
+@pytest.mark.gate
 async def test_blocks_are_claimed_again_without_their_data_and_survive_the_first_claims(tmp_path: Path) -> None:
     sizes = {"film": 60_000, "note": 100}
     paths = {name: write(tmp_path / name, noise(size, name)) for name, size in sizes.items()}
@@ -108,6 +109,7 @@ async def test_the_blocks_of_a_large_file_are_told_in_several_answers(tmp_path: 
         assert [len(set(covered[claim])) for claim in claims] == [1, film.blocks]
 
 
+@pytest.mark.gate
 async def test_a_new_claim_takes_blocks_out_of_the_bin_here_and_elsewhere(tmp_path: Path) -> None:
     timing = timed(collect=0.05)
     async with live(tmp_path, "", copies=1) as network:
@@ -138,6 +140,7 @@ async def test_a_new_claim_takes_blocks_out_of_the_bin_here_and_elsewhere(tmp_pa
             assert await ann.get(stored, tmp_path / "back") == noise(60_000)
 
 
+@pytest.mark.gate
 async def test_what_another_device_stored_is_kept_elsewhere_and_never_comes_home(tmp_path: Path) -> None:
     timing = timed(repair_after=0.5, mend=0.1, collect=0.1)
     async with live(tmp_path, "", copies=1) as network:

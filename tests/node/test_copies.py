@@ -31,6 +31,7 @@ async def blocks_claimed(eye: Liar, name: str) -> list[BlockId]:
     return [block for part in await eye.parts(name) for block, _, _ in part.blocks]
 
 
+@pytest.mark.gate
 async def test_a_short_put_is_completed_after_the_command_is_gone(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(30_000))
     async with live(tmp_path, "ann bob") as network, lying(network, "eye", capacity=0) as eye:
@@ -49,6 +50,7 @@ async def test_a_short_put_is_completed_after_the_command_is_gone(tmp_path: Path
         assert await eye.proven("cid", blocks) == len(blocks)
 
 
+@pytest.mark.gate
 async def test_what_is_short_is_remembered_over_a_restart(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(30_000))
     async with live(tmp_path, "ann", copies=1) as network:
@@ -140,6 +142,7 @@ async def test_blocks_are_passed_on_to_members_and_no_further(tmp_path: Path) ->
             assert await eye.held(name, [block_id(data)]) == {block_id(data)}
 
 
+@pytest.mark.gate
 async def test_a_node_without_capacity_stores_nothing_for_others(tmp_path: Path) -> None:
     async with live(tmp_path, "ann") as network, lying(network, "eye") as eye:
         await network.up("bob", capacity=0)
@@ -148,6 +151,7 @@ async def test_a_node_without_capacity_stores_nothing_for_others(tmp_path: Path)
             await session.call(Put(bytes(16), (block_id(b"x"),), (1,)), [b"x"], timeout=10)
 
 
+@pytest.mark.gate
 async def test_a_full_disk_refuses_puts_by_kind_and_reads_on(tmp_path: Path) -> None:
     disks: list[Cramped] = []
 
@@ -200,6 +204,7 @@ async def test_a_copy_on_a_node_that_is_full_by_now_still_counts(tmp_path: Path)
             await settled(ann)
 
 
+@pytest.mark.gate
 async def test_a_disk_that_does_not_say_how_full_it_is_ends_no_node(tmp_path: Path) -> None:
     disks: list[Cramped] = []
 

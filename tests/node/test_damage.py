@@ -32,6 +32,7 @@ async def blocks_of(client: Client) -> int:
     return (await client.status()).blocks
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("rotten", few({"the home": "ann", "a holder": "bob"}))
 async def test_a_rotten_copy_is_never_read(tmp_path: Path, rotten: str) -> None:
     source = write(tmp_path / "film.bin", noise(60_000))

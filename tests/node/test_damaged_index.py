@@ -31,6 +31,7 @@ async def test_a_node_starts_whichever_page_is_damaged(tmp_path: Path) -> None:
             assert (status.blocks, status.damaged, status.failure) == (before.blocks, 0, "")
 
 
+@pytest.mark.gate
 async def test_status_answers_when_the_index_is_damaged_meanwhile(tmp_path: Path) -> None:
     index = tmp_path / "ann" / "store" / "index.db"
     async with live(tmp_path, "ann", copies=0) as network:

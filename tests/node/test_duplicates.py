@@ -17,6 +17,7 @@ from tests.node.network import live, noise, secret_of, write
 OTHER = b"o" * 16
 
 
+@pytest.mark.gate
 async def test_a_liar_cannot_turn_an_honest_node_read_only(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben") as network, lying(network, "eve") as eve:
         session = await eve.session("ann")

@@ -19,6 +19,7 @@ from tests.node.network import live
 AT_ONCE = 1_000
 
 
+@pytest.mark.gate
 async def test_who_floods_is_slowed_down_and_named(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -14,6 +14,7 @@ from tests.node.network import live
 from tests.node.test_owner_limits import claim_of, missing, part_of, put
 
 
+@pytest.mark.gate
 async def test_nobody_can_pass_on_what_is_a_revoked_owners(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob") as network, lying(network, "eye", capacity=0) as eye:
         old, new = part_of(network, "bob", "1", "2"), part_of(network, "bob", "3")

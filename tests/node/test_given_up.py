@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from capsa.core.claims import ClaimPart
 from capsa.core.messages import Claim, GivenUp, Message, Pong
 from capsa.net.rpc import Answer
@@ -45,6 +47,7 @@ class Slow(Liar):
         return await super()._handle(session, message, payload)
 
 
+@pytest.mark.gate
 async def test_what_is_given_up_while_others_are_asked_counts_no_more(tmp_path: Path) -> None:
     """And it is not sent again: the node would take it only to give it up once more."""
     source = write(tmp_path / "film.bin", noise(20_000))

@@ -55,6 +55,7 @@ async def test_a_head_is_refused_from_whoever_does_not_hold_the_lock(tmp_path: P
             await ann.link.ask(c.PublishHead(head, (), True), c.HeadPublished)
 
 
+@pytest.mark.gate
 async def test_several_puts_over_one_line_all_stay(tmp_path: Path) -> None:
     """To the node they are one session, which holds the lock for all of them."""
     names = [f"file {number}" for number in range(4)]

@@ -43,6 +43,7 @@ async def test_a_node_without_room_for_others_keeps_no_claims_of_theirs(tmp_path
         assert await eye.parts("cid") == []
 
 
+@pytest.mark.gate
 async def test_a_list_of_claims_without_end_stops_no_refill(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(10_000))
 

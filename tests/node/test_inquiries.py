@@ -20,6 +20,7 @@ async def probe(network: Network, address: str, whose: str) -> str:
         return (await client.link.ask(q.Probe(address, network.node(whose)), q.Probed)).outcome
 
 
+@pytest.mark.gate
 async def test_who_answers_where(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with live(tmp_path, "ann ben") as network:
         assert await probe(network, network.address("ann"), "ann") == "expected"
@@ -46,6 +47,7 @@ async def test_who_answers_where(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
             assert await probe(network, address, "ann") == "other"
 
 
+@pytest.mark.gate
 async def test_where_a_node_is_found_and_what_it_keeps(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben", copies=1) as network:
         await network.up("cat", listen=("tcp://127.0.0.1:0",), advertise=("tcp://127.0.0.1:1",), capacity=1000)
@@ -59,6 +61,7 @@ async def test_where_a_node_is_found_and_what_it_keeps(tmp_path: Path) -> None:
         assert all(abs(ahead) < 60 for ahead in told.clocks_ahead)
 
 
+@pytest.mark.gate
 def test_how_far_clocks_of_members_are_ahead() -> None:
     async def main(world: World) -> None:
         circle = Circle(world, ["ann", "ben", "cat"])

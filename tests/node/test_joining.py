@@ -38,6 +38,7 @@ async def become_member(network: Network, name: str) -> None:
         await until(admitted)
 
 
+@pytest.mark.gate
 async def test_a_newcomer_with_an_invite_is_admitted_and_all_learn_of_it(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob") as network:
         network.newcomer("cid")
@@ -46,6 +47,7 @@ async def test_a_newcomer_with_an_invite_is_admitted_and_all_learn_of_it(tmp_pat
         await network.acquainted("ann", "bob", "cid")
 
 
+@pytest.mark.gate
 async def test_a_member_who_did_not_invite_admits_too(tmp_path: Path) -> None:
     """Inviting needs the inviter to be online no longer."""
     async with live(tmp_path, "ann bob") as network:
@@ -113,6 +115,7 @@ async def hang_up(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
     writer.close()
 
 
+@pytest.mark.gate
 async def test_an_invite_lets_one_owner_in_and_refuses_the_second(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob") as network:
         network.newcomer("cid")
@@ -163,6 +166,7 @@ async def test_a_grant_without_the_secret_gets_no_session(tmp_path: Path) -> Non
                 await cid.pool.dial(network.address("ann"))
 
 
+@pytest.mark.gate
 async def test_a_member_admits_a_newcomer_that_appears_at_an_address_it_was_told(tmp_path: Path) -> None:
     """The newcomer knows no address: who invited it is behind a router, and connected to others."""
     async with live(tmp_path, "ann bob") as network:

@@ -102,6 +102,7 @@ GETS: dict[str, Callable[[Get], Answer]] = {
 }
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("get", few(GETS))
 async def test_one_holder_that_keeps_its_word_suffices(tmp_path: Path, get: Callable[[Get], Answer]) -> None:
     """Eve acknowledges all and keeps nothing; with the home gone, bob's copy is read, whatever she answers."""
@@ -320,6 +321,7 @@ RECEIPTS: dict[str, Callable[[Network], Lie]] = {
 }
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("lie", few(RECEIPTS))
 async def test_a_false_receipt_counts_for_nothing_and_the_next_in_order_takes_over(
     tmp_path: Path, lie: Callable[[Network], Lie]

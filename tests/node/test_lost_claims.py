@@ -39,6 +39,7 @@ def cut_before(home: Path, parts: Sequence[ClaimPart]) -> None:
     write(segment, data[: min(found) - 88])
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("index_kept", few([True, False]))
 async def test_lost_claims_come_back_from_the_other_members(tmp_path: Path, index_kept: bool) -> None:
     source = write(tmp_path / "film.bin", noise(60_000))

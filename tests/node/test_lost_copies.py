@@ -79,6 +79,7 @@ async def test_what_a_holder_keeps_away_for_too_long_is_sent_to_others(tmp_path:
         assert (await network.look("ann")).copied["this home"] > 0
 
 
+@pytest.mark.gate
 async def test_a_holder_that_comes_back_without_its_copies_is_given_them_again(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(30_000))
     async with live(tmp_path, "ann bob", copies=1) as network, network.client("ann") as ann:

@@ -63,6 +63,7 @@ async def test_gossip_goes_on_beside_what_a_later_version_says(tmp_path: Path) -
         assert not [head for head in told.heads if Head.parse(head, eve.config.network).grown]
 
 
+@pytest.mark.gate
 async def test_claims_of_a_later_version_are_kept_as_they_came_and_end_as_others_do(tmp_path: Path) -> None:
     """An index that is made anew from the log knows them, too; one that must be understood is refused by itself."""
     async with live(tmp_path, "ann") as network, lying(network, "eve") as eve:
@@ -93,6 +94,7 @@ async def test_claims_of_a_later_version_are_kept_as_they_came_and_end_as_others
         assert await eve.proven("ann", [name]) == 0
 
 
+@pytest.mark.gate
 async def test_who_cannot_read_newer_forms_is_named_until_it_says_that_it_can(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob") as network, network.client("ann") as ann:
 

@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from itertools import count
 from pathlib import Path
 
+import pytest
+
 from capsa.core.claims import ClaimItem, make_part
 from capsa.core.evicting import Evict, Evicted
 from capsa.core.features import ABILITIES
@@ -61,6 +63,7 @@ async def evict(eye: Liar, network: Network, name: str, awaited: BlockId) -> Non
     await until(gone)
 
 
+@pytest.mark.gate
 async def test_an_evicted_owner_takes_no_blocks_along_that_the_home_keeps_for_itself(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(60_000))
     async with live(tmp_path, "ann bob cid", copies=1) as network, lying(network, "eye", capacity=0) as eye:
@@ -74,6 +77,7 @@ async def test_an_evicted_owner_takes_no_blocks_along_that_the_home_keeps_for_it
         assert await eye.proven("ann", anns) == len(anns)
 
 
+@pytest.mark.gate
 async def test_a_block_stays_while_another_claim_of_its_owner_lacks_copies(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob cid") as network, lying(network, "eye", capacity=0) as eye:
         one, both = await give(eye, "one", copies=1), await give(eye, "both", copies=1)
@@ -100,6 +104,7 @@ def refuse(session: Session, message: Message, payload: memoryview) -> Answer:
     raise RefusedError("No.")
 
 
+@pytest.mark.gate
 async def test_a_home_that_cannot_be_told_keeps_only_its_own_blocks_here(tmp_path: Path) -> None:
     async with (
         live(tmp_path, "ann bob cid") as network,

@@ -29,6 +29,7 @@ class Reticent(Liar):
         return body, data
 
 
+@pytest.mark.gate
 async def test_a_put_uses_a_node_whose_record_came_in_a_reply_to_news(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

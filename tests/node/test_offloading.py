@@ -39,6 +39,7 @@ async def restart(network: Network, name: str) -> None:
     await network.acquainted(*network.running)
 
 
+@pytest.mark.gate
 async def test_blocks_that_another_file_shares_stay_until_that_is_offloaded_too(tmp_path: Path) -> None:
     film, longer = write(tmp_path / "film", FILM), write(tmp_path / "longer", FILM + noise(40_000, "more"))
     async with live(tmp_path, "ann bob cid", copies=1) as network:
@@ -62,6 +63,7 @@ async def test_blocks_that_another_file_shares_stay_until_that_is_offloaded_too(
             assert (holdings.blocks, holdings.least) == (stored.blocks, 0)  # its pages are at home
 
 
+@pytest.mark.gate
 async def test_a_holder_may_not_delete_what_is_needed_of_an_offloaded_file(tmp_path: Path) -> None:
     film = write(tmp_path / "film", FILM)
     async with live(tmp_path, "ann bob cid", copies=1) as network, lying(network, "eye", capacity=0) as eye:
@@ -77,6 +79,7 @@ async def test_a_holder_may_not_delete_what_is_needed_of_an_offloaded_file(tmp_p
                 await eye.ask("ann", GivenUp(part.digest, (0,)), Pong)
 
 
+@pytest.mark.gate
 async def test_a_home_that_lost_its_store_lets_no_holder_delete_a_copy(tmp_path: Path) -> None:
     """The holder counts on the home's."""
     async with live(tmp_path, "ann bob", copies=1) as network, lying(network, "eye", capacity=0) as eye:
@@ -92,6 +95,7 @@ async def test_a_home_that_lost_its_store_lets_no_holder_delete_a_copy(tmp_path:
             await eye.ask("ann", GivenUp(part.digest, (0,)), Pong)
 
 
+@pytest.mark.gate
 async def test_a_file_comes_home_when_no_other_node_makes_up_for_a_lost_one(tmp_path: Path) -> None:
     timing = timed(repair_after=1.0, mend=0.2, collect=0.2)
     async with live(tmp_path, "ann bob cid", copies=1) as network:
@@ -114,6 +118,7 @@ async def test_a_file_comes_home_when_no_other_node_makes_up_for_a_lost_one(tmp_
             assert (found.durable, found.wanted, found.offloaded) == (2, 2, False)
 
 
+@pytest.mark.gate
 async def test_a_file_stays_while_too_few_others_are_there(tmp_path: Path) -> None:
     film = write(tmp_path / "film", FILM)
     async with live(tmp_path, "ann bob", copies=1) as network:

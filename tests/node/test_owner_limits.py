@@ -42,6 +42,7 @@ async def missing(eye: Liar, part: ClaimPart) -> tuple[int, ...]:
     return (await eye.ask("ann", Claim(part.signed, indexes, NONCE), Claimed)).missing
 
 
+@pytest.mark.gate
 async def test_a_limit_holds_whoever_sends_the_blocks(tmp_path: Path) -> None:
     async with live(tmp_path, "") as network:
         await network.up("ann", owner_limit=2 * SIZE + SIZE // 2)

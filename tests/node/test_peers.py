@@ -12,6 +12,7 @@ from capsa.errors import UnreachableError
 from tests.node.network import live, until
 
 
+@pytest.mark.gate
 async def test_one_address_suffices_to_learn_all_members_and_to_be_learnt(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob cid dan") as network:
         for name in ("ann", "dan"):
@@ -41,6 +42,7 @@ async def test_a_node_that_does_not_listen_is_known_to_all(tmp_path: Path) -> No
             assert (await hid.status()).reachable == "no"
 
 
+@pytest.mark.gate
 async def test_who_went_away_is_missed_and_seen_again(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob") as network, network.client("ann") as ann:
         await network.down("bob")
@@ -53,6 +55,7 @@ async def test_who_went_away_is_missed_and_seen_again(tmp_path: Path) -> None:
         await network.acquainted("ann", "bob")
 
 
+@pytest.mark.gate
 async def test_a_command_that_runs_without_up_is_no_node_of_the_network(tmp_path: Path) -> None:
     """It signs no record, so that nothing is placed on it."""
     async with live(tmp_path, "ann") as network:
@@ -67,6 +70,7 @@ async def test_a_command_that_runs_without_up_is_no_node_of_the_network(tmp_path
             assert await ann.alive() == ["ann"]
 
 
+@pytest.mark.gate
 async def test_addresses_go_on_the_contact_card(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob") as network, network.client("bob") as bob:
         told = await bob.link.ask(q.Contacts(), q.ContactsReply)

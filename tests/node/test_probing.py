@@ -40,6 +40,7 @@ async def all_judge(network: Network, name: str, *, there: bool) -> None:
             await until(agrees)
 
 
+@pytest.mark.gate
 async def test_all_learn_who_went_away_and_who_came_back(tmp_path: Path) -> None:
     async with live(tmp_path, NAMES) as network:
         await network.acquainted(*NAMES.split())
@@ -60,6 +61,7 @@ async def test_files_are_kept_and_found_though_sessions_come_and_go(tmp_path: Pa
             assert await eve.get(stored, tmp_path / "back") == noise(20_000)
 
 
+@pytest.mark.gate
 async def test_a_node_is_probed_for_others_whatever_its_version(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob") as network, lying(network, "old") as old, lying(network, "eye") as eye:
         await old.ask("ann", Ping(), Pong)

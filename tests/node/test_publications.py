@@ -88,6 +88,7 @@ async def all_know(network: Network, names: str, *values: SignedPublication) -> 
             await until(knows)
 
 
+@pytest.mark.gate
 async def test_a_publication_outlives_its_owners_node_and_restarts(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben cleo") as network:
         await network.down("cleo")
@@ -104,6 +105,7 @@ async def test_a_publication_outlives_its_owners_node_and_restarts(tmp_path: Pat
         await all_know(network, "cleo", value)
 
 
+@pytest.mark.gate
 async def test_a_node_that_stops_stores_what_it_has_just_learnt(tmp_path: Path) -> None:
     """It stores news only once in a while, and the second comes within that while."""
     async with live(tmp_path, "ben") as network:
@@ -119,6 +121,7 @@ async def test_a_node_that_stops_stores_what_it_has_just_learnt(tmp_path: Path) 
             assert await known(client) == {value.signed}
 
 
+@pytest.mark.gate
 async def test_an_older_value_never_replaces_a_newer_one(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben") as network:
         old, new = sign(network, "ben", "films"), sign(network, "ben", "films", "books", number=2)
@@ -130,12 +133,14 @@ async def test_an_older_value_never_replaces_a_newer_one(tmp_path: Path) -> None
         await all_know(network, "ann ben", new)
 
 
+@pytest.mark.gate
 async def test_a_home_publishes_only_for_its_owner(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben") as network, network.client("ann") as client:
         with pytest.raises(RefusedError):
             await publish(client, sign(network, "ben", "films"))
 
 
+@pytest.mark.gate
 async def test_what_a_revoked_member_published_is_dropped(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben cleo") as network:
         value = sign(network, "ben", "films")
@@ -151,6 +156,7 @@ async def test_what_a_revoked_member_published_is_dropped(tmp_path: Path) -> Non
         await all_know(network, "ann cleo")
 
 
+@pytest.mark.gate
 async def test_a_liar_can_neither_forge_nor_bring_back_a_publication(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben") as network:
         old, new = sign(network, "ben", "films", "letters"), sign(network, "ben", "films", number=2)

@@ -13,6 +13,7 @@ from capsa.errors import IntegrityError
 from tests.node.network import live, until
 
 
+@pytest.mark.gate
 async def test_revocation_reaches_all_and_ends_sessions(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben cat") as network:
         owner, founder, home = network.owner("ben").owner, network.owner("ann").signing, network.home("ann")

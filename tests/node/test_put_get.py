@@ -23,6 +23,7 @@ from capsa.stores.disk import SystemDisk
 from tests.node.network import FAST, PATIENCE_SECONDS, SILENT_SECONDS, live, noise, until, write
 
 
+@pytest.mark.gate
 async def test_what_one_member_puts_any_other_gets_by_its_cap(tmp_path: Path) -> None:
     source = tmp_path / "film.bin"
     source.write_bytes(noise(100_000))
@@ -35,6 +36,7 @@ async def test_what_one_member_puts_any_other_gets_by_its_cap(tmp_path: Path) ->
                 assert await client.get(stored, tmp_path / f"{name}.out") == noise(100_000)
 
 
+@pytest.mark.gate
 async def test_a_put_right_after_the_start_waits_for_those_who_are_there(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -75,6 +77,7 @@ async def test_no_file_is_in_memory_as_a_whole(tmp_path: Path) -> None:
     assert filecmp.cmp(source, back, shallow=False)
 
 
+@pytest.mark.gate
 async def test_a_file_survives_the_putting_node_and_one_holder(tmp_path: Path) -> None:
     source = tmp_path / "film.bin"
     source.write_bytes(noise(60_000))
@@ -109,6 +112,7 @@ async def test_a_block_on_an_uncomputed_holder_only_is_found(tmp_path: Path) -> 
             assert await cid.get(stored, tmp_path / "out") == noise(30_000)
 
 
+@pytest.mark.gate
 async def test_what_nobody_has_is_not_found_and_what_the_absent_may_have_is_unreachable(tmp_path: Path) -> None:
     source = tmp_path / "film.bin"
     source.write_bytes(noise(30_000))
@@ -125,6 +129,7 @@ async def test_what_nobody_has_is_not_found_and_what_the_absent_may_have_is_unre
             await ann.link.fetch(block_id(b"never stored"))
 
 
+@pytest.mark.gate
 async def test_small_blocks_come_together_from_here_or_there_as_many_as_a_message_carries(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob") as network, network.client("ann") as ann, network.client("bob") as bob:
         blocks = {block_id(data): data for data in (noise(size) for size in (1, 999, 2**20, 2**20 + 1, 2**21, 77))}
@@ -144,6 +149,7 @@ async def test_small_blocks_come_together_from_here_or_there_as_many_as_a_messag
         assert await bob.link.fetch_several(asked) == {}
 
 
+@pytest.mark.gate
 async def test_small_blocks_come_from_others_where_the_index_cannot_be_read(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob") as network, network.client("ann") as ann, network.client("bob") as bob:
         blocks = {block_id(data): data for data in (noise(size) for size in (7, 77, 777))}

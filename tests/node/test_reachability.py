@@ -29,11 +29,13 @@ async def reachable(network: Network, name: str, expected: str) -> None:
         await until(said)
 
 
+@pytest.mark.gate
 async def test_a_node_that_only_dialled_is_dialled_back(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben") as network:
         await reachable(network, "ben", "yes")
 
 
+@pytest.mark.gate
 async def test_a_node_that_advertises_a_closed_port_is_told(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as held:
         address = f"tcp://127.0.0.1:{held.getsockname()[1]}"

@@ -173,6 +173,7 @@ def test_what_somebody_claimed_who_is_put_out_holds_up_nothing() -> None:
     run(main())
 
 
+@pytest.mark.gate
 def test_a_member_that_gives_nothing_is_left_out_and_asked_again_later() -> None:
     async def main() -> None:
         scene = Scene()
@@ -195,6 +196,7 @@ def test_a_member_that_gives_nothing_is_left_out_and_asked_again_later() -> None
     run(main())
 
 
+@pytest.mark.gate
 def test_a_member_that_was_away_is_asked_when_it_is_back() -> None:
     async def main() -> None:
         scene = Scene()

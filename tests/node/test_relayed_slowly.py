@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
+
 from capsa.core.features import RELAY, RELAYED
 from capsa.core.messages import Ping, Pong
 from capsa.net.throttle import LimitedTransport, RateLimit
@@ -14,6 +16,7 @@ from tests.node.relays import LIMIT, Member, members
 RATE = 20_000
 
 
+@pytest.mark.gate
 def test_a_slow_line_behind_a_relay_takes_its_time() -> None:
     """All that may be under way takes it longer than one answer may take."""
 

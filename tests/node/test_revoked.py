@@ -103,6 +103,7 @@ async def test_all_that_a_thief_knows_opens_no_session(
         assert not await ways_in(network, monkeypatch, "cat dan") - still
 
 
+@pytest.mark.gate
 async def test_a_revoked_holder_is_alone_and_its_copies_are_made_elsewhere(tmp_path: Path) -> None:
     film, song = write(tmp_path / "film", noise(30_000)), write(tmp_path / "song", noise(30_000, "song"))
     async with live(tmp_path, "ann ben cat", copies=2) as network:

@@ -15,6 +15,7 @@ from tests.variants import few
 WEB = "ws://127.0.0.1:0/capsa"
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("address", few({"ws": WEB, "http": "http://127.0.0.1:0/capsa"}))
 async def test_a_file_comes_back_on_both_sides_of_the_web(address: str, tmp_path: Path) -> None:
     data = noise(3_000_000)
@@ -39,6 +40,7 @@ async def test_each_road_keeps_its_port(tmp_path: Path) -> None:
         assert (await network.up("ann", listen=listen[::-1])).listen == before[::-1]
 
 
+@pytest.mark.gate
 async def test_a_road_that_a_node_does_not_know_is_passed_over(tmp_path: Path) -> None:
     async with live(tmp_path, "ann") as network:
         here = network.address("ann")
@@ -50,6 +52,7 @@ async def test_a_road_that_a_node_does_not_know_is_passed_over(tmp_path: Path) -
         await network.acquainted("ann", "ben", "cat")
 
 
+@pytest.mark.gate
 async def test_a_newcomer_comes_to_use_the_cheapest_road(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dialling, "STAGGER_SECONDS", PATIENCE_SECONDS)  # however busy the machine is
     async with live(tmp_path, "ann") as network:

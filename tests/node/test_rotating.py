@@ -83,6 +83,7 @@ async def all_have(network: Network, secret: str, *names: str) -> None:
             await until(has)
 
 
+@pytest.mark.gate
 async def test_all_connected_members_take_a_new_secret_and_use_it(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben cleo") as network:
         told = await change(network, "ben", "second")
@@ -99,6 +100,7 @@ async def test_all_connected_members_take_a_new_secret_and_use_it(tmp_path: Path
         await network.acquainted("ann", "ben", "cleo", "dan")
 
 
+@pytest.mark.gate
 async def test_a_node_that_was_off_during_three_changes_comes_back(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben cleo") as network:
         await network.down("cleo")
@@ -109,6 +111,7 @@ async def test_a_node_that_was_off_during_three_changes_comes_back(tmp_path: Pat
         await all_have(network, "fourth", "cleo")
 
 
+@pytest.mark.gate
 async def test_an_invite_from_before_two_changes_lets_its_joiner_in(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben") as network:
         await change(network, "ann", "second")
@@ -120,6 +123,7 @@ async def test_an_invite_from_before_two_changes_lets_its_joiner_in(tmp_path: Pa
         await all_have(network, "third", "ann", "ben", "dan")
 
 
+@pytest.mark.gate
 async def test_two_changes_at_once_leave_one_newest_secret(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben cleo dan") as network:
         for name in ("cleo", "dan"):
@@ -146,6 +150,7 @@ async def test_two_changes_at_once_leave_one_newest_secret(tmp_path: Path) -> No
         assert found < {secret_of("of one half"), secret_of("of the other")}
 
 
+@pytest.mark.gate
 async def test_a_node_of_an_older_version_takes_part_until_that_is_finished(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben") as network, lying(network, "eve") as eve:  # she names no features
         told = await change(network, "ann", "second")
@@ -177,6 +182,7 @@ async def test_a_node_of_an_older_version_takes_part_until_that_is_finished(tmp_
                 await eve.ask(name, Ping(), Pong)
 
 
+@pytest.mark.gate
 async def test_a_revoked_device_gets_no_session_and_no_secret_with_all_that_it_knows(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben") as network:
         home = network.home("eve")
@@ -203,6 +209,7 @@ async def test_a_revoked_device_gets_no_session_and_no_secret_with_all_that_it_k
                             await eve.pool.dial(network.address(name))
 
 
+@pytest.mark.gate
 async def test_a_node_that_does_not_know_of_a_revocation_takes_no_later_secret(tmp_path: Path) -> None:
     """It could hand it to the revoked device."""
     async with live(tmp_path, "ann ben") as network:
@@ -218,6 +225,7 @@ async def test_a_node_that_does_not_know_of_a_revocation_takes_no_later_secret(t
             assert reply.secrets == ()
 
 
+@pytest.mark.gate
 async def test_a_change_that_was_killed_midway_is_whole_or_absent(tmp_path: Path) -> None:
     """The secret is durable before anybody can know of it: without its statement, nothing has changed."""
     async with live(tmp_path, "ann ben") as network:

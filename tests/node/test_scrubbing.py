@@ -83,6 +83,7 @@ def test_a_pass_goes_on_after_a_restart(jump: float) -> None:
     run(main())
 
 
+@pytest.mark.gate
 def test_every_period_has_its_pass() -> None:
     async def main() -> None:
         stage = Stage()

@@ -16,6 +16,7 @@ CONTENT = b"a canary sings in the coal mine"
 NAME = "tell-tale-name"
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("times", few({"inline": 1, "in chunks": 20_000}))
 async def test_content_and_name_are_on_no_wire_no_other_disk_and_in_no_log(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, times: int

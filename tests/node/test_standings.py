@@ -56,6 +56,7 @@ def forgetting(config: NodeConfig) -> Lie:
     return forget
 
 
+@pytest.mark.gate
 async def test_a_node_that_lost_everything_too_often_is_tried_again_later(tmp_path: Path) -> None:
     """Its disk may have been replaced: as it holds nothing, it could prove nothing for ever."""
     source = write(tmp_path / "film.bin", noise(5_000))
@@ -88,6 +89,7 @@ class Pausing(Liar):
         return answer
 
 
+@pytest.mark.gate
 async def test_a_loss_that_takes_long_to_find_counts_once(tmp_path: Path) -> None:
     """No other audit begins before one has ended."""
     Pausing.let = asyncio.Event()

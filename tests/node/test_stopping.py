@@ -26,6 +26,7 @@ from tests.node.network import FAST, PATIENCE_SECONDS, live, until
 SELDOM = replace(FAST, announce=10 * PATIENCE_SECONDS)
 
 
+@pytest.mark.gate
 async def test_a_revocation_that_found_no_room_is_known_after_a_stop(tmp_path: Path) -> None:
     async with live(tmp_path, "") as network:
         await network.up("ann", timing=SELDOM)

@@ -14,6 +14,7 @@ from capsa.core.statements import digest, name_follower, revoke, say_features, t
 from tests.node.network import live, until
 
 
+@pytest.mark.gate
 async def test_witnesses_confirm_once_all_nodes_know_succession(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:

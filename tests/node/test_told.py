@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from capsa.core.messages import Message, Sync
 from capsa.errors import BusyError
 from capsa.net.rpc import Answer
@@ -22,6 +24,7 @@ class Deaf(Liar):
         return await super()._handle(session, message, payload)
 
 
+@pytest.mark.gate
 async def test_a_head_that_reached_nobody_leaves_one_copy(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(20_000))
     async with live(tmp_path, "ann", copies=1) as network, lying(network, "bob", kind=Deaf) as bob:
@@ -32,6 +35,7 @@ async def test_a_head_that_reached_nobody_leaves_one_copy(tmp_path: Path) -> Non
     assert (stored.durable, stored.wanted) == (1, 2)
 
 
+@pytest.mark.gate
 async def test_a_catalog_short_of_copies_counts(tmp_path: Path) -> None:
     """Bob has all of the file's copies, and of the catalog only some: more were wanted of it than there are nodes."""
     source = write(tmp_path / "film.bin", noise(20_000))

@@ -36,6 +36,7 @@ async def test_a_put_counts_the_copies_that_arrived_and_the_receipts(tmp_path: P
             assert (await tallies(bob))[network.node("ann")].taken_size == home.copies_size
 
 
+@pytest.mark.gate
 async def test_what_is_served_is_what_is_fetched(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob", copies=0) as network:
         async with network.client("ann") as ann:

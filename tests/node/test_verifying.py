@@ -75,6 +75,7 @@ async def unknown(*_: object) -> None:
     raise UnknownKindError("This kind of message is not known here.")
 
 
+@pytest.mark.gate
 async def test_whole_copies_are_proven(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob cid") as network, network.client("ann") as ann:
         for name, size in (("small", 10), ("film", 60_000)):
@@ -87,6 +88,7 @@ async def test_whole_copies_are_proven(tmp_path: Path) -> None:
             assert not verifier.away and not verifier.sampled
 
 
+@pytest.mark.gate
 async def test_a_damaged_copy_is_found_and_made_again(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob cid") as network, network.client("ann") as ann:
         await put_film(ann, network, "bob")
@@ -98,6 +100,7 @@ async def test_a_damaged_copy_is_found_and_made_again(tmp_path: Path) -> None:
         assert (film.damaged, film.missing, film.copies) == (0, 0, WHOLE)
 
 
+@pytest.mark.gate
 async def test_a_copy_whose_sample_is_wrong_is_read_whole_and_made_again(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob cid") as network, network.client("ann") as ann:
         await put_film(ann, network, "bob")
@@ -111,6 +114,7 @@ async def test_a_copy_whose_sample_is_wrong_is_read_whole_and_made_again(tmp_pat
         await until(is_whole)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("older", [False, True])
 async def test_damage_at_home_is_not_held_against_the_holders(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, older: bool
@@ -123,6 +127,7 @@ async def test_damage_at_home_is_not_held_against_the_holders(
         assert (film.damaged, film.copies) == (1, CopyStatus(2, 3))
 
 
+@pytest.mark.gate
 async def test_what_this_home_lacks_comes_from_others(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob cid") as network, network.client("ann") as ann:
         await put_film(ann, network, "ann")
@@ -132,6 +137,7 @@ async def test_what_this_home_lacks_comes_from_others(tmp_path: Path) -> None:
         assert (film.damaged, film.missing, film.copies) == (0, 0, WHOLE)
 
 
+@pytest.mark.gate
 async def test_blocks_that_nobody_has_are_lost(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob", copies=1) as network, network.client("ann") as ann:
         await put_film(ann, network, "ann", "bob")
@@ -140,6 +146,7 @@ async def test_blocks_that_nobody_has_are_lost(tmp_path: Path) -> None:
         assert film.copies == CopyStatus(0, 2)
 
 
+@pytest.mark.gate
 async def test_copies_on_nodes_that_are_offline_count(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob cid") as network, network.client("ann") as ann:
         await put_film(ann, network)
@@ -149,6 +156,7 @@ async def test_copies_on_nodes_that_are_offline_count(tmp_path: Path) -> None:
         assert [line.name for line in verifier.away.values()] == ["bob"]
 
 
+@pytest.mark.gate
 async def test_a_node_that_came_back_empty_gets_its_copies_again(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob", copies=1) as network, network.client("ann") as ann:
         await put_film(ann, network)
@@ -162,6 +170,7 @@ async def test_a_node_that_came_back_empty_gets_its_copies_again(tmp_path: Path)
         assert (film.missing, film.copies) == (0, CopyStatus(2, 2))
 
 
+@pytest.mark.gate
 async def test_what_is_found_lost_while_a_repair_begins_is_made_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -183,6 +192,7 @@ async def test_what_is_found_lost_while_a_repair_begins_is_made_again(
         assert not late and (film.missing, film.copies) == (0, CopyStatus(2, 2))
 
 
+@pytest.mark.gate
 async def test_an_older_holder_proves_samples(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Serving, "_have_whole", unknown)
     async with live(tmp_path, "ann bob", copies=1) as network, network.client("ann") as ann:
@@ -207,6 +217,7 @@ async def test_strangers_blocks_are_not_read(tmp_path: Path) -> None:
         assert (await eye.ask("ann", HaveWhole((bytes(32),), bytes(16)), HeldWhole)).proofs == (b"",)
 
 
+@pytest.mark.gate
 async def test_more_than_one_request_takes_is_read_all_the_same(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

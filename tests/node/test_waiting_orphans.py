@@ -8,6 +8,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import apsw
+import pytest
 
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.repair import HolderStatus
@@ -94,6 +95,7 @@ async def live(repair: OrphanRepair, seconds: float) -> None:
             await repair.run()
 
 
+@pytest.mark.gate
 def test_all_files_are_looked_at_again_only_once_another_node_takes_blocks() -> None:
     async def main(world: World) -> None:
         scarce = Scarce()

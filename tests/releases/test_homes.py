@@ -38,6 +38,7 @@ def is_kept(before: dict[str, bytes], home: Path) -> bool:
     return all(after.get(name, b"").startswith(data) for name, data in before.items())
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("release", RELEASES)
 def test_a_home_of_a_release_is_read(
     release: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
@@ -77,6 +78,7 @@ def test_a_home_of_a_release_is_read(
     assert is_kept(before, home)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("release", [release for release in RELEASES if manifest(release)["offloaded"]])
 def test_what_a_release_offloaded_or_published_is_read_at_its_holder(release: str, tmp_path: Path) -> None:
     lay_out(release, tmp_path)

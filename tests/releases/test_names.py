@@ -8,6 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from capsa.core.pages import name_on_page
 from tests.releases.capsas import FIRST, released
 
@@ -23,6 +25,7 @@ for key, name in json.load(sys.stdin):
 """
 
 
+@pytest.mark.steady
 def test_the_first_release_reads_what_is_spelled(tmp_path: Path) -> None:
     parts = [vector[form] for vector in VECTORS["names"] for form in ("part", "exact")] + ["\U0010feff" * 255]
     keys = json.dumps([(part, name_on_page(part)) for part in parts])

@@ -96,6 +96,7 @@ def only(added: dict[str, bytes]) -> dict[str, list[bytes]]:
     return {key: [content] for key, content in sorted(added.items())}
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(
     ("seed", "owner"), [(0, "ann"), *(pytest.param(seed, "ben", marks=pytest.mark.full) for seed in (1, 2))]
 )

@@ -81,6 +81,7 @@ def test_a_holder_without_space_is_passed_over(seed: int) -> None:
     simulate(main, seed)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("seed", few(range(8)))
 def test_a_disk_whose_sync_fails_acknowledges_nothing_that_it_lost(seed: int) -> None:
     async def main(world: World) -> None:

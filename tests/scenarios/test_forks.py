@@ -81,6 +81,7 @@ async def use(
     return circle.host("ann").disk
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(
     ("there", "alone"), [(1, 1), *(pytest.param(*each, marks=pytest.mark.full) for each in ((4, 1), (1, 4), (5, 5)))]
 )

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from capsa.testing.world.members import PEER_PORT, Circle
 from capsa.testing.world.world import World, simulate
 
 CLEO = f"sim://cleo:{PEER_PORT}"
 
 
+@pytest.mark.gate
 def test_members_behind_routers_admit_a_relay_that_cannot_connect_to_them() -> None:
     async def main(world: World) -> None:
         circle = Circle(world, ["ann"], copies=1)

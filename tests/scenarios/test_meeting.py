@@ -45,6 +45,7 @@ def test_members_who_each_know_one_other_meet_again_after_a_power_cut(seed: int)
     simulate(main, seed)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("named", [(), (f"sim://laptop:{PEER_PORT}",)], ids=["dialled", "dialling"])
 def test_two_new_devices_that_found_each_other_first_still_find_the_others(named: tuple[str, ...]) -> None:
     async def main(world: World) -> None:
@@ -61,6 +62,7 @@ def test_two_new_devices_that_found_each_other_first_still_find_the_others(named
     simulate(main, 1)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("there", [["ann", "cat"], ["cat"]], ids=["the other answers", "the other is a member's"])
 def test_a_given_address_that_is_dead_is_left_in_peace_once_the_network_is_found(there: list[str]) -> None:
     async def main(world: World) -> None:
@@ -77,6 +79,7 @@ def test_a_given_address_that_is_dead_is_left_in_peace_once_the_network_is_found
     simulate(main, 1)
 
 
+@pytest.mark.gate
 def test_a_given_address_at_which_a_revoked_member_answers_is_left_in_peace() -> None:
     async def main(world: World) -> None:
         circle = Circle(world, ["ann", "ben", "eve"])

@@ -73,6 +73,7 @@ async def sizes(circle):
     return [one.size_bytes for one in told]
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("private", [True, pytest.param(False, marks=pytest.mark.full)])
 @pytest.mark.parametrize("move", [True, pytest.param(False, marks=pytest.mark.full)])
 def test_privacy_and_copies_stay_and_the_data_outlasts_its_source(move, private):
@@ -308,6 +309,7 @@ def test_after_a_crash_at_any_step_the_file_has_one_name_and_a_repeat_finishes(d
     simulate(main, 0)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(
     ("options", "kept"),
     [(PutOptions(new_version=True), (3, True)), (PutOptions(1, private=False, new_version=True), (2, False))],

@@ -50,6 +50,7 @@ async def stop(circle: Circle) -> None:
         await circle.host(name).stop()
 
 
+@pytest.mark.gate
 def test_copies_of_what_was_stored_after_the_backup_are_made_again() -> None:
     async def main(world: World) -> None:
         circle, backup = await begin(world)

@@ -18,6 +18,7 @@ NAMES = ["ann", "ben", "cat", "dan"]
 CANARY = b"yellow-canary-sings-in-the-mine"
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("seed", few(range(8)))
 def test_at_acknowledgement_every_block_is_on_as_many_disks_as_it_says(seed: int) -> None:
     """The power fails everywhere at that very moment. Some nodes may be cut off before or on the way."""

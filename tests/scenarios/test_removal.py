@@ -132,6 +132,7 @@ def test_a_command_that_is_killed_needs_no_second_one(moment: float) -> None:
     simulate(main, 1)
 
 
+@pytest.mark.gate
 def test_nothing_is_let_go_of_until_somebody_else_knows() -> None:
     async def main(world: World) -> None:
         circle = Circle(world, NAMES, copies=2)

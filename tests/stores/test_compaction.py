@@ -75,6 +75,7 @@ async def check_rebuilt(disk: SimDisk, life: Life, before: Seen) -> None:
         assert now & before.held.keys() == then, time
 
 
+@pytest.mark.gate
 async def test_it_gives_back_what_is_dead_and_changes_nothing() -> None:
     disk, life, before = await lived()
     room = used(disk)

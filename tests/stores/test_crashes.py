@@ -122,6 +122,7 @@ async def test_a_rebuilt_index_is_the_same() -> None:
     await check_the_index_is_a_rebuilt_one(disk)
 
 
+@pytest.mark.gate
 async def test_what_a_killed_process_left_unsynced_is_synced_before_it_counts() -> None:
     blocks = make_blocks(3000, 4000)
     written = sim_disk()

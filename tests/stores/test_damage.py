@@ -45,6 +45,7 @@ def records(disk: SimDisk) -> dict[str, bytes]:
     return {name: disk.content(f"{SEGMENTS}/{name}").rstrip(b"\0") for name in disk.names(SEGMENTS)}
 
 
+@pytest.mark.gate
 async def test_a_failed_sync_seals_the_segment_and_the_batch_goes_elsewhere() -> None:
     for seed in range(20):
         disk = sim_disk(seed)
@@ -80,6 +81,7 @@ async def test_syncs_that_keep_failing_turn_the_store_read_only() -> None:
         assert await store.get(before[0]) == before[1]
 
 
+@pytest.mark.gate
 async def test_a_restart_trusts_nothing_of_which_a_sync_failed() -> None:
     """The kernel shows the next process bytes that it will never write; then the power fails."""
     for seed in range(20):

@@ -61,6 +61,7 @@ def some_of(share: int) -> Choose:
     return choose
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("sequence", few([*SHORT, *SAMPLE], len(SINGLE)), ids=name_of)
 async def test_a_power_failure_in_short(sequence: Sequence[str]) -> None:
     assert await explore(sequence, by_turns(one_in(2 * len(sequence) - 1))) or sequence[-1] in SELDOM_WRITES
@@ -105,6 +106,7 @@ async def test_an_error_that_comes_once_in_long(
     await explore_errors(sequence, operation, error, restart=restart, every=5 ** (len(sequence) - 1))
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(
     "sequence", few([("put",), ("put", "collect"), ("collect", "collect", "compact")]), ids=name_of
 )

@@ -85,6 +85,7 @@ def test_each_tier_stays_about_as_small_as_it_should(size: int) -> None:
     assert set(rows(disk).values()) == {0}
 
 
+@pytest.mark.gate
 def test_ids_that_begin_alike_are_told_apart() -> None:
     disk = made_disk()
     index = open_on(disk)

@@ -45,6 +45,7 @@ def length(disk: Disk, number: int) -> int:
         file.close()
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("real", [False, True])
 async def test_a_segment_grows_in_steps_and_gives_back_what_it_did_not_need(real: bool, tmp_path: Path) -> None:
     disk: Disk = SystemDisk(tmp_path) if real else sim_disk()
@@ -179,6 +180,7 @@ async def test_a_machine_short_of_open_files_does_not_turn_the_store_read_only(e
             assert await store.damaged() == []
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("operation", [Operation.WRITE, Operation.SYNC])
 async def test_an_index_that_fails_turns_the_store_read_only(operation: Operation) -> None:
     for seed in range(10):

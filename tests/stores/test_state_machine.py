@@ -483,6 +483,7 @@ def search(examples: int, steps: int) -> None:
     )
 
 
+@pytest.mark.gate
 def test_a_segment_store_answers_as_dictionaries_do() -> None:
     search(examples=some(50), steps=25)
 

@@ -273,6 +273,7 @@ async def test_opening_and_rebuilding_take_few_descriptors(tmp_path: Path) -> No
     assert descriptors() == open_before
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(
     "garbage", few({"magic": b"cRec\x01\0\0\0" * 10_000, "zeros": b"", "noise": os.urandom(5_000_000)})
 )

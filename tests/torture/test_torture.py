@@ -39,6 +39,7 @@ def test_a_seed_always_brings_the_same_troubles(lane: str) -> None:
     assert {trouble.what for trouble in first} == set(LANES[lane])
 
 
+@pytest.mark.full
 def test_a_command_that_is_killed_as_it_ends_keeps_its_exit_code() -> None:
     async def kill_too_late() -> int:
         process = await asyncio.create_subprocess_exec("true")

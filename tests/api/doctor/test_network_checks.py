@@ -19,6 +19,7 @@ async def findings_of(network: Network, name: str) -> dict[str, Finding]:
     return {finding.name: finding for finding in await check_network(network.home(name).root, ROOMY)}
 
 
+@pytest.mark.gate
 async def test_a_member_at_whose_address_somebody_else_answers(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben", copies=1) as network:
         assert "member" not in await findings_of(network, "ann")
@@ -54,6 +55,7 @@ async def test_a_newcomer_is_not_told_that_another_program_answers_at_its_addres
         assert "addresses" not in found
 
 
+@pytest.mark.gate
 async def test_the_roads_to_others_are_tried(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as held:
         closed = f"tcp://127.0.0.1:{held.getsockname()[1]}"

@@ -17,6 +17,8 @@ from capsa.api.keeping.alarms import Alarms
 from capsa.core.alarms import Problem
 from capsa.node.runtime import ThreadWorkers
 
+pytestmark = pytest.mark.steady
+
 FAILED = {Problem.DISK: "The disk\nfailed: $(touch hacked); 'x'"}
 
 

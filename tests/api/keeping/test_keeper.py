@@ -67,6 +67,7 @@ async def let_run(root: Path, folders: Folders, seconds: float) -> None:
     await asyncio.wait([task])
 
 
+@pytest.mark.gate
 def test_a_laptop_that_sleeps_keeps_its_folder_soon_after_it_wakes(tmp_path: Path) -> None:
     async def month() -> None:
         wall = Wall()
@@ -79,6 +80,7 @@ def test_a_laptop_that_sleeps_keeps_its_folder_soon_after_it_wakes(tmp_path: Pat
     run(month())
 
 
+@pytest.mark.gate
 def test_a_clock_that_jumps_to_and_fro_makes_no_flood_and_no_drought(tmp_path: Path) -> None:
     async def jumps() -> None:
         wall = Wall()
@@ -105,6 +107,7 @@ def test_a_node_that_was_ended_in_the_middle_goes_on(tmp_path: Path) -> None:
     run(life())
 
 
+@pytest.mark.gate
 def test_locked_keys_are_waited_for_without_many_tries_and_used_within_a_minute(tmp_path: Path) -> None:
     async def life() -> None:
         folders, open_now = Folders(Wall(), lambda: Round(problem="run 'capsa unlock'", locked=True)), asyncio.Event()
@@ -128,6 +131,7 @@ def test_locked_keys_are_waited_for_without_many_tries_and_used_within_a_minute(
     run(life())
 
 
+@pytest.mark.gate
 def test_a_folder_whose_disk_hangs_holds_up_no_other_for_long(tmp_path: Path) -> None:
     async def life() -> None:
         letters = Folders(Wall())

@@ -24,6 +24,8 @@ from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import ChangedError, DiskError, NoSpaceError
 from capsa.faces.cli.demo.processes import NodeProcess, run
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture(scope="module")
 def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:

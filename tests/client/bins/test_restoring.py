@@ -130,6 +130,7 @@ def walk(story: Callable[[Bench], Awaitable[None]], names: str = "ann ben cat", 
     simulate(main, 7)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("data", few([SHORT, LONG]))
 def test_what_was_removed_comes_back_with_the_same_bytes_under_a_new_claim(data: bytes) -> None:
     async def story(bench: Bench) -> None:
@@ -204,6 +205,7 @@ def test_what_nobody_has_is_not_found_and_leaves_no_entry() -> None:
     walk(story)
 
 
+@pytest.mark.gate
 def test_a_lost_block_is_told_and_nothing_is_claimed() -> None:
     async def story(bench: Bench) -> None:
         stored = await bench.put("sea", LONG)

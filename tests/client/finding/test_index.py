@@ -42,6 +42,7 @@ def some_entries(chance: random.Random, device: NodeId, sequence: int, known: li
     return [*made, *(removal(one, sequence, 100 + place, device=device) for place, one in enumerate(ended))]
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("seed", range(some(6)))
 async def test_it_says_what_a_scan_of_the_catalog_says(
     seed: int, tmp_path: Path, workers: ThreadWorkers, monkeypatch: pytest.MonkeyPatch
@@ -67,6 +68,7 @@ async def test_it_says_what_a_scan_of_the_catalog_says(
         assert sorted(hit.key for hit in hits if hit.key.endswith("/")) == fitting
 
 
+@pytest.mark.gate
 async def test_only_new_leaves_are_read(tmp_path: Path, workers: ThreadWorkers) -> None:
     catalogs = Catalogs()
     catalogs.add(LAPTOP, *(version(f"{place:05}") for place in range(2000)))

@@ -57,6 +57,7 @@ class Counted:
         self.reports.append(size)
 
 
+@pytest.mark.gate
 async def test_an_interrupted_get_leaves_no_target_and_is_continued(tmp_path: Path) -> None:
     source, target = write(tmp_path / "film.bin", noise(SIZE)), tmp_path / "out"
     async with live(tmp_path, "ann bob", copies=0) as network:
@@ -75,6 +76,7 @@ async def test_an_interrupted_get_leaves_no_target_and_is_continued(tmp_path: Pa
         assert not part_path(target, stored.cap.root).exists()
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(
     "part",
     few(
@@ -113,6 +115,7 @@ async def test_a_part_file_longer_than_the_file_is_cut_to_it(tmp_path: Path) -> 
         assert await ann.get(stored, target) == noise(SIZE)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(
     ("name", "head", "media_type"),
     [
@@ -138,6 +141,7 @@ async def test_name_type_time_and_mode_are_restored(tmp_path: Path, name: str, h
     assert (facts.st_mode & 0o777, facts.st_mtime_ns) == (0o640, 1_234_567_890_123_456_789)
 
 
+@pytest.mark.gate
 async def test_a_range_is_those_bytes(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(SIZE))
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
@@ -172,6 +176,7 @@ async def test_an_existing_target_is_left_alone_unless_told(tmp_path: Path) -> N
         assert content_of(target) == noise(SIZE)
 
 
+@pytest.mark.gate
 async def test_a_file_of_which_blocks_are_gone_fails_and_leaves_no_target(tmp_path: Path) -> None:
     """The root is at ann's still, bob has the rest and is gone for good; what came stays in the part file."""
     source, target = write(tmp_path / "film.bin", noise(SIZE)), tmp_path / "out"

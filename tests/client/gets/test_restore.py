@@ -319,6 +319,7 @@ def small_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path
     yield folder
 
 
+@pytest.mark.steady
 async def test_a_full_disk_ends_all_at_once_and_keeps_what_is_whole(small_disk: Path) -> None:
     vault = Vault()
     contents = {f"f{index:04}": noise(2000, str(index)) for index in range(2000)}
@@ -398,6 +399,7 @@ async def test_small_files_that_come_together_show_that_the_network_is_there(tmp
     assert tree_of(tmp_path) == contents
 
 
+@pytest.mark.gate
 async def test_a_network_that_is_lost_ends_all_and_a_repeat_goes_on(tmp_path: Path) -> None:
     vault = Silent(after=60)
     contents = {f"f{index}": noise(LARGE, str(index)) for index in range(20)}

@@ -108,6 +108,7 @@ async def test_a_file_that_changed_since_is_put_anew_under_another_claim(tmp_pat
             assert await bob.get(stored, tmp_path / "out") == noise(SIZE, "other")
 
 
+@pytest.mark.gate
 async def test_a_repeat_of_what_is_stored_sends_no_blocks(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(200_000))
     async with live(tmp_path, "bob") as network:

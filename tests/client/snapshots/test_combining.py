@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from capsa.client.snapshots.combining import open_snapshots
 from tests.client.snapshots.test_making import archive
 
 
+@pytest.mark.gate
 async def test_of_each_folder_the_newest_snapshot_tells(tmp_path: Path) -> None:
     async with archive(tmp_path, "ann") as (_, home):
         for key in ("a", "docs/one", "docs/two", "photos/one"):

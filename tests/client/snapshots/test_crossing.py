@@ -24,6 +24,7 @@ from tests.client.snapshots.test_making import Archive, archive
 from tests.node.network import job_of, noise, write
 
 
+@pytest.mark.gate
 async def test_a_head_that_a_node_published_as_it_went_away_is_not_published_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -52,6 +53,7 @@ async def claim_nothing(_: Claimer, wishes: Sequence[Wish]) -> Claimed:
     return Claimed(len(wishes), frozenset(wish.claim for wish in wishes))
 
 
+@pytest.mark.gate
 async def test_what_could_not_be_claimed_is_claimed_by_the_next_snapshot(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -74,6 +76,7 @@ async def test_what_could_not_be_claimed_is_claimed_by_the_next_snapshot(
         assert await home.read(second, "one") == noise(30_000, "one")
 
 
+@pytest.mark.gate
 async def test_taking_a_file_out_of_a_snapshot_loses_no_other(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with archive(tmp_path) as (_, home):
         await home.put("one", "one")
@@ -90,6 +93,7 @@ async def test_taking_a_file_out_of_a_snapshot_loses_no_other(tmp_path: Path, mo
         assert await home.keys(now) == ["one"] and await home.read(now, "one") == noise(30_000, "one")
 
 
+@pytest.mark.gate
 async def test_a_lost_page_of_the_snapshot_before_has_all_claimed_anew(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -111,6 +115,7 @@ async def test_a_lost_page_of_the_snapshot_before_has_all_claimed_anew(
         assert len((await link.ask(BatchClaims(second.record.batch), ClaimsOfBatch)).claims) == 3
 
 
+@pytest.mark.gate
 async def test_a_snapshot_that_was_forgotten_does_not_come_back_when_it_is_forgotten_again(tmp_path: Path) -> None:
     async with archive(tmp_path) as (_, home):
         await home.put("one", "one")
@@ -129,6 +134,7 @@ async def put_version(home: Archive, folder: Path, content: bytes) -> Snapshot:
     return await home.desk.make()
 
 
+@pytest.mark.gate
 async def test_a_snapshot_with_a_lost_page_can_be_forgotten_and_what_it_may_show_stays(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -149,6 +155,7 @@ async def test_a_snapshot_with_a_lost_page_can_be_forgotten_and_what_it_may_show
         assert [one.size for one in await find_shown_only_by(link, contents, [first, second], [third])] == [2]
 
 
+@pytest.mark.gate
 async def test_a_clock_that_jumped_hides_no_snapshot_that_shows_a_version(tmp_path: Path) -> None:
     async with archive(tmp_path, "ann") as (_, home):
         first, second = await put_version(home, tmp_path, b"1"), await put_version(home, tmp_path, b"22")
@@ -159,6 +166,7 @@ async def test_a_clock_that_jumped_hides_no_snapshot_that_shows_a_version(tmp_pa
         assert len(await find_shown_only_by(home.client.link, contents, [ahead, third], [first, fourth])) == 1
 
 
+@pytest.mark.gate
 async def test_the_other_snapshots_are_read_if_the_file_of_one_is_lost(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -64,6 +64,7 @@ async def archive(tmp_path: Path, names: str = "ann bob") -> AsyncIterator[tuple
         yield network, Archive(client, tmp_path, Notes())
 
 
+@pytest.mark.gate
 async def test_a_snapshot_shows_what_was_there_and_keeps_it(tmp_path: Path) -> None:
     async with archive(tmp_path) as (_, home):
         await home.put("a/one", "one")
@@ -80,6 +81,7 @@ async def test_a_snapshot_shows_what_was_there_and_keeps_it(tmp_path: Path) -> N
         assert [view.key async for view in contents.scan()] == ["a/three", "a/two"]
 
 
+@pytest.mark.gate
 async def test_forgetting_releases_what_nothing_else_shows(tmp_path: Path) -> None:
     async with archive(tmp_path) as (_, home):
         await home.put("stays", "stays")
@@ -103,6 +105,7 @@ async def test_forgetting_releases_what_nothing_else_shows(tmp_path: Path) -> No
             assert not (await home.client.link.ask(BatchClaims(one.record.batch), ClaimsOfBatch)).claims
 
 
+@pytest.mark.gate
 async def test_a_snapshot_is_complete_once_its_copies_are_made(tmp_path: Path) -> None:
     async with archive(tmp_path, "ann") as (network, home):
         await home.put("alone", "alone")
@@ -121,6 +124,7 @@ async def test_a_snapshot_is_complete_once_its_copies_are_made(tmp_path: Path) -
         assert [one.record.lacking for one in found] == [0, 0]
 
 
+@pytest.mark.gate
 async def test_what_snapshots_share_is_counted_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with archive(tmp_path, "ann") as (network, home):
         for key in ("one", "two"):
@@ -138,6 +142,7 @@ async def test_what_snapshots_share_is_counted_once(tmp_path: Path, monkeypatch:
         assert len(asked) == 2
 
 
+@pytest.mark.gate
 async def test_the_cap_of_a_shared_snapshot_lasts(tmp_path: Path) -> None:
     async with archive(tmp_path, "ann") as (network, home):
         await home.put("alone", "alone")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -18,6 +19,7 @@ def names(shelf: Shelf, siblings: Siblings) -> list[str]:
     return list(iter(lambda: shelf.drive(siblings.next_name()), None))
 
 
+@pytest.mark.gate
 @settings(max_examples=some(100))
 @given(
     st.sets(keys, max_size=12), st.sets(keys, max_size=12), st.sets(keys), st.sampled_from(["", "a", "b", "b/", "x"])

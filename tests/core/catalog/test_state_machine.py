@@ -219,6 +219,7 @@ def search(examples: int, steps: int) -> None:
     run_state_machine_as_test(CatalogMachine, settings=settings(max_examples=examples, stateful_step_count=steps))
 
 
+@pytest.mark.gate
 def test_devices_and_dictionaries_agree() -> None:
     search(examples=some(40), steps=25)
 

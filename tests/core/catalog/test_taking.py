@@ -24,6 +24,7 @@ def union(shelf: Shelf, *roots: PageRef | None) -> list[KeyView]:
     return list(iter(lambda: shelf.drive(cursor.next_key()), None))
 
 
+@pytest.mark.gate
 @settings(max_examples=60)
 @given(mine, silent, st.sets(names, max_size=9), st.integers(1, 5))
 def test_the_union_stays_the_same_after_each_share(own: set[str], other: set[str], gone: set[str], leaves: int) -> None:

@@ -59,6 +59,7 @@ def test_what_is_written_comes_back(count: int) -> None:
     assert listings.read(listings.write(entries)) == entries
 
 
+@pytest.mark.gate
 def test_a_listing_depends_on_its_versions_alone_and_a_change_rewrites_little() -> None:
     chance, listings = random.Random(22), Listings()
     entries = {f"{chance.randrange(10**6):06}": 1 for _ in range(4_000)}

@@ -30,6 +30,7 @@ def begin(module: str, handler: str = "default_int_handler") -> subprocess.Compl
     return subprocess.run([sys.executable, "-c", script], capture_output=True, timeout=60, text=True, check=False)
 
 
+@pytest.mark.steady
 @pytest.mark.parametrize("module", ["capsa.faces.cli", "argparse", "capsa.faces.cli.commands.ls"])
 def test_ctrl_c_while_modules_are_read_ends_with_a_sentence(module: str) -> None:
     run = begin(module)
@@ -37,6 +38,7 @@ def test_ctrl_c_while_modules_are_read_ends_with_a_sentence(module: str) -> None
     assert (run.returncode, run.stdout, run.stderr) == (130, "", "capsa: Interrupted.\n")
 
 
+@pytest.mark.steady
 def test_ctrl_c_that_is_ignored_stays_so() -> None:
     run = begin("argparse", "SIG_IGN")
 

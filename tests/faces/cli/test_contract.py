@@ -52,6 +52,7 @@ def failed(outcome: Outcome, code: int, kind: str) -> None:
     assert "Traceback" not in outcome.stderr
 
 
+@pytest.mark.steady
 def test_a_file_goes_in_and_comes_out_elsewhere(network: Network, film: Path, tmp_path: Path) -> None:
     os.utime(film, ns=(10**18, 10**18))
     film.chmod(0o640)
@@ -73,6 +74,7 @@ def test_a_file_goes_in_and_comes_out_elsewhere(network: Network, film: Path, tm
     assert (target.stat().st_mtime_ns, target.stat().st_mode & 0o777) == (10**18, 0o640)
 
 
+@pytest.mark.steady
 def test_a_cap_is_taken_from_a_file_or_stdin(network: Network, film: Path, tmp_path: Path) -> None:
     cap = put(network, film).last["cap"]
     (tmp_path / "cap").write_text(f"{cap}\n")
@@ -81,6 +83,7 @@ def test_a_cap_is_taken_from_a_file_or_stdin(network: Network, film: Path, tmp_p
     assert (tmp_path / "one").read_bytes() == (tmp_path / "two").read_bytes() == film.read_bytes()
 
 
+@pytest.mark.steady
 @pytest.mark.parametrize(
     ("name", "key", "content", "media_type", "path"),
     [
@@ -106,6 +109,7 @@ def test_files_come_back_under_their_own_name_and_type(
     assert (tmp_path / path).read_bytes() == content
 
 
+@pytest.mark.steady
 def test_stdout_gets_the_bytes_and_nothing_else(network: Network, film: Path) -> None:
     put(network, film)
     words = [word for word in command(network.ann, "get", own_key(film), "-o", "-") if word != "--json"]
@@ -135,6 +139,7 @@ def test_a_reader_that_goes_away_makes_no_noise(network: Network, film: Path) ->
     assert process.returncode == 1
 
 
+@pytest.mark.steady
 def test_nothing_is_overwritten_unasked(network: Network, film: Path, tmp_path: Path) -> None:
     put(network, film)
     target = tmp_path / "precious"
@@ -145,6 +150,7 @@ def test_nothing_is_overwritten_unasked(network: Network, film: Path, tmp_path: 
     assert target.read_bytes() == film.read_bytes()
 
 
+@pytest.mark.steady
 def test_other_bytes_under_the_same_key_are_refused(network: Network, film: Path) -> None:
     put(network, film)
     film.write_bytes(b"something else")
@@ -153,6 +159,7 @@ def test_other_bytes_under_the_same_key_are_refused(network: Network, film: Path
     assert outcome.last["key"] == own_key(film)
 
 
+@pytest.mark.steady
 def test_one_bad_file_does_not_stop_the_rest(network: Network, film: Path, tmp_path: Path) -> None:
     good = film.rename(tmp_path / f"{tmp_path.name}.mkv")
     outcome = run(network.ann, "put", str(tmp_path / "missing"), str(good))
@@ -162,27 +169,32 @@ def test_one_bad_file_does_not_stop_the_rest(network: Network, film: Path, tmp_p
     assert lines[good.name]["size"] == BIG
 
 
+@pytest.mark.steady
 def test_a_missing_source_is_not_found(network: Network, tmp_path: Path) -> None:
     failed(run(network.ann, "put", str(tmp_path / "missing")), 3, "not_found")
 
 
+@pytest.mark.steady
 def test_more_copies_than_there_are_nodes_are_not_reached(network: Network, film: Path) -> None:
     outcome = run(network.ann, "put", str(film), "--as", own_key(film), "--copies", "3")
     assert outcome.code == 4
     assert outcome.last["copies"] == {"durable": 3, "wanted": 4, "offline": 0}
 
 
+@pytest.mark.steady
 @pytest.mark.parametrize("words", [["get"], ["info"]], ids=" ".join)
 def test_an_unknown_key_is_not_found(network: Network, words: list[str]) -> None:
     failed(run(network.ann, *words, "no/such/key"), 3, "not_found")
 
 
+@pytest.mark.steady
 def test_a_folder_that_is_not_there_is_not_found(network: Network, film: Path, tmp_path: Path) -> None:
     put(network, film)
     failed(run(network.ann, "get", own_key(film), "-o", str(tmp_path / "none" / "film")), 3, "not_found")
     failed(run(network.ann, "get", own_key(film), "-o", f"{tmp_path}/none/"), 3, "not_found")
 
 
+@pytest.mark.steady
 def test_a_cap_with_a_wrong_key_is_an_integrity_failure(network: Network, film: Path, tmp_path: Path) -> None:
     cap = parse_cap(put(network, film).last["cap"])
     wrong = format_cap(Cap(cap.root, bytes(32)))
@@ -191,10 +203,12 @@ def test_a_cap_with_a_wrong_key_is_an_integrity_failure(network: Network, film: 
     assert not (tmp_path / "back").exists()
 
 
+@pytest.mark.steady
 def test_a_cap_of_nothing_is_not_found(network: Network) -> None:
     failed(run(network.ann, "get", "-", stdin=format_cap(Cap(BlockId(bytes(32)), bytes(32))).encode()), 3, "not_found")
 
 
+@pytest.mark.gate
 def test_a_stored_file_that_nobody_has_whole_any_more_is_an_integrity_failure(tmp_path: Path) -> None:
     home, film = tmp_path / "ann", tmp_path / "film"
     film.write_bytes(noise(3_000_000))
@@ -221,6 +235,7 @@ def test_a_cap_that_only_a_silent_node_may_have_is_unreachable(tmp_path: Path) -
     assert not (tmp_path / "back").exists()
 
 
+@pytest.mark.steady
 def test_ls_lists_a_prefix_and_info_says_where_a_file_lies(network: Network, film: Path) -> None:
     stored = put(network, film).last
     [line] = run_well(network.ann, "ls", f"{film.parent.name}/").documents
@@ -234,6 +249,7 @@ def test_ls_lists_a_prefix_and_info_says_where_a_file_lies(network: Network, fil
     assert {*told} >= {*line}
 
 
+@pytest.mark.steady
 def test_peers_and_status_tell_of_the_network(network: Network) -> None:
     lines = run_well(network.home("ben"), "peers").last["nodes"]
     assert {line["name"] for line in lines} == {"Ann", "Ben", "Cleo", "Eve"}
@@ -247,6 +263,7 @@ def test_peers_and_status_tell_of_the_network(network: Network) -> None:
     assert told["health"] in {"ok", "degraded"}
 
 
+@pytest.mark.steady
 def test_card_and_invite_are_told(network: Network) -> None:
     assert run_well(network.home("cleo"), "card").last["card"].startswith("capsa-card:")
     assert RFC3339.fullmatch(run_well(network.home("cleo"), "invite", "--expires", "1h").last["expires"])
@@ -267,6 +284,7 @@ def test_an_invite_lets_one_owner_in_and_leaves_no_home_to_a_second(tmp_path: Pa
         assert [path.name for path in third.iterdir()] == ["mine"]
 
 
+@pytest.mark.steady
 def test_a_home_has_one_node(network: Network) -> None:
     failed(run(network.ann, "up"), 10, "home_in_use")
 
@@ -302,6 +320,7 @@ def test_up_remembers_its_options_and_ends_cleanly(tmp_path: Path) -> None:
         assert (line["zone"], line["capacity"]) == ("attic", 5 * 10**9)
 
 
+@pytest.mark.steady
 def test_an_address_that_is_taken_is_refused(network: Network, tmp_path: Path) -> None:
     run_well(tmp_path / "home", "init")
     failed(run(tmp_path / "home", "up", "--listen", network.nodes["ann"].listen[0]), 7, "refused")
@@ -322,6 +341,7 @@ def test_a_joiner_whom_nobody_answered_becomes_a_member_at_up(tmp_path: Path) ->
         until(lambda: bool(run_well(ben, "status").last["admitted"]))
 
 
+@pytest.mark.steady
 def test_it_runs_as_a_module_and_as_a_command() -> None:
     for words in ([sys.executable, "-m", "capsa"], [str(Path(sys.executable).with_name("capsa"))]):
         done = subprocess.run([*words, "--version"], capture_output=True, check=True)

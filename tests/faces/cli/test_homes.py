@@ -185,6 +185,7 @@ def test_an_unknown_log_level_is_refused(alone: Capsa, monkeypatch: pytest.Monke
     assert alone("up")[0] == 2
 
 
+@pytest.mark.gate
 def test_alone_a_put_is_stored_in_fewer_copies_than_asked(alone: Capsa, tmp_path: Path) -> None:
     note = tmp_path / "note.txt"
     note.write_text("a note")

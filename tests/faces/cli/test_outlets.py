@@ -26,6 +26,7 @@ def run_into(target: Path, *words: str) -> int:
         os.close(kept)
 
 
+@pytest.mark.gate
 def test_nothing_but_the_data_goes_to_stdout(alone: Capsa, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     Path("plain").write_bytes(b"data\n")

@@ -136,6 +136,7 @@ async def test_a_command_takes_over_when_the_one_it_had_joined_is_killed(tmp_pat
         assert (await put(context, source)).error is None
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("count", [2, 5])
 async def test_commands_that_start_at_once_share_one_node(tmp_path: Path, count: int) -> None:
     home = await lay_out(tmp_path)
@@ -186,6 +187,7 @@ async def test_a_second_up_is_refused_at_once(tmp_path: Path) -> None:
                 pass
 
 
+@pytest.mark.gate
 async def test_a_command_outlives_a_restart_of_the_node(tmp_path: Path) -> None:
     home = await lay_out(tmp_path)
     source = write(tmp_path / "note.bin", noise(100))
@@ -210,6 +212,7 @@ def test_a_node_that_does_not_answer_is_named(alone: Capsa, monkeypatch: pytest.
             assert alone.stderr.count(f"process {os.getpid()}, does not answer") == 2, "at once, and at the end"
 
 
+@pytest.mark.gate
 def test_a_home_on_a_read_only_disk_is_listed_and_read(
     alone: Capsa, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -35,6 +35,7 @@ def fs(root: Path) -> Iterator[Any]:
     made.close()
 
 
+@pytest.mark.gate
 def test_a_file_is_written_read_and_sought_in_by_its_address(fs: Any, root: Path) -> None:
     data = noise(9_000_000)  # more than is kept in memory
     with fsspec.open("capsa://films/a.mkv", "wb", home=str(root)) as file:
@@ -71,6 +72,7 @@ def test_nothing_is_stored_if_the_block_fails(fs: Any, root: Path, through: str,
     assert not fs.exists("half")
 
 
+@pytest.mark.gate
 def test_a_file_that_is_closed_while_an_exception_is_handled_is_stored(fs: Any, root: Path) -> None:
     late = fs.open("handled/late", "wb")
     stack = ExitStack()
@@ -112,6 +114,7 @@ def test_a_transaction_stores_all_or_nothing(fs: Any) -> None:
     assert not fs.exists("together/b")
 
 
+@pytest.mark.gate
 def test_overwriting_adds_a_version_and_creating_is_refused(fs: Any, root: Path, tmp_path: Path) -> None:
     fs.pipe("versions/a", b"1")
     before = fs.ukey("versions/a")
@@ -142,6 +145,7 @@ def test_a_file_is_fetched_over_another_and_into_an_open_one(fs: Any, tmp_path: 
     assert not (tmp_path / "none").exists()
 
 
+@pytest.mark.gate
 def test_folders_are_listed_and_removed(fs: Any) -> None:
     fs.pipe({"tree/a": b"1", "tree/b.txt": b"22", "tree/in/c": b"333", "tree/in/deep/d": b"4", "tree.txt": b""})
     assert [(one["name"], one["type"], one["size"]) for one in fs.ls("capsa://tree/")] == [
@@ -165,6 +169,7 @@ def test_folders_are_listed_and_removed(fs: Any) -> None:
         fs.ls("tree")
 
 
+@pytest.mark.gate
 def test_threads_use_one_file_system(fs: Any) -> None:
     threads = [threading.Thread(target=fs.pipe, args=(f"threads/{number}", b"x")) for number in range(4)]
     for thread in threads:
@@ -213,6 +218,7 @@ def test_a_locked_home_is_no_empty_one(tmp_path: Path, monkeypatch: pytest.Monke
     opened.close()
 
 
+@pytest.mark.gate
 def test_files_are_read_as_they_were_and_cannot_be_changed_then(fs: Any, root: Path, tmp_path: Path) -> None:
     fs.pipe({"days/a": b"then", "days/b": b"gone"})
     with capsa.Client(root) as home:

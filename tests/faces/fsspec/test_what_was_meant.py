@@ -62,6 +62,7 @@ def on_disk(folder):
     return {str(one.relative_to(folder)): one.read_text() for one in folder.rglob("*") if one.is_file()}
 
 
+@pytest.mark.gate
 def test_a_name_that_exists_is_read_and_listed_as_itself(fs, root, d):
     d.fill(*TWINS, "a*", "ab")
     for name in ("scan[1].csv", "a*"):
@@ -121,6 +122,7 @@ def test_a_name_that_exists_is_transferred(fs, home, d, tmp_path, how, name, tar
     assert (on_disk(tmp_path) if how == "get" else there.files()) == arrived
 
 
+@pytest.mark.gate
 def test_a_move_onto_the_same_name_leaves_the_file(fs, home, d):
     files = d.fill("a/f", "caf\u00e9/\u00e9")
     for source, target in [

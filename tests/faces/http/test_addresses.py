@@ -14,6 +14,7 @@ from capsa.faces.cli.demo.processes import NodeProcess, run_well
 from tests.net.certificates import make_certificate
 
 
+@pytest.mark.steady
 def test_a_home_takes_the_same_port_again(tmp_path: Path) -> None:
     home = tmp_path / "ann"
     capsa.create_home(home, copies=0)

@@ -15,6 +15,8 @@ from capsa.faces.service.managers import manager_of
 from tests.faces.cli.commands.test_service import managers  # noqa: F401 - a fixture
 from tests.faces.http.conftest import Site
 
+pytestmark = pytest.mark.steady
+
 
 def test_the_recovery_words_are_printed_and_tried_once(site: Site) -> None:
     kit = site.call("GET", "/kit")

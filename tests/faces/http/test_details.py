@@ -12,6 +12,8 @@ import pytest
 
 from tests.faces.http.conftest import Site
 
+pytestmark = pytest.mark.steady
+
 FILES = "/api/v1/files"
 
 

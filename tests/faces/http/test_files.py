@@ -7,6 +7,8 @@ import pytest
 
 from tests.faces.http.conftest import Site
 
+pytestmark = pytest.mark.steady
+
 
 def test_a_file_comes_back_whole_in_part_and_from_the_trash(site: Site) -> None:
     put = site.file("PUT", "films/søster & bror.txt", b"hello world")

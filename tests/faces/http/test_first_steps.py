@@ -13,6 +13,7 @@ from tests.faces.http.websites import website
 STEPS = "/api/v1/first-steps"
 
 
+@pytest.mark.full
 def test_a_browser_makes_a_home_and_stays_logged_in_to_its_node(tmp_path: Path) -> None:
     with website(tmp_path / "ann") as site:
         assert site.ask("POST", f"{STEPS}/home", {"name": "Ann"})[0] == 401

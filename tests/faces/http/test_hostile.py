@@ -12,6 +12,8 @@ import pytest
 from capsa.faces.http.operations import BODY_MAX
 from tests.faces.http.conftest import Site
 
+pytestmark = pytest.mark.steady
+
 ENDLESS = 100_000
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from capsa.api.runtime import SystemEntropy
 from capsa.faces.http.logins import CODE_SECONDS, SESSION_SECONDS, Logins
 from capsa.testing.store_cast import TestClock
@@ -30,6 +32,7 @@ def test_a_clock_that_jumps_lengthens_no_login() -> None:
     assert logins.use_code(in_time) is not None
 
 
+@pytest.mark.steady
 def test_a_new_token_ends_the_old_one_and_its_logins(site: Site) -> None:
     cookie = site.ask("GET", site.call("POST", "/logins").json["path"]).headers["set-cookie"].partition(";")[0]
     token = site.home / "http.token"

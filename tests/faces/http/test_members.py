@@ -11,6 +11,8 @@ import pytest
 from capsa.faces.cli.demo.processes import NodeProcess, run_well
 from tests.faces.http.conftest import Site
 
+pytestmark = pytest.mark.steady
+
 
 def test_members_are_listed_as_by_the_command(site: Site) -> None:
     told = site.call("GET", "/members").json["members"]

@@ -21,6 +21,7 @@ FIGURES = Figures(
 )
 
 
+@pytest.mark.steady
 def test_figures_follow_prometheus_rules(site: Site) -> None:
     site.file("PUT", "measured", bytes(100_000))
     answer = site.ask("GET", "/metrics", headers={"Authorization": f"Bearer {site.token}"})
@@ -45,6 +46,7 @@ def test_names_of_nodes_are_quoted() -> None:
     assert told["capsa_disk_full"][0].value == 1
 
 
+@pytest.mark.gate
 async def test_a_node_whose_disk_failed_does_not_serve() -> None:
     class Node:
         async def find_failure(self) -> str:

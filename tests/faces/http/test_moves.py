@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import pytest
+
+pytestmark = pytest.mark.steady
+
 
 def test_a_folder_is_copied_and_moved(site):
     for data in (b"one", b"two"):

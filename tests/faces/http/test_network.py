@@ -2,8 +2,12 @@ from __future__ import annotations
 
 from http.client import HTTPConnection
 
+import pytest
+
 from tests.faces.cli.inprocess import run_well
 from tests.faces.http.conftest import Site
+
+pytestmark = pytest.mark.steady
 
 
 def test_a_file_tells_who_has_it(site: Site) -> None:

@@ -17,6 +17,7 @@ from capsa.faces.http.unfinished import Uploads
 from tests.faces.http.conftest import Site
 
 
+@pytest.mark.steady
 def test_every_route_is_described_and_nothing_else(site: Site, tmp_path: Path) -> None:
     capsa.create_home(tmp_path / "home", name="Ann", copies=0)
     client = capsa.AsyncClient(tmp_path / "home")

@@ -12,6 +12,7 @@ from tests.faces.http.conftest import Site
 _NAMES = sorted(file.name for file in files("capsa.faces.http").joinpath("page").iterdir())
 
 
+@pytest.mark.steady
 def test_every_file_of_the_page_is_served_and_runs_nothing_inline(site: Site) -> None:
     for name in _NAMES:
         answer = site.ask("GET", f"/{name}")
@@ -27,6 +28,7 @@ def test_every_file_of_the_page_is_served_and_runs_nothing_inline(site: Site) ->
         assert not re.search(r"""(?:src|href)=["'](?:https?:)?//|import .*["']https?:""", text), name
 
 
+@pytest.mark.steady
 @pytest.mark.parametrize("name", ["", "missing.js", "..%2f__init__.py", "page/main.js", 300 * "a" + ".js"])
 def test_nothing_else_is_served(site: Site, name: str) -> None:
     assert site.ask("GET", f"/{name}").status == (404 if name else 200)

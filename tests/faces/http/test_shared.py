@@ -8,6 +8,7 @@ from capsa.faces.http.shared import CopyFile, OpenCap
 from tests.faces.http.conftest import Site
 
 
+@pytest.mark.steady
 def test_a_cap_opens_a_file_at_an_address_without_it(site: Site) -> None:
     assert site.file("PUT", "notes/plan.txt", b"hello world").status == 201
     cap = site.call("POST", "/share", {"key": "notes/plan.txt"}).json["cap"]
@@ -24,6 +25,7 @@ def test_a_cap_opens_a_file_at_an_address_without_it(site: Site) -> None:
     assert early.status == 412, "it was copied before it was refused"
 
 
+@pytest.mark.steady
 def test_an_old_version_becomes_the_newest(site: Site) -> None:
     for data in (b"one", b"two"):
         assert site.file("PUT", "letter", data).status == 201
@@ -32,6 +34,7 @@ def test_an_old_version_becomes_the_newest(site: Site) -> None:
     assert len(site.call("GET", "/versions/letter").json["versions"]) == 3
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(
     "told",
     [

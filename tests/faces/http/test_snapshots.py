@@ -9,6 +9,7 @@ import pytest
 from tests.faces.http.conftest import Site
 
 
+@pytest.mark.steady
 def test_files_are_listed_read_compared_and_brought_back_as_they_were(site: Site) -> None:
     for name in ("a", "b & c"):
         assert site.file("PUT", f"days/{name}", b"then").status == 201
@@ -42,6 +43,7 @@ def test_files_are_listed_read_compared_and_brought_back_as_they_were(site: Site
     assert site.call("GET", f"/files?prefix=days/&{at}").status == 404
 
 
+@pytest.mark.steady
 @pytest.mark.parametrize(
     ("path", "status"),
     [

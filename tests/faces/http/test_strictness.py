@@ -11,6 +11,8 @@ import pytest
 from capsa.faces.http.routes import OPERATIONS
 from capsa.faces.http.strictness import CONDITIONS
 
+pytestmark = pytest.mark.steady
+
 LONG_AGO = "Sat, 01 Jan 2000 00:00:00 GMT"
 CHANGING = [one for one in OPERATIONS if one.method not in ("GET", "HEAD")]
 

@@ -12,6 +12,8 @@ import pytest
 from capsa.faces.http.together import SIZE_MAX
 from tests.faces.http.conftest import Answer, Site
 
+pytestmark = pytest.mark.steady
+
 FILM = bytes(range(256)) * 1024 * 12
 TIME = "2019-05-04T12:30:15Z"
 

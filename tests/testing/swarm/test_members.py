@@ -26,6 +26,7 @@ def test_plan_shrinks_to_acts_that_fail() -> None:
     assert small.acts == guilty
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("seed", few([3, 20, 12]))
 def test_every_invariant_holds(seed: int) -> None:
     account = WORKLOADS[MEMBERS].live(draw_members(seed))

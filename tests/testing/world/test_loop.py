@@ -82,6 +82,7 @@ async def _wait_for_futures() -> list[int]:
     return [futures.index(future) for future in done]
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("main", [_cancel_in_a_task_group, _wait_for_futures])
 def test_sets_of_tasks_and_futures_are_walked_in_order(main: Callable[[], Awaitable[list[int]]]) -> None:
     async def whole() -> list[int]:

@@ -95,6 +95,7 @@ async def test_a_dial_takes_a_round_trip_and_both_sides_know_each_other(pair: Pa
     assert (pair.ben.connection.local, pair.ben.connection.remote) == ("sim://ben:1", "sim://ann:49152")
 
 
+@pytest.mark.gate
 @simulated
 async def test_bytes_arrive_in_order_and_the_end_comes_last(pair: Pair) -> None:
     connection = await pair.connect()

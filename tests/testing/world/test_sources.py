@@ -48,6 +48,7 @@ def workers(seed: int = 1) -> InlineWorkers:
     return InlineWorkers("ann", dice(seed, "workers"), Trace())
 
 
+@pytest.mark.gate
 def test_a_lane_is_serial_and_lanes_overlap() -> None:
     async def main(seed: int) -> list[str]:
         pool, order = workers(seed), list[str]()

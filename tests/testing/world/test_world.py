@@ -90,6 +90,7 @@ def test_a_host_that_is_stopped_tidies_up_and_one_that_crashes_does_not() -> Non
     assert simulate(main, 1) == [["heard"], []]
 
 
+@pytest.mark.gate
 def test_un_synced_writes_are_lost_for_some_seed_and_synced_ones_for_none() -> None:
     def write(host: Host) -> None:
         append(host.disk, b"synced")

@@ -21,6 +21,7 @@ def test_a_balance_has_a_line_for_each_owner() -> None:
     ]
 
 
+@pytest.mark.steady
 def test_a_node_tells_its_balance(network: Network) -> None:
     run_well(network.ann, "put", "-", "--as", "balanced", stdin=b"x" * 100_000)
     told = run_well(network.home("ben"), "balance").last

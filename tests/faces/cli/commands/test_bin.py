@@ -29,6 +29,7 @@ def taken(home: Path) -> int:
     return sum(path.stat().st_blocks * 512 for path in (home / "store" / "segments").iterdir())
 
 
+@pytest.mark.steady
 def test_what_was_removed_comes_back_on_the_home_and_by_its_cap_elsewhere(network: Network, tmp_path: Path) -> None:
     data = os.urandom(3_000_000)
     [put] = run_well(network.ann, "put", write(tmp_path / "film", data), "--as", "bin/film").documents
@@ -98,6 +99,7 @@ def test_emptying_gives_the_disk_back_and_what_others_have_still_comes_back(netw
     assert (tmp_path / "out").read_bytes() == data
 
 
+@pytest.mark.gate
 def test_without_a_node_the_command_empties_the_bin_itself(alone: Capsa, tmp_path: Path) -> None:
     alone("put", write(tmp_path / "large", os.urandom(5_000_000)))
     alone("rm", "large")

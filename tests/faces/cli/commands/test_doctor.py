@@ -67,6 +67,7 @@ def secrets_of(home: Path) -> list[str]:
     return [json.loads(text)["entropy"] if text.startswith("{") else text for text in texts]
 
 
+@pytest.mark.steady
 def test_a_home_with_nothing_wrong(home: Path, ask: Callable[[Path], Told]) -> None:
     code, checks, said = ask(home)
     assert code == 0
@@ -203,6 +204,7 @@ def test_there_is_nothing_to_say_of_a_home_that_is_absent_or_newer(home: Path, t
     assert done.last["error"]["kind"] == "home" and "newer" in done.stderr
 
 
+@pytest.mark.steady
 def test_a_node_that_runs_is_asked_for_the_rest(network: Network) -> None:
     done = run(network.home("ben"), "doctor")
     checks = {each["name"]: each for each in done.last["checks"]}

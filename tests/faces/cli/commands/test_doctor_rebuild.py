@@ -79,6 +79,7 @@ def test_a_home_in_use_is_left_alone(home: Path, capfd: pytest.CaptureFixture[st
     assert (home / "store" / "index.db").read_bytes() == before
 
 
+@pytest.mark.steady
 def test_a_running_nodes_index_is_left_alone(network: Network) -> None:
     assert run(network.home("ben"), "doctor", "--rebuild").code == 10
 

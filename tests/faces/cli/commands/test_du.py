@@ -5,10 +5,13 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from tests.faces.cli.commands.test_find import take
 from tests.faces.cli.inprocess import Capsa
 
 
+@pytest.mark.gate
 def test_folders_are_added_up_the_largest_first(alone: Capsa, tmp_path: Path) -> None:
     sizes = {"small/a": 10, "large/deep/a": 1000, "large/b": 3000, "large/gone": 500, "large-too": 7}
     for key, size in sizes.items():

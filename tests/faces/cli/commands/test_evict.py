@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network
 
 
+@pytest.mark.steady
 def test_an_owner_is_evicted_and_taken_back(network: Network) -> None:
     run_well(network.ann, "put", "-", "--as", "evicted", stdin=b"y" * 100_000)
     ben = network.home("ben")

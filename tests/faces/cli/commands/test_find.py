@@ -6,6 +6,8 @@ import asyncio
 import shutil
 from pathlib import Path
 
+import pytest
+
 from capsa.api.connection import connect_home
 from capsa.api.keys.unlocking import unlock_with
 from capsa.api.snapshots import make_snapshot
@@ -31,6 +33,7 @@ def found(capsa: Capsa, *words: str) -> list[tuple[str, str]]:
     return [(line["key"], line["state"]) for line in lines]
 
 
+@pytest.mark.gate
 def test_files_are_found_by_name_and_what_became_of_them_is_told(alone: Capsa, tmp_path: Path) -> None:
     store(alone, tmp_path, Anna__txt="dear Anna", ben__txt="dear Ben")
     assert found(alone, "anna") == [("letters/Anna.txt", "current")]
@@ -52,6 +55,7 @@ def test_files_are_found_by_name_and_what_became_of_them_is_told(alone: Capsa, t
     assert found(alone, "--deleted") == [("letters/ben.txt", "gone")]
 
 
+@pytest.mark.gate
 def test_locked_keys_open_no_index(capsa: Capsa, tmp_path: Path) -> None:
     (tmp_path / "secret").write_text("correct horse")
     opened = ("--passphrase-file", str(tmp_path / "secret"))
@@ -65,6 +69,7 @@ def test_mistakes_are_named(alone: Capsa) -> None:
         assert alone("find", *words)[0] == 2
 
 
+@pytest.mark.gate
 def test_what_a_snapshot_shows_is_found_though_it_was_removed(alone: Capsa, tmp_path: Path) -> None:
     store(alone, tmp_path, Anna__txt="dear Anna", ben__txt="dear Ben")
     asyncio.run(take(alone.home, "letters", "Christmas"))
@@ -80,6 +85,7 @@ def test_what_a_snapshot_shows_is_found_though_it_was_removed(alone: Capsa, tmp_
     assert alone("find", "--at", "Easter")[0] == 3
 
 
+@pytest.mark.gate
 def test_a_snapshot_without_a_name_is_told_by_its_time(alone: Capsa, tmp_path: Path) -> None:
     store(alone, tmp_path, Anna__txt="dear Anna")
     asyncio.run(take(alone.home, "letters", ""))

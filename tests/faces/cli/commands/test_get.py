@@ -105,6 +105,7 @@ def large(network: Network, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return path
 
 
+@pytest.mark.steady
 def test_a_folder_comes_back_as_it_was_and_a_repeat_finds_it_unchanged(
     network: Network, tree: Path, tmp_path: Path
 ) -> None:
@@ -127,6 +128,7 @@ def test_a_folder_comes_back_as_it_was_and_a_repeat_finds_it_unchanged(
     assert len(again.documents) == len(first.documents)
 
 
+@pytest.mark.steady
 def test_a_folder_within_comes_without_those_above(network: Network, tree: Path, tmp_path: Path) -> None:
     outcome = run_well(network.ann, "get", "-r", "tree/d3", "-o", str(tmp_path))
     assert tree_of(tmp_path / "d3") == tree_of(tree / "d3")
@@ -145,6 +147,7 @@ def test_people_see_what_is_new_and_a_summary(network: Network, tree: Path, tmp_
     assert tree_of(tmp_path / "d4") == tree_of(tree / "d4")
 
 
+@pytest.mark.steady
 def test_another_file_in_place_is_refused_and_the_rest_comes(network: Network, tree: Path, tmp_path: Path) -> None:
     mine = tmp_path / "d5" / "f5.txt"
     mine.parent.mkdir()
@@ -185,6 +188,7 @@ def test_what_makes_no_sense_is_told_before_anything_is_done(
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.steady
 @pytest.mark.parametrize(
     ("words", "code", "kind"),
     [
@@ -210,6 +214,7 @@ def test_what_cannot_be_fetched_leaves_nothing(
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.steady
 def test_a_folder_is_not_taken_for_a_file_and_the_hint_says_how(network: Network, tree: Path) -> None:
     assert "get -r tree" in run(network.ann, "get", "tree").last["error"]["hint"]
     assert "get -r" in run(network.ann, "get", "tree/void").last["error"]["hint"]
@@ -218,6 +223,7 @@ def test_a_folder_is_not_taken_for_a_file_and_the_hint_says_how(network: Network
 # --- ranges
 
 
+@pytest.mark.steady
 @pytest.mark.parametrize(
     "asked",
     few(
@@ -252,6 +258,7 @@ def test_a_range_spoils_no_part_file_of_the_whole(network: Network, large: Path,
     assert part.stat().st_size == size
 
 
+@pytest.mark.steady
 def test_a_range_has_the_files_own_name_where_no_other_is_given(network: Network, large: Path, tmp_path: Path) -> None:
     told = run_well(network.ann, "get", large.name, "--range", "-10", "-o", str(tmp_path)).last
     assert (told["path"], told["size"]) == (str(tmp_path / large.name), 10)
@@ -262,6 +269,7 @@ def test_a_range_has_the_files_own_name_where_no_other_is_given(network: Network
 # --- versions
 
 
+@pytest.mark.steady
 def test_an_older_version_is_fetched_by_its_number(network: Network, tmp_path: Path) -> None:
     source = tmp_path / "versioned.txt"
     for text in ("one", "two"):
@@ -344,6 +352,7 @@ def test_bytes_flow_into_what_is_no_file(network: Network, large: Path, tmp_path
     assert sys.platform != "linux" or run(network.ann, "get", large.name, "-o", "/dev/full").code == 8
 
 
+@pytest.mark.gate
 def test_ones_own_links_come_back_wherever_they_lead_when_asked_for(alone: Capsa, tmp_path: Path) -> None:
     (tmp_path / "tree").mkdir()
     (tmp_path / "tree" / "away").symlink_to("/etc")

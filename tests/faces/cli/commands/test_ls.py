@@ -63,6 +63,7 @@ def _imported_by(home: Path, *arguments: str) -> set[str]:
     return set(_IMPORTED.findall(done.stderr))
 
 
+@pytest.mark.steady
 @pytest.mark.parametrize("what", NOT_NEEDED)
 def test_ls_imports_nothing_of(what: str, imported: set[str]) -> None:
     assert "capsa.faces.cli.start" in imported

@@ -6,6 +6,8 @@ import pytest
 
 from tests.faces.cli.inprocess import run, run_well
 
+pytestmark = pytest.mark.steady
+
 
 @pytest.fixture
 def folder(network, tmp_path):

@@ -42,6 +42,7 @@ def content_of(folder: Path) -> dict[bytes, bytes]:
     return {os.fsencode(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
+@pytest.mark.gate
 def test_a_folder_comes_back_with_the_very_names(alone: Capsa, tree: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code, lines = alone("put", "-r", "d")
     assert (code, len(lines)) == (4, len(NAMES) + 1)
@@ -53,6 +54,7 @@ def test_a_folder_comes_back_with_the_very_names(alone: Capsa, tree: Path, capsy
     assert {r"d/Icon\x0d", r"d/a\x0ab", r"d/caf\xe9.txt", r"d/sub\xff/in", r"d/cafe\xcc\x81"} <= {*shown}
 
 
+@pytest.mark.gate
 def test_what_is_shown_can_be_typed_and_so_can_what_a_shell_fills_in(alone: Capsa, tree: Path) -> None:
     alone("put", "-r", "d")
     key = "d/caf\U0010fee9.txt"
@@ -65,6 +67,7 @@ def test_what_is_shown_can_be_typed_and_so_can_what_a_shell_fills_in(alone: Caps
     assert alone("bin", "restore", r"d/caf\xe9.txt")[1][0]["key"] == key
 
 
+@pytest.mark.gate
 def test_of_twins_the_one_is_meant_whose_name_a_shell_fills_in(alone: Capsa, tree: Path) -> None:
     """They look the same: whoever removes the one must not lose the other."""
     alone("put", "-r", "d")
@@ -76,6 +79,7 @@ def test_of_twins_the_one_is_meant_whose_name_a_shell_fills_in(alone: Capsa, tre
     assert alone("info", "d/cafe\u0301")[0] == 3
 
 
+@pytest.mark.gate
 def test_one_file_is_put_under_its_name_and_gets_it_back(alone: Capsa, tree: Path) -> None:
     for name in (b"Icon\r", b"\xe9" * 200):
         [line] = alone("put", os.fsdecode(b"d/" + name))[1]

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 import capsa
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network
@@ -12,6 +14,7 @@ from tests.node.network import noise
 SIZE = 3_000_000
 
 
+@pytest.mark.steady
 def test_a_film_leaves_this_disk_is_read_from_others_and_comes_back(network: Network, tmp_path: Path) -> None:
     film, folder = noise(SIZE, str(tmp_path)), tmp_path.name
     for key, content in (("film", film), ("note", b"short")):
@@ -47,6 +50,7 @@ def test_a_film_leaves_this_disk_is_read_from_others_and_comes_back(network: Net
     assert run_well(network.ann, "status").last["bytes"] >= before
 
 
+@pytest.mark.steady
 def test_a_file_that_must_stay_is_refused_with_the_reason(network: Network, tmp_path: Path) -> None:
     key = f"{tmp_path.name}/film"
     run_well(network.ann, "put", "-", "--as", key, stdin=noise(SIZE, key))

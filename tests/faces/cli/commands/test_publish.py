@@ -19,6 +19,7 @@ def put(network: Network, folder: Path, files: dict[str, str]) -> None:
     run_well(network.ann, "put", "-r", str(folder), "--as", "media/films", "--new-version")
 
 
+@pytest.mark.steady
 def test_all_members_read_a_published_folder_as_it_is_now(network: Network, tmp_path: Path) -> None:
     ben, films = network.home("ben"), tmp_path / "films"
     put(network, films, {"sea": "the sea", "land": "the land"})

@@ -140,6 +140,7 @@ def test_what_cannot_be_understood_stores_nothing(capsa: Capsa, photos: Path, wo
 # --- what is told
 
 
+@pytest.mark.gate
 def test_each_file_has_a_line_and_a_repeat_reads_none_of_them(
     capsa: Capsa, photos: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -185,6 +186,7 @@ def test_each_file_has_a_line_and_a_repeat_reads_none_of_them(
     assert len(opened) == 2
 
 
+@pytest.mark.gate
 def test_as_text_what_is_unchanged_is_only_counted(capsa: Capsa, photos: Path) -> None:
     os.mkfifo(photos / "pipe")
     code, lines = capsa.text("put", "-r", "photos")
@@ -227,6 +229,7 @@ def test_missing_copies_are_exit_code_4_and_told_once(capsa: Capsa, photos: Path
     assert {line["copies"]["durable"] for line in documents} == {1}
 
 
+@pytest.mark.gate
 def test_a_dry_run_tells_and_stores_nothing(capsa: Capsa, photos: Path) -> None:
     code, lines = capsa("put", "-r", "photos", "--dry-run")
     assert code == 0
@@ -247,6 +250,7 @@ def test_a_dry_run_tells_and_stores_nothing(capsa: Capsa, photos: Path) -> None:
     assert by_key(capsa("put", "-r", "photos", "--new-version")[1])["photos/1.jpg"]["unchanged"] is False
 
 
+@pytest.mark.gate
 def test_a_private_put_shares_no_block(capsa: Capsa, photos: Path) -> None:
     _, [plain] = capsa("put", "photos/1.jpg", "--as", "plain")
     _, [twin] = capsa("put", "photos/1.jpg", "--as", "x/plain")
@@ -266,6 +270,7 @@ def test_exclusions_are_honoured(capsa: Capsa, photos: Path) -> None:
     ]
 
 
+@pytest.mark.gate
 def test_a_file_that_became_a_folder_and_back_is_stored_and_the_old_one_lies_in_the_bin(
     capsa: Capsa, photos: Path
 ) -> None:
@@ -289,6 +294,7 @@ def test_a_file_that_became_a_folder_and_back_is_stored_and_the_old_one_lies_in_
     assert capsa.text("put", "-r", "photos", "--new-version")[1][-1].startswith("5 files: 5 unchanged")
 
 
+@pytest.mark.gate
 def test_what_is_retained_makes_no_way(capsa: Capsa, photos: Path) -> None:
     fill(photos, "b/x", "b/y")
     assert capsa("put", "-r", "photos", "--exclude", "y")[0] == 0
@@ -301,6 +307,7 @@ def test_what_is_retained_makes_no_way(capsa: Capsa, photos: Path) -> None:
     assert {"photos/b/x", "photos/b/y"} <= {line["key"] for line in capsa("ls")[1]}
 
 
+@pytest.mark.gate
 def test_a_file_makes_no_way_for_what_cannot_be_read(
     capsa: Capsa, photos: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -324,6 +331,7 @@ def test_a_file_makes_no_way_for_what_cannot_be_read(
     assert "photos/notes/deep/today" in {line["key"] for line in capsa("ls")[1]}
 
 
+@pytest.mark.gate
 def test_files_make_no_way_for_a_link(capsa: Capsa, photos: Path) -> None:
     """A folder that was moved to another disk has nothing but its link here: the files are stored nowhere else."""
     assert capsa("put", "-r", "photos")[0] == 0
@@ -337,6 +345,7 @@ def test_files_make_no_way_for_a_link(capsa: Capsa, photos: Path) -> None:
     assert "photos/sea/2.jpg" in {line["key"] for line in capsa("ls")[1]}
 
 
+@pytest.mark.gate
 def test_a_file_that_is_named_takes_no_folders_place(capsa: Capsa, photos: Path) -> None:
     """It may be a mistake, and the folder large."""
     assert capsa("put", "-r", "photos")[0] == 0
@@ -345,6 +354,7 @@ def test_a_file_that_is_named_takes_no_folders_place(capsa: Capsa, photos: Path)
     assert len(capsa("ls")[1]) == 2
 
 
+@pytest.mark.steady
 def test_the_output_of_a_command_is_stored_if_it_ends_well(capsa: Capsa, photos: Path) -> None:
     code, [line] = capsa("put", "--as", "dump", "--stdin-from", "echo", "a  b", "--json", "--", "-r")
     assert (code, line["size"]) == (0, len("a  b --json -- -r\n"))
@@ -352,6 +362,7 @@ def test_the_output_of_a_command_is_stored_if_it_ends_well(capsa: Capsa, photos:
     assert Path("back").read_text() == "a  b --json -- -r\n"
 
 
+@pytest.mark.steady
 @pytest.mark.parametrize(
     ("words", "code", "said"),
     [
@@ -397,6 +408,7 @@ def test_one_file_system_is_for_folders(capsa: Capsa, photos: Path) -> None:
     assert capsa("put", "--one-file-system", str(photos / "sea.jpg"))[0] == 2
 
 
+@pytest.mark.gate
 def test_the_home_is_skipped_and_nothing_of_it_can_be_named(capsa: Capsa, photos: Path, tmp_path: Path) -> None:
     capsa.home.rename(photos / "home")
     capsa.home = photos / "home"
@@ -472,6 +484,7 @@ def test_one_bad_file_does_not_stop_the_rest(capsa: Capsa, photos: Path, unlucky
     assert told["photos/settling"]["size"] == len("settling of photos")
 
 
+@pytest.mark.gate
 def test_a_single_file_that_changes_is_read_again(capsa: Capsa, photos: Path, unlucky: dict[str, int]) -> None:
     fill(photos.parent / "one", "settling")
     assert capsa("put", "-r", "one")[0] == 0
@@ -481,6 +494,7 @@ def test_a_single_file_that_changes_is_read_again(capsa: Capsa, photos: Path, un
     assert unlucky == {"settling": 2, "busy": 2}
 
 
+@pytest.mark.gate
 def test_a_log_that_is_always_written_to_is_stored_as_far_as_it_was(
     capsa: Capsa, photos: Path, unlucky: dict[str, int]
 ) -> None:
@@ -541,6 +555,7 @@ def test_a_reader_that_goes_away_ends_a_put_without_noise(network: Network, many
     assert process.returncode == 1
 
 
+@pytest.mark.steady
 def test_without_waiting_a_put_ends_before_its_copies_are_there(network: Network, tmp_path: Path) -> None:
     tree = tmp_path / f"quick-{tmp_path.name}"
     fill(tree, "a", "b")
@@ -552,11 +567,13 @@ def test_without_waiting_a_put_ends_before_its_copies_are_there(network: Network
     assert [line["copies"] for line in again.documents] == [{"durable": 3, "wanted": 3, "offline": 0}] * 2
 
 
+@pytest.mark.steady
 def test_stdin_can_be_put_with_r_too(network: Network, tmp_path: Path) -> None:
     told = run_well(network.ann, "put", "-r", "-", "--as", f"stdin/{tmp_path.name}", stdin=b"from a pipe").last
     assert told["size"] == len("from a pipe")
 
 
+@pytest.mark.gate
 def test_other_permissions_are_told_and_stored_when_asked_for(capsa: Capsa, photos: Path) -> None:
     assert capsa("put", "-r", "photos")[0] == 0
     (photos / "1.jpg").chmod(0o600)

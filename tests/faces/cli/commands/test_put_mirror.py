@@ -11,6 +11,7 @@ from tests.faces.cli.commands.test_put import Capsa, capsa, fill, photos
 __all__ = ["capsa", "photos"]
 
 
+@pytest.mark.gate
 def test_what_is_gone_at_home_leaves_the_view_after_a_snapshot(capsa: Capsa, photos: Path) -> None:
     fill(photos, *(f"sea/{number}" for number in range(20)))
     assert capsa("put", "-r", "photos")[0] == 0
@@ -53,6 +54,7 @@ def test_a_folder_that_is_not_there_gets_no_snapshot(capsa: Capsa) -> None:
     assert capsa("snapshots")[1] == []
 
 
+@pytest.mark.gate
 def test_a_folder_that_was_empty_once_has_its_permissions_when_only_a_folder_is_left_in_it(
     capsa: Capsa, photos: Path, tmp_path: Path
 ) -> None:

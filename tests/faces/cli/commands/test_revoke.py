@@ -12,6 +12,8 @@ from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network, running_network, start, until, until_alive
 from tests.faces.cli.terminals import AtTerminal
 
+pytestmark = pytest.mark.steady
+
 
 def test_members_are_a_tree(network: Network) -> None:
     told = run_well(network.ann, "members").last

@@ -14,6 +14,8 @@ from capsa.faces.cli.demo.processes import command
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network
 
+pytestmark = pytest.mark.steady
+
 
 @pytest.fixture
 def folder(network: Network, tmp_path: Path) -> str:

@@ -114,6 +114,7 @@ def test_only_the_unit_of_the_debian_package_gives_up_without_its_program() -> N
     assert "Condition" not in systemd_unit(service("/mnt/later/python"))
 
 
+@pytest.mark.steady
 @pytest.mark.parametrize("ours", [True, False])
 def test_a_restart_renews_a_unit_of_0_2_0(managers: Managers, tmp_path: Path, ours: bool) -> None:
     manager = Systemd(service("/opt/python"), tmp_path)
@@ -135,6 +136,7 @@ def test_a_line_break_cannot_add_a_setting(write: object) -> None:
         write(service("/opt/python", "--home", "/mnt/a\nExecStartPre=b"))
 
 
+@pytest.mark.steady
 def test_a_service_of_systemd_comes_and_goes(alone: Capsa, managers: Managers, tmp_path: Path) -> None:
     assert alone("service", "status")[1][0]["installed"] is False
     code, [told] = alone("service", "install", "--", "--capacity", "1GB")
@@ -160,6 +162,7 @@ def test_a_service_of_systemd_comes_and_goes(alone: Capsa, managers: Managers, t
     assert alone("service", "remove") == (0, [{"removed": False}])
 
 
+@pytest.mark.steady
 def test_lingering_that_was_there_stays_and_one_that_is_forbidden_is_told(alone: Capsa, managers: Managers) -> None:
     (managers.folder / "forbidden").touch()
     assert alone("service", "install")[0] == 0
@@ -171,6 +174,7 @@ def test_lingering_that_was_there_stays_and_one_that_is_forbidden_is_told(alone:
     assert (managers.folder / "linger").exists()
 
 
+@pytest.mark.steady
 def test_a_service_of_launchd_comes_and_goes(
     alone: Capsa, managers: Managers, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -185,6 +189,7 @@ def test_a_service_of_launchd_comes_and_goes(
     assert not file.exists()
 
 
+@pytest.mark.steady
 def test_without_a_service_manager_nothing_is_changed(alone: Capsa, managers: Managers, tmp_path: Path) -> None:
     (managers.folder / "systemctl").write_text("#!/bin/sh\necho 'Failed to connect to bus' >&2\nexit 1\n")
     code, [told] = alone("service", "install")
@@ -195,6 +200,7 @@ def test_without_a_service_manager_nothing_is_changed(alone: Capsa, managers: Ma
     assert "ExecStart=" in alone("service", "install", "--print")[1][0]["text"]
 
 
+@pytest.mark.steady
 def test_a_node_that_does_not_start_is_told_with_its_log(alone: Capsa, managers: Managers) -> None:
     (managers.folder / "on-start").write_text("exit 1")
     assert alone("service", "install")[0] == 1
@@ -251,6 +257,7 @@ def test_the_service_takes_over_from_a_node_in_a_terminal(alone: Capsa, managers
         assert alone("stop") == (0, [{"stopped": True}])
 
 
+@pytest.mark.steady
 def test_a_bundle_for_who_helps_has_the_log_of_the_service(alone: Capsa, managers: Managers, tmp_path: Path) -> None:
     assert alone("service", "install")[0] == 0
     assert alone("support-bundle", "-o", str(tmp_path / "bundle.zip"))[0] == 0

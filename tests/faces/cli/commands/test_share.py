@@ -12,6 +12,8 @@ from capsa.faces.cli.demo.processes import command
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network
 
+pytestmark = pytest.mark.steady
+
 CONTENT = os.urandom(2**20 + 77)
 
 

@@ -23,6 +23,7 @@ def put(network: Network, folder: Path, files: dict[str, str]) -> None:
     run_well(network.ann, "put", "-r", str(folder), "--new-version")
 
 
+@pytest.mark.steady
 def test_a_folder_is_had_as_it_was(network: Network, tmp_path: Path) -> None:
     put(network, tmp_path / "days", {"changed": "monday", "removed": "monday", "same": "monday"})
     run_well(network.ann, "put", "-r", str(tmp_path / "days"), "--snapshot", "--dry-run")
@@ -62,6 +63,7 @@ def test_a_folder_is_had_as_it_was(network: Network, tmp_path: Path) -> None:
     assert run(network.ann, "get", "days/same", "--at", "today", "--version", "1").code == 2
 
 
+@pytest.mark.steady
 def test_snapshots_are_forgotten_by_name_or_by_rules(network: Network, tmp_path: Path) -> None:
     for number in range(4):
         put(network, tmp_path / "rules", {"file": "x" * 1000 * (number + 1)})
@@ -84,6 +86,7 @@ def test_snapshots_are_forgotten_by_name_or_by_rules(network: Network, tmp_path:
     assert [line["version"] for line in run_well(network.ann, "history", "rules/file").documents] == [4, 3]
 
 
+@pytest.mark.steady
 def test_only_older_versions_that_no_other_snapshot_shows_go_with_one(network: Network, tmp_path: Path) -> None:
     folder = tmp_path / "old"
     put(network, folder, {"never shown": "1", "shown twice": "1", "current": "1", "retained": "1"})
@@ -109,6 +112,7 @@ def test_only_older_versions_that_no_other_snapshot_shows_go_with_one(network: N
     assert [(line["key"], line["size"]) for line in gone] == [("old/never shown", 2), ("old/shown twice", 1)]
 
 
+@pytest.mark.steady
 def test_what_is_removed_is_named_where_snapshots_show_it_and_goes_there_too(network: Network, tmp_path: Path) -> None:
     for number in range(3):
         put(network, tmp_path / "past", {"diary": f"secret {number}", "other": "stays"})
@@ -130,6 +134,7 @@ def test_what_is_removed_is_named_where_snapshots_show_it_and_goes_there_too(net
     run_well(network.ann, "get", "past/other", "--at", "past 0", "-o", str(tmp_path / "other"))
 
 
+@pytest.mark.steady
 def test_a_file_is_removed_although_a_snapshot_cannot_be_read(
     network: Network, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

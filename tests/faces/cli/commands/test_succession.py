@@ -10,6 +10,7 @@ from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network, running_network, until
 
 
+@pytest.mark.steady
 def test_only_who_leads_names_and_only_who_was_named_takes_over(network: Network) -> None:
     ben = network.home("ben")
     refused = run(ben, "succession", "Cleo")

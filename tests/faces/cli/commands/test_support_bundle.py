@@ -30,6 +30,7 @@ def forms(secret: bytes) -> Iterator[bytes]:
         yield encode(secret).rstrip(b"=")
 
 
+@pytest.mark.gate
 def test_no_secret_and_no_name_is_in_any_file(capsa: Capsa, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     [made] = capsa("init", "--no-passphrase", "--name", PEOPLE[0], "--copies", "0")[1]
     home, log, bundle = Home.open(capsa.home), tmp_path / "node.log", tmp_path / "bundle.zip"

@@ -117,6 +117,7 @@ def test_a_node_that_ended_has_forgotten_the_keys(ann: Ann) -> None:
     assert ann("ls").code == 9
 
 
+@pytest.mark.steady
 def test_the_passphrase_and_the_keys_turn_up_nowhere(ann: Ann, tmp_path: Path) -> None:
     note = tmp_path / "note"
     note.write_text("a note")

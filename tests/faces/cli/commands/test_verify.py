@@ -12,6 +12,7 @@ from tests.faces.cli.networks import Network, start, until_alive
 from tests.node.network import noise
 
 
+@pytest.mark.steady
 def test_all_copies_of_a_file_a_folder_or_a_prefix_are_there(network: Network, tmp_path: Path) -> None:
     folder = tmp_path.name
     for key in ("a/film", "a/song", "ab"):

@@ -87,6 +87,7 @@ def test_a_command_without_a_node_completes_what_it_waits_for(tmp_path: Path) ->
         assert run_well(ann, "wait", "film").documents[0]["copies"] == {"durable": 2, "wanted": 2, "offline": 0}
 
 
+@pytest.mark.steady
 def test_what_is_complete_needs_no_waiting_and_what_is_not_there_is_not_found(network: Network, tmp_path: Path) -> None:
     key = f"{tmp_path.name}/x"
     run_well(network.ann, "put", "-", "--as", key, stdin=b"x")

@@ -49,6 +49,7 @@ def what_if(home: Path, *names: str, code: int = 0) -> dict[str, Any]:
     return dict(outcome.last)
 
 
+@pytest.mark.full
 def test_programs_are_told_the_same(pair: tuple[Path, Path, NodeProcess]) -> None:
     ann, _, ben = pair
     with capsa.Client(ann, passphrase="") as home:
@@ -58,6 +59,7 @@ def test_programs_are_told_the_same(pair: tuple[Path, Path, NodeProcess]) -> Non
     assert balance.kept_by > 0 == balance.kept_for
 
 
+@pytest.mark.full
 def test_what_is_left_is_counted(pair: tuple[Path, Path, NodeProcess]) -> None:
     ann, _, ben = pair
     left = {"files": 1, "lost": 0, "one_copy": 1, "fewer": 1, "unknown": 0, "safe": True}
@@ -73,6 +75,7 @@ def test_what_is_left_is_counted(pair: tuple[Path, Path, NodeProcess]) -> None:
     assert run(ann, "what-if", "attik").code == 3
 
 
+@pytest.mark.full
 def test_who_leaves_is_told_that_others_may_lose_files(pair: tuple[Path, Path, NodeProcess]) -> None:
     """Ben has no files of his own, and Ann's only other copy."""
     ann, _, _ = pair

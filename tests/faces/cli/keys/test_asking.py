@@ -56,6 +56,7 @@ def test_a_new_passphrase_is_typed_twice_alike_and_then_asked_for(tmp_path: Path
         assert not terminal.has_input()
 
 
+@pytest.mark.steady
 def test_who_does_not_know_the_passphrase_is_asked_three_times(locked: Path) -> None:
     with AtTerminal(locked, "ls") as terminal:
         for _ in range(3):
@@ -112,6 +113,7 @@ def test_a_changed_passphrase_is_asked_for_old_and_new(locked: Path) -> None:
     assert Home.open(locked).owner_keys("another one").owner == Home.open(locked).owner
 
 
+@pytest.mark.steady
 def test_words_that_are_pasted_in_lines_are_all_read_and_none_goes_to_the_shell(tmp_path: Path) -> None:
     words = phrase_of(seed("entropy")).split()
     lines = [" ".join(words[start : start + 6]) for start in range(0, len(words), 6)]

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import logging
 
+import pytest
+
 from capsa.faces.cli.logs.repeats import WINDOW_SECONDS, Repeats
 
 
@@ -31,6 +33,7 @@ def test_messages_that_differ_only_in_a_name_are_told_a_few_times() -> None:
     assert "9,980" in summary.getMessage()
 
 
+@pytest.mark.gate
 def test_texts_that_are_never_the_same_take_no_more_and_more_memory() -> None:
     repeats = Repeats()
     assert sum(repeats.is_new(record(f"made up: {number}"), 0.0) for number in range(100_000)) < 2000

@@ -12,6 +12,7 @@ from capsa.api.settings import HomeSettings
 from capsa.faces.cli.logs.starting import end_logging, start_logging
 
 
+@pytest.mark.gate
 def test_a_log_file_begins_anew_and_takes_no_more_and_more_room(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import logging
 from threading import Event
 
+import pytest
+
 from capsa.faces.cli.logs.writing import LogWriter
 
 
@@ -21,6 +23,7 @@ class Clogged(logging.Handler):
         self.told.append(record.getMessage())
 
 
+@pytest.mark.gate
 def test_a_log_that_nobody_reads_stops_no_node_and_its_gap_is_told() -> None:
     outlet = Clogged()
     writer = LogWriter([outlet], close_seconds=0.01)
