@@ -82,3 +82,13 @@ def test_a_home_of_a_later_version_is_left_alone(tmp_path: Path, raise_version: 
     assert TODAY.run(home, "ls").code == Exit.DONE
     raise_version(home)
     check_refusal(TODAY, home)
+
+
+@pytest.mark.full
+def test_a_release_with_the_same_format_opens_a_home_of_today(tmp_path):
+    home, note = tmp_path / "home", tmp_path / "note.txt"
+    note.write_text("A note.")
+    TODAY.ask(home, "init", "--name", "Ann", "--copies", "0", "--no-passphrase")
+    TODAY.ask(home, "put", note)
+    released("0.2.0", tmp_path / "code").ask(home, "get", "note.txt", "-o", tmp_path / "back")
+    assert (tmp_path / "back").read_text() == "A note."
