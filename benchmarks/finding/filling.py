@@ -11,6 +11,7 @@ import msgspec
 from blake3 import blake3
 
 from capsa.client.contents import Contents
+from capsa.client.gaps import GapLog
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.pages import Child, Inner, Leaf, NewPage, PageRef, Steps, open_page, seal_page
 from capsa.core.catalog.update import insert
@@ -63,6 +64,7 @@ class Shelf:
         self._places: dict[bytes, tuple[int, int]] = {}
         self._root: PageRef | None = None
         self.fetched = 0
+        self.gaps = GapLog()
         if self._table.exists():
             known = msgspec.msgpack.decode(self._table.read_bytes(), type=tuple[PageRef, dict[bytes, tuple[int, int]]])
             self._root, self._places = known
