@@ -10,7 +10,6 @@ from capsa.client.link import HomeLink
 from capsa.core import inquiries as q
 from capsa.core.commands import BinEmptied, EmptyBin
 from capsa.core.quantities import count_of
-from capsa.stores.pins import MISPLACED
 
 NodeStatus: TypeAlias = q.StatusReply
 NodeCare: TypeAlias = q.CareReply
@@ -85,7 +84,7 @@ def find_troubles(told: NodeStatus) -> list[str]:
         reasons.append("this computer has left the network: nothing new is stored from it")
     if not told.admitted:
         reasons.append("not admitted to the network yet")
-    if MISPLACED in told.failure:
+    if q.MISPLACED in told.failure:
         reasons.append("files of this home were deleted, moved or replaced, so nothing new is stored: restart the node")
     elif told.failure:
         reasons.append("the disk failed, so nothing new is stored: check it, restart the node")

@@ -9,6 +9,8 @@ from msgspec import Meta
 
 from capsa.core.messages import Blob, Count, Id, Ids, Indexes, Message, Text
 
+MISPLACED: Final = "was deleted, moved or replaced while the node ran"
+"""What the `failure` of a node says of a file of its home that a restart would not find."""
 ROADS_FOUND_MAX: Final = 256
 
 

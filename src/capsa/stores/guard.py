@@ -12,12 +12,13 @@ from collections.abc import Mapping
 
 import apsw
 
+from capsa.core.inquiries import MISPLACED
 from capsa.core.segments import SEGMENT_HEADER_SIZE
 from capsa.errors import NoSpaceError, OverstrainedError
 from capsa.stores.disk import Disk, file_status
 from capsa.stores.index import Index, SegmentState
 from capsa.stores.log import SegmentLog, segment_name, segment_numbers
-from capsa.stores.pins import MISPLACED, Pins
+from capsa.stores.pins import Pins
 from capsa.stores.queries import Queries
 
 _log = logging.getLogger(__name__)

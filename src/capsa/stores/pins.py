@@ -6,11 +6,10 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Final
 
+from capsa.core.inquiries import MISPLACED
 from capsa.errors import DiskError
 from capsa.stores.disk import Disk, file_status
 
-MISPLACED: Final = "was deleted, moved or replaced while the node ran"
-"""What the failure says of a file."""
 _HINT: Final = "Move it back, or restart the node: it fetches what it lacks from other nodes."
 
 
