@@ -11,6 +11,7 @@ import pytest
 
 import capsa
 from capsa.client import moves
+from capsa.client.puts.metadata import RootReader
 from capsa.errors import NotFoundError, RefusedError, SurpriseError, UsageError
 from tests.node.network import noise
 
@@ -217,3 +218,21 @@ def test_a_snapshot_shows_the_old_name(home):
     assert [file.key for file in home.ls("snapped", at=snapshot)] == ["snapped/old"]
     home.bring_back("snapped/old", snapshot)
     assert stored(home) == {"snapped/new": b"then", "snapped/old": b"then"}
+
+
+def test_a_private_write_of_the_same_bytes_is_private_and_a_repeat_reads_no_root_page(home):
+    home.write("diary", b"dear")
+    assert not home.write("diary", b"dear", private=True).unchanged and home.details("diary").private
+    assert home.write("diary", b"dear", private=True).unchanged and len(home.history("diary")) == 2
+    with mock.patch.object(RootReader, "search", side_effect=AssertionError):
+        assert home.write("diary", b"dear", private=True).unchanged
+    with pytest.raises(RefusedError):
+        home.write("diary", b"other", private=True)
+
+
+def test_a_private_put_of_a_file_with_a_new_time_is_private(home, tmp_path):
+    (path := tmp_path / "diary").write_bytes(b"dear")
+    home.put(path)
+    os.utime(path, (1e9, 1e9))
+    home.put(path, private=True, new_version=True)
+    assert (home.details("diary").private, home.info("diary").mtime.year) == (True, 2001)

@@ -323,3 +323,39 @@ def test_a_new_version_is_protected_as_the_one_before_unless_told_otherwise(opti
         assert [(copies.durable, private) for copies, _, private in found] == [kept, (2, False)]
 
     simulate(main, 0)
+
+
+async def versions_of(circle, key):
+    async def work(desk):
+        return (await (await desk.files.catalog.contents()).look_up(key)).versions
+
+    return await circle.run("ann", work)
+
+
+@pytest.mark.parametrize("data", [b"small", pytest.param(DATA, marks=pytest.mark.full)], ids=["small", "large"])
+def test_a_private_put_of_bytes_that_are_stored_adds_a_private_version_once(data):
+    async def main(world):
+        circle = await gathered(world)
+        plain = (await circle.put("ann", {"diary": data}, PutOptions(copies=2)))["diary"]
+        puts = [(await circle.put("ann", {"diary": data}, PutOptions(private=True)))["diary"] for _ in range(3)]
+        assert [one.unchanged for one in puts] == [False, True, True]
+        copies, _, private = await look(circle, "diary")
+        assert (copies.durable, private) == (3, True)
+        assert [one.cap for one in await versions_of(circle, "diary")] == [puts[0].cap, plain.cap]
+
+    simulate(main, 0)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("off", ["ben", "cat"])
+def test_a_new_version_from_another_computer_is_private_while_a_holder_is_off(off):
+    async def main(world):
+        circle = await gathered(world, laptop=True)
+        keys = [f"diary/{number}" for number in range(12)]
+        await circle.put("ann", {key: key.encode() for key in keys}, PutOptions(private=True))
+        await asyncio.sleep(10)
+        await circle.cut_power(off)
+        await circle.put("laptop", dict.fromkeys(keys, b"second"), PutOptions(new_version=True, wait=False))
+        assert [key for key in keys if not (await look(circle, key, "laptop"))[2]] == []
+
+    simulate(main, 0)

@@ -29,7 +29,7 @@ from capsa.client.recording import Recorder
 from capsa.client.removal import Remover
 from capsa.client.versions import version_id
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.pages import DEFAULT_SHAPE, MTIME_MAX_NS, MTIME_MIN_NS, Shape
+from capsa.core.pages import DEFAULT_SHAPE, MTIME_MAX_NS, MTIME_MIN_NS, Kind, Shape
 from capsa.errors import CapsaError, ChangedError, NoSpaceError, leading
 from capsa.runtime import Clock, Entropy, Workers
 
@@ -157,7 +157,13 @@ class Files:
             return []
         statuses = await self._detector.detect(batch, reread=options.reread)
         await self.journal.remember([status.seen for status in statuses if status.seen and _is_same(status)])
-        return statuses
+        if not options.private:
+            return statuses
+        # A stream is not compared before it is sent: it counts as new.
+        held = [one.version for one in statuses if one.version and one.what in (What.UNCHANGED, What.NEW)]
+        files = [version for version in held if version.kind is Kind.FILE]
+        plain = {version.key for version in files} - await self._metadata.find_private(files)
+        return [replace(one, not_private=True) if one.job.key in plain else one for one in statuses]
 
     async def _describe_and_detect(
         self, unchanged: Sequence[VersionEntry], batch: Sequence[Job], batches: Batches, options: PutOptions
@@ -326,8 +332,8 @@ class Files:
             NewVersion(
                 draft.entry,
                 min(draft.durable, count),
-                further=options.new_version,
-                new_metadata=options.new_metadata,
+                further=options.new_version or draft.keeping.beside == draft.file.digest,
+                new_metadata=options.new_metadata or draft.keeping.beside == draft.file.digest,
             )
             for draft, count in zip(drafts, durable, strict=True)
         ]
@@ -374,13 +380,13 @@ def _is_same(status: FileStatus) -> bool:
 def _has_new_metadata(status: FileStatus, options: PutOptions) -> bool:
     """Whether nothing but its time or permission bits make it a new version; those of folders are always renewed."""
     renews = options.new_version or status.job.folder_metadata
-    return renews and status.metadata is not None and _is_same(status)
+    return renews and status.metadata is not None and _is_same(status) and not status.not_private
 
 
 def _is_kept(status: FileStatus, wanted: Keeping) -> bool:
-    """Whether its key has these bytes with at least as many copies, and for as long."""
+    """Whether its key has these bytes with at least as many copies, for as long, and as private."""
     version = status.version
-    if version is None or not _is_same(status):
+    if version is None or not _is_same(status) or status.not_private:
         return False
     return wanted.copies <= version.copies and wanted.retain_until <= version.retain_until
 
@@ -392,7 +398,7 @@ def _at_least(status: FileStatus, wanted: Keeping, options: PutOptions) -> Keepi
         return Keeping(wanted.copies, options.retain_until)
     copies = max(wanted.copies, version.copies) if _is_same(status) or options.copies is None else wanted.copies
     retained = version.retain_until if status.what in (What.UNCHANGED, What.LOST) else 0
-    return Keeping(copies, max(options.retain_until, retained))
+    return Keeping(copies, max(options.retain_until, retained), beside=version.digest if status.not_private else None)
 
 
 def _refusal(status: FileStatus, options: PutOptions) -> CapsaError | None:

@@ -35,13 +35,11 @@ from capsa.core.claiming import Adopt
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
 from capsa.core.commands import Committed, Offer, Wanted
 from capsa.core.ids import BlockId, ClaimId
-from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
 from capsa.core.moves import Route, Step, former_roots, note_of, plan_step, removals_of
 from capsa.core.names import SEPARATOR, folders_of, last_part, nothing_under
 from capsa.core.packing import batched
-from capsa.core.pages import INLINE_SIZE_MAX, Kind, Root, Shape, name_on_page, parse_root
-from capsa.core.sealing import unseal
+from capsa.core.pages import INLINE_SIZE_MAX, Kind, Root, Shape, name_on_page
 from capsa.core.snapshots.layers import ranges_of
 from capsa.core.tree import SealedPage
 from capsa.errors import (
@@ -216,16 +214,12 @@ class Mover:
         for some in batched(carried, size_max=_ROOTS_SIZE, size=_root_size):
             await self._bring_home(route, [(one, BlockId(one.old.root)) for one in some])
             found = await self._roots.read([one.old for one in some])
-            roots = [found.get(one.old.claim) or await self._read_root(one.old) for one in some]
+            roots = [found.get(one.old.claim) or await self._roots.fetch(one.old) for one in some]
             pages = await self._workers.run(Lane.SEAL, self._seal, some, roots)
             blocks = {page.id: Block(page.id, memoryview(page.block)) for page in pages}
             await keep_small(self._link, some[0].new.claim, 0, blocks.values(), spread=False)
             kept = [(one, block) for one in some for block in {one.new.root, *one.formers} - one.roots.keys()]
             await self._find_kept(route, sorted(kept, key=lambda pair: pair[1]))
-
-    async def _read_root(self, version: VersionEntry) -> Root:
-        block = await self._link.fetch(BlockId(version.root))
-        return parse_root(unseal(version.root_key, Label.SEAL_PAGE, block), self._shape)
 
     def _seal(self, carried: Sequence[_Carried], roots: Sequence[Root]) -> list[SealedPage]:
         """Return new root pages for the versions whose name changes."""

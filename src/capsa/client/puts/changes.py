@@ -47,7 +47,7 @@ class FileStatus(Struct, frozen=True):
 
     `version` is the one under its key. `seen` is the fingerprint to remember of an unchanged file, if a later change
     would show in it. `metadata` is set if an unchanged file has another time or other permission bits than are stored:
-    its new ones.
+    its new ones. `not_private` is set if a private version is wanted, and the one that may have the same bytes is not.
     """
 
     job: Job
@@ -56,6 +56,7 @@ class FileStatus(Struct, frozen=True):
     error: CapsaError | None = None
     seen: SeenFile | None = None
     metadata: Fingerprint | None = None
+    not_private: bool = False
 
 
 class ChangeDetector:

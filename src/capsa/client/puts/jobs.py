@@ -73,11 +73,15 @@ class PutOptions(Struct, frozen=True):
 
 
 class Keeping(Struct, frozen=True):
-    """How to keep a version: copies on other nodes, the end of its retention (Unix seconds, 0: none), privacy."""
+    """How to keep a version: copies on other nodes, the end of its retention (Unix seconds, 0: none), privacy.
+
+    It is added even if its bytes have the digest `beside`: that of the current version, which is not private.
+    """
 
     copies: int
     retain_until: int = 0
     private: bool = False
+    beside: bytes | None = None
 
 
 class Stored(Struct, frozen=True):

@@ -15,6 +15,7 @@ from msgspec import Struct
 from capsa.client.link import HomeLink
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.commands import Done, ForgetPuts, OpenPuts, PutsOpened
 from capsa.core.fingerprints import ForgetFiles, Recall, Recalled, Remember
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
@@ -29,6 +30,8 @@ _PRIVATE: Final = b"private"
 _RETURNING: Final = b"returning"
 _ORIGIN_MARK: Final = length_prefixed(b"", b"origin")
 """Follows a key, which has no zero byte, in the name of the line that says where its file was found."""
+_PRIVATE_MARK: Final = length_prefixed(b"", _PRIVATE)
+"""The same for the line that says that its version is private."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,13 +134,32 @@ class Journal:
             await self._link.ask(Remember(*self._lines(files)), Done)
 
     async def forget(self, keys: Sequence[str]) -> None:
-        """Forget the fingerprints and the origins of these keys."""
-        names = [name for key in keys for name in (self._file_name(key), self._origin_name(key))]
+        """Forget all that is remembered of the files of these keys."""
+        names = [self._file_name(key, mark) for key in keys for mark in (b"", _ORIGIN_MARK, _PRIVATE_MARK)]
         for some in batched(names, LIST_MAX):
             await self._link.ask(ForgetFiles(tuple(some)), Done)
 
-    def _file_name(self, key: str) -> bytes:
-        return blake3(key.encode(), key=self._fingerprint_key).digest()
+    def _file_name(self, key: str, mark: bytes = b"") -> bytes:
+        return blake3(key.encode() + mark, key=self._fingerprint_key).digest()
+
+    # --- which versions are private
+
+    async def recall_private(self, versions: Sequence[VersionEntry]) -> set[str]:
+        """Return the keys of those versions that are remembered as private."""
+        if not versions:
+            return set()
+        recalled = await self._link.ask(Recall(*self._private_lines(versions)), Recalled)
+        return {versions[index].key for index in recalled.indexes if index < len(versions)}
+
+    async def remember_private(self, versions: Sequence[VersionEntry]) -> None:
+        """Remember that these versions are private, in place of earlier ones of their keys."""
+        if versions:
+            await self._link.ask(Remember(*self._private_lines(versions)), Done)
+
+    def _private_lines(self, versions: Sequence[VersionEntry]) -> tuple[tuple[bytes, ...], tuple[bytes, ...]]:
+        names = tuple(self._file_name(one.key, _PRIVATE_MARK) for one in versions)
+        lines = (name + one.claim for name, one in zip(names, versions, strict=True))
+        return names, tuple(blake3(line, key=self._fingerprint_key).digest() for line in lines)
 
     # --- where files came from
 
@@ -153,13 +175,10 @@ class Journal:
         if origins:
             await self._link.ask(Remember(*self._origin_lines(origins)), Done)
 
-    def _origin_name(self, key: str) -> bytes:
-        return blake3(key.encode() + _ORIGIN_MARK, key=self._fingerprint_key).digest()
-
     def _origin_lines(self, origins: Iterable[Origin]) -> tuple[tuple[bytes, ...], tuple[bytes, ...]]:
         names, lines = [], []
         for origin in origins:
-            name = self._origin_name(origin.key)
+            name = self._file_name(origin.key, _ORIGIN_MARK)
             found = f"{origin.version}\0{origin.place}".encode("utf-8", "surrogateescape")
             names.append(name)
             lines.append(blake3(name + found, key=self._fingerprint_key).digest())

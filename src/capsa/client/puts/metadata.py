@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct
@@ -33,8 +35,10 @@ from capsa.core.pages import (
 from capsa.core.private import SECRET_SIZE
 from capsa.core.sealing import unseal
 from capsa.core.tree import SealedPage, seal_page
-from capsa.errors import FormatError, IntegrityError
+from capsa.errors import CapsaError, FormatError, IntegrityError
 from capsa.runtime import Clock, Entropy, Lane, Workers
+
+_SEARCHED_AT_ONCE: Final = 32
 
 
 class RootReader:
@@ -59,6 +63,29 @@ class RootReader:
             left = [version for version in left if version.root not in blocks]
         return roots
 
+    async def fetch(self, version: VersionEntry) -> Root:
+        """Return one root, from whichever node has it; raises as `HomeLink.fetch`."""
+        return self._parse(version, await self._link.fetch(BlockId(version.root)))
+
+    async def search(self, versions: Sequence[VersionEntry]) -> dict[bytes, Root]:
+        """Return roots as `read` does, but ask all nodes for the missing ones, for as long as that finds some."""
+        roots = await self.read(versions)
+
+        async def add(version: VersionEntry) -> None:
+            with suppress(CapsaError):
+                roots[version.claim] = await self.fetch(version)
+
+        for some in batched([one for one in versions if one.claim not in roots], _SEARCHED_AT_ONCE):
+            async with asyncio.TaskGroup() as group:
+                for version in some:
+                    group.create_task(add(version))
+            if not any(version.claim in roots for version in some):  # a computer that is offline must not wait for each
+                break
+        return roots
+
+    def _parse(self, version: VersionEntry, block: memoryview) -> Root:
+        return parse_root(unseal(version.root_key, Label.SEAL_PAGE, block), self._shape)
+
     def _open(self, versions: Sequence[VersionEntry], blocks: Mapping[BlockId, memoryview]) -> dict[bytes, Root]:
         roots: dict[bytes, Root] = {}
         for version in versions:
@@ -66,7 +93,7 @@ class RootReader:
             if block is None:
                 continue
             try:
-                roots[version.claim] = parse_root(unseal(version.root_key, Label.SEAL_PAGE, block), self._shape)
+                roots[version.claim] = self._parse(version, block)
             except (FormatError, IntegrityError):  # skip it: reading the file will report the error
                 continue
         return roots
@@ -117,11 +144,17 @@ class MetadataUpdater:
         return stored
 
     async def find_private(self, versions: Sequence[VersionEntry]) -> set[str]:
-        """Return the keys of those versions that are private, as far as their root pages are available."""
-        keys: set[str] = set()
-        for some in batched(versions, size_max=_ROOTS_SIZE, size=lambda one: min(one.size, INLINE_SIZE_MAX)):
-            keys |= await self._workers.run(Lane.SEAL, self._private_of, some, await self._roots.read(some))
-        return keys
+        """Return the keys of those versions that are private, as far as any node gives their root pages.
+
+        The journal remembers them, so that a daily private put does not read the root page of each unchanged file.
+        """
+        known = await self._journal.recall_private(versions)
+        left = [one for one in versions if one.key not in known]
+        found: set[str] = set()
+        for some in batched(left, size_max=_ROOTS_SIZE, size=lambda one: min(one.size, INLINE_SIZE_MAX)):
+            found |= await self._workers.run(Lane.SEAL, self._private_of, some, await self._roots.search(some))
+        await self._journal.remember_private([one for one in left if one.key in found])
+        return known | found
 
     def _private_of(self, versions: Sequence[VersionEntry], roots: Mapping[bytes, Root]) -> set[str]:
         known = [version for version in versions if version.claim in roots]

@@ -103,7 +103,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--one-file-system", action="store_true", help="leave out other file systems below a folder")
     parser.add_argument("--dry-run", action="store_true", help="show what would be stored, and store nothing")
     parser.add_argument("--copies", metavar="N", help="copies on other nodes (default: the network's)")
-    parser.add_argument("--private", action="store_true", help="encrypt new data with its own key (no deduplication)")
+    parser.add_argument("--private", action="store_true", help="encrypt each file with its own key (no deduplication)")
     parser.add_argument("--new-version", action="store_true", help="add a version if the key has other content")
     parser.add_argument("--no-wait", action="store_true", help="end when it is stored here; the node makes the copies")
     parser.add_argument("--reread", action="store_true", help="also read files that seem unchanged")
