@@ -177,6 +177,7 @@ def test_a_missing_source_is_not_found(network: Network, tmp_path: Path) -> None
 @pytest.mark.steady
 def test_more_copies_than_there_are_nodes_are_not_reached(network: Network, film: Path) -> None:
     outcome = run(network.ann, "put", str(film), "--as", own_key(film), "--copies", "3")
+    run_well(network.ann, "rm", own_key(film))  # other tests on this network expect all files to be complete
     assert outcome.code == 4
     assert outcome.last["copies"] == {"durable": 3, "wanted": 4, "offline": 0}
 
