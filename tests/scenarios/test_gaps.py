@@ -11,6 +11,7 @@ from capsa.client.snapshots.desk import SnapshotDesk
 from capsa.client.snapshots.reading import read_snapshots
 from capsa.client.statements import publish
 from capsa.core.catalog.pages import fetch_root
+from capsa.core.commands import BinEmptied, EmptyBin
 from capsa.core.statements import revoke
 from capsa.errors import IncompleteError, UnreachableError
 from capsa.testing.world.disk import SimDisk
@@ -140,6 +141,25 @@ def test_a_missing_leaf_hides_only_what_was_added_to_it():
         contents = await circle.run("ann", lambda desk: desk.files.catalog.contents())
         assert circle.members["laptop"].device.node in contents.newest
         assert contents.newest[circle.members["ann"].device.node].entries == 4
+
+    simulate(main, 0)
+
+
+@pytest.mark.parametrize("revoked", [False, True])
+def test_a_file_whose_removal_is_hidden_is_stored_anew(revoked):
+    async def main(world):
+        circle, content = await household(world), b"thesis" * 500
+        await circle.run("laptop", lambda desk: remove(desk, "thesis"))
+        await asyncio.sleep(10)
+        await circle.cut_power("laptop")
+        if revoked:
+            await revoke_laptop(circle)
+        assert "thesis" in (await seen(circle))[0]
+        assert not (await circle.put("ann", {"thesis": content}))["thesis"].unchanged
+        assert (await circle.put("ann", {"thesis": content}))["thesis"].unchanged
+        for name in ("ann", "ben"):
+            await circle.run(name, lambda desk: desk.link.ask(EmptyBin(), BinEmptied))
+        assert await circle.get_key("ann", "thesis") == content
 
     simulate(main, 0)
 

@@ -20,8 +20,11 @@ from capsa.client.versions import version_id
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.commands import PutsStale, StalePuts
 from capsa.core.ids import ClaimId, NodeId
+from capsa.core.messages import LIST_MAX
 from capsa.core.names import folders_of
+from capsa.core.packing import batched
 from capsa.core.pages import DEFAULT_SHAPE, Kind, Shape
+from capsa.core.recovery import FindReleased, ReleasedFound
 from capsa.errors import (
     CapsaError,
     IntegrityError,
@@ -101,6 +104,18 @@ class Catalog:
             (copies.version.claim, copies) for copies in proven if copies.under_replicated and copies.present
         )
         return {copies.version.claim: copies for copies in proven}
+
+    async def give_up_released(self, contents: CurrentContents, versions: Sequence[VersionEntry]) -> set[ClaimId]:
+        """Give up those versions whose removal lies in pages that cannot be had; return their claims.
+
+        They are listed, and their blocks may still be in the bin, but nothing keeps these.
+        """
+        released: set[ClaimId] = set()
+        for claims in batched([version.claim for version in versions] if contents.partial else [], LIST_MAX):
+            found = await self._link.ask(FindReleased(tuple(claims)), ReleasedFound)
+            released.update(claims[index] for index in found.indexes)
+        self._given_up |= released
+        return released
 
     def expect(self, key: str, expected: Expected) -> None:
         """Have `add` refuse versions of this key by a `SurpriseError` unless it holds what is expected.

@@ -7,7 +7,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from capsa.core.messages import Blob, Blobs, Count, Id, Ids, Message
+from capsa.core.messages import LIST_MAX, Blob, Blobs, Claim16, Count, Id, Ids, Indexes, Message
 
 
 class HearAll(Message, frozen=True, array_like=True):
@@ -91,4 +91,28 @@ class DeviceTold(Message, frozen=True, array_like=True):
     earlier: Blobs
 
 
-RECOVERY_MESSAGES: tuple[type[Message], ...] = (HearAll, HeardAll, FallBack, Gather, Gathered, TellDevice, DeviceTold)
+class FindReleased(Message, frozen=True, array_like=True):
+    """Ask which of these claims the home's owner released, on any device. The reply is `ReleasedFound`."""
+
+    code = 183
+    claims: Annotated[tuple[Claim16, ...], Meta(max_length=LIST_MAX)]
+
+
+class ReleasedFound(Message, frozen=True, array_like=True):
+    """The indexes of the claims of which the home has a release."""
+
+    code = 184
+    indexes: Indexes
+
+
+RECOVERY_MESSAGES: tuple[type[Message], ...] = (
+    HearAll,
+    HeardAll,
+    FallBack,
+    Gather,
+    Gathered,
+    TellDevice,
+    DeviceTold,
+    FindReleased,
+    ReleasedFound,
+)

@@ -18,7 +18,7 @@ from capsa.core.ending import End
 from capsa.core.evicting import Evict
 from capsa.core.gossip import Learned
 from capsa.core.heads import Head
-from capsa.core.ids import BlockId, NodeId
+from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, Got, Message
 from capsa.core.offloading import Offload
 from capsa.core.publications import Publish
@@ -79,6 +79,7 @@ class Control:
         self._config = config
         self._ending = ending
         self._state = storage.state
+        self._segments = storage.segments
         self._members = peers.members
         self._gossiper = peers.gossiper
         self._admissions = peers.admissions
@@ -109,6 +110,7 @@ class Control:
             h.FallBack: self._fall_back,
             h.Gather: self._gather,
             h.TellDevice: self._tell_device,
+            h.FindReleased: self._find_released,
             c.Heads: self._heads,
             End: self._end,
             keys.KeepKeys: self._keep_keys,
@@ -275,6 +277,11 @@ class Control:
     async def _gather(self, session: Session, message: h.Gather, payload: memoryview) -> Answer:
         missing, lost = await self._fetcher.gather([BlockId(block) for block in message.ids])
         return h.Gathered(tuple(missing), lost), ()
+
+    async def _find_released(self, session: Session, message: h.FindReleased, payload: memoryview) -> Answer:
+        claims = [ClaimId(claim) for claim in message.claims]
+        released = await self._segments.released(self._config.owner, claims)
+        return h.ReleasedFound(tuple(index for index, claim in enumerate(claims) if claim in released)), ()
 
     async def _tell_device(self, session: Session, message: h.TellDevice, payload: memoryview) -> Answer:
         device, chain = NodeId(message.device), self._members.chain.own

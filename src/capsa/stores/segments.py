@@ -319,6 +319,10 @@ class SegmentStore:
         """The next claims of an owner behind one that are not released, in order."""
         return await self._read(self._reading.index.keeping.open_claims, owner, after, limit)
 
+    async def released(self, owner: OwnerId, claims: Sequence[ClaimId]) -> set[ClaimId]:
+        """Those of an owner's claims of which a release is here."""
+        return await self._read(self._reading.index.keeping.released, owner, claims)
+
     async def claimants(self, claim: ClaimId | None = None) -> list[OwnerId]:
         """The owners who have claims here, released or not; with `claim`, those who have this one."""
         return await self._read(self._reading.index.keeping.claimants, claim)

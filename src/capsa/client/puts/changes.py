@@ -5,7 +5,7 @@ Files with remembered fingerprints are not opened. Of the others, only those are
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from enum import StrEnum
 from shlex import quote
 from typing import Final, TypeAlias
@@ -21,6 +21,7 @@ from capsa.client.puts.journal import Journal, SeenFile
 from capsa.client.puts.metadata import RootReader
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.survey import KeyStatus
+from capsa.core.ids import ClaimId
 from capsa.core.packing import batched
 from capsa.core.pages import MODE_MAX, Kind, Root
 from capsa.errors import CapsaError, RefusedError, UsageError
@@ -85,7 +86,8 @@ class ChangeDetector:
                 statuses[job.key] = FileStatus(job, error=error)
             else:
                 good.append(job)
-        key_statuses = await (await self._catalog.contents()).survey(job.key for job in good)
+        contents = await self._catalog.contents()
+        key_statuses = await contents.survey(job.key for job in good)
         held: list[_Pair] = []
         unread: list[VersionEntry] = []
         for job in good:
@@ -101,14 +103,15 @@ class ChangeDetector:
                 unread += [] if current is None else [current]
             else:
                 held.append((job, current))
-        known = {} if reread else await self._recall(held)
+        released = await self._catalog.give_up_released(contents, [*(version for _, version in held), *unread])
+        known = {} if reread else await self._recall([pair for pair in held if pair[1].claim not in released])
         for job, version in held:
             if job.key in known:
                 statuses[job.key] = FileStatus(job, What.UNCHANGED, version, metadata=known[job.key])
         unknown = [(job, version) for job, version in held if job.key not in known]
         for some in batched(unknown, COMPARED_TOGETHER, size_max=STEP_SIZE, size=lambda pair: pair[1].size):
             compared = await self._compare(some)
-            for status in await self._compare_modes(compared if once else await self._prove(compared)):
+            for status in await self._compare_modes(compared if once else await self._prove(compared, released)):
                 statuses[status.job.key] = status
         await self._catalog.prove(unread)  # one of them may have the same bytes
         return [statuses[job.key] for job in jobs]
@@ -174,14 +177,16 @@ class ChangeDetector:
         roots = await self._roots.read([one.version for one in unchanged if one.version])
         return [_with_metadata(one, roots) for one in statuses]
 
-    async def _prove(self, statuses: Sequence[FileStatus]) -> list[FileStatus]:
-        """Mark unchanged files as lost if no node has their blocks; forget fingerprints of incomplete ones."""
+    async def _prove(self, statuses: Sequence[FileStatus], released: Container[ClaimId]) -> list[FileStatus]:
+        """Mark unchanged files as lost if no node keeps their blocks; forget fingerprints of incomplete ones."""
         same = [status.version for status in statuses if status.what is What.UNCHANGED and status.version]
         found = await self._catalog.prove(same)
         proven = []
         for status in statuses:
             copies = found.get(status.version.claim) if status.version else None
-            if copies is None or status.what is not What.UNCHANGED:
+            if status.what is What.UNCHANGED and status.version and status.version.claim in released:
+                proven.append(replace(status, what=What.LOST, seen=None))
+            elif copies is None or status.what is not What.UNCHANGED:
                 proven.append(status)
             elif copies.present:
                 proven.append(replace(status, seen=None) if copies.under_replicated else status)

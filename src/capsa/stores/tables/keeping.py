@@ -38,6 +38,7 @@ SELECT DISTINCT claim FROM items WHERE owner = (SELECT owner FROM owners WHERE i
         SELECT 1 FROM releases WHERE releases.owner = items.owner AND releases.claim = items.claim)
     ORDER BY claim LIMIT ?3
 """
+_RELEASED: Final = "SELECT 1 FROM releases WHERE owner = (SELECT owner FROM owners WHERE id = ?) AND claim = ? LIMIT 1"
 
 
 class Keeping:
@@ -71,6 +72,10 @@ class Keeping:
     def open_claims(self, owner: OwnerId, after: bytes, limit: int) -> list[ClaimId]:
         """Return the next claims of an owner that are not released, in order."""
         return [ClaimId(row[0]) for row in self._db.execute(_OPEN, (owner, after, limit))]
+
+    def released(self, owner: OwnerId, claims: Sequence[ClaimId]) -> set[ClaimId]:
+        """Return those of an owner's claims of which a release is here."""
+        return {claim for claim in claims if self._db.execute(_RELEASED, (owner, claim)).fetchall()}
 
     def ended_claims(self, owner: OwnerId, after: bytes, limit: int) -> list[ClaimId]:
         """Return the next claims of an owner that ended, though no release is here, in order."""
