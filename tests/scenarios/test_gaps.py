@@ -92,6 +92,23 @@ def test_a_laptop_that_is_off_hides_its_last_put_until_it_returns():
     simulate(main, 0)
 
 
+def test_a_silent_computer_is_waited_for_once_and_not_by_every_read():
+    async def main(world):
+        circle = await household(world)
+        await circle.put("laptop", {"note": b"note"})
+        world.network.partition(["laptop"], ["ann", "ben"])
+        await seen(circle)
+        for _ in range(3):
+            await asyncio.sleep(100)
+            async with asyncio.timeout(2):
+                assert await seen(circle) == ({"thesis", "early"}, ["laptop"])
+        world.network.heal()
+        await circle.met()
+        assert await seen(circle) == ({"thesis", "early", "note"}, [])
+
+    simulate(main, 0)
+
+
 def test_the_newest_head_that_can_be_read_is_taken_though_it_is_not_complete():
     async def main(world):
         circle = await household(world)

@@ -38,6 +38,7 @@ _AT_ONCE = 2
 _GATHERED_AT_ONCE = 8
 _DIAL_AGAIN_SECONDS = 30.0
 """How long `gather` does not wait again for nodes that it dialled in vain: every command may ask."""
+_SOUGHT_MAX = 65_536
 _NO_CLAIM = ClaimId(bytes(CLAIM_ID_SIZE))
 _log = logging.getLogger(__name__)
 
@@ -61,6 +62,8 @@ class Fetcher:
         self._transfers = transfers
         self._timing = timing
         self._dial_again_at = float("-inf")
+        self._sought = set[BlockId]()
+        """Blocks for which `gather` dialled in vain. From then on it asks those within reach: who returns, connects."""
 
     async def fetch(self, block: BlockId, *, keep: bool = False, size: int = 0) -> Buffer:
         """The block's bytes, from this store if it has them.
@@ -120,10 +123,11 @@ class Fetcher:
         now, answered = asyncio.get_running_loop().time, set[NodeId]()
         left = await self._gather_from(self._links.within_reach(), left, answered)
         silent = [node for node in self._members.others() if node not in answered]
-        if left and silent and now() >= self._dial_again_at:
+        if left and silent and now() >= self._dial_again_at and not self._sought.issuperset(left):
             left = await self._gather_from(silent, left, answered)
             if left:
                 self._dial_again_at = now() + _DIAL_AGAIN_SECONDS
+                self._sought = {*left, *(self._sought if len(self._sought) < _SOUGHT_MAX else ())}
         return left, answered.issuperset(self._members.others())
 
     async def _gather_from(
