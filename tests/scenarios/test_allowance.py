@@ -1,20 +1,22 @@
-"""Within a bound, a holder's limits never refuse a member's catalog pages."""
+"""Within a bound, a holder's limits never refuse a member's catalog pages; removals wait where they do."""
 
 from __future__ import annotations
 
 import asyncio
 
 import pytest
+from msgspec.structs import replace
 
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import keep_small
 from capsa.core.claims import ClaimItem, page_claim
 from capsa.core.ids import block_id
 from capsa.node import allowance
-from capsa.testing.world.members import Circle
+from capsa.testing.world.members import TIMING, Circle
 from capsa.testing.world.world import simulate
 from tests.scenarios.test_devices import settle_again
 from tests.scenarios.test_gaps import restart, seen
+from tests.scenarios.test_removal import claim_of, claims_at, remove
 
 pytestmark = pytest.mark.full
 
@@ -83,5 +85,74 @@ def test_what_a_member_calls_pages_has_a_bound_that_outlasts_a_restart(monkeypat
         monkeypatch.undo()
         await asyncio.sleep(700)
         assert [await copies(100), await copies(100_000)] == [2, 1]
+
+    simulate(main, 0)
+
+
+async def removed_beside_a_holder_that_refuses_pages(world, monkeypatch, capacity):
+    """As 0.2.0 does when it has no room. Ann's desktop is off."""
+    circle = Circle(world, ["ann", "ben"], copies=1)
+    await circle.gather()
+    await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
+    await circle.put("ann", {"thesis": world.chance.randbytes(20_000)})
+    await asyncio.sleep(10)
+    claim = await claim_of(circle, "laptop", "thesis")
+    monkeypatch.setattr(allowance, "ALLOWANCE", 0)
+    await restart(circle, "ben", capacity=capacity)
+    await circle.cut_power("ann")
+    await asyncio.sleep(60)
+    removed = await circle.run("laptop", lambda desk: remove(desk, "thesis"))
+    await asyncio.sleep(60)
+    return circle, claim, removed.withheld
+
+
+async def is_kept_at(circle, name, claim):
+    await circle.cut_power(name)
+    return claim in await claims_at(circle, name)
+
+
+def test_a_file_stays_whole_while_its_removal_can_be_read_nowhere_else(monkeypatch):
+    async def main(world):
+        circle, claim, withheld = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 0)
+        await circle.cut_power("laptop")
+        circle.start("ann")
+        await circle.met("ann", "ben")
+        await asyncio.sleep(60)
+        assert (await is_kept_at(circle, "ann", claim), await is_kept_at(circle, "ben", claim)) == (True, True)
+        assert withheld
+
+    simulate(main, 0)
+
+
+def test_a_removal_frees_space_once_a_node_takes_its_pages(monkeypatch):
+    async def main(world):
+        circle, claim, _ = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 0)
+        circle.start("ann")
+        await circle.met()
+        await asyncio.sleep(60)
+        await circle.cut_power("laptop")
+        assert await seen(circle) == (set(), [])
+        assert not await is_kept_at(circle, "ben", claim)
+
+    simulate(main, 0)
+
+
+def test_a_removal_frees_space_once_no_node_is_left_to_wait_for(monkeypatch):
+    async def main(world):
+        circle, claim, _ = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 0)
+        await circle.host("laptop").stop()
+        circle.change("laptop", timing=replace(TIMING, repair_after=200.0))
+        circle.start("laptop")
+        await asyncio.sleep(500)
+        assert not await is_kept_at(circle, "ben", claim)
+
+    simulate(main, 0)
+
+
+def test_a_removal_frees_space_at_a_holder_that_is_too_full_for_its_pages(monkeypatch):
+    async def main(world):
+        circle, claim, withheld = await removed_beside_a_holder_that_refuses_pages(world, monkeypatch, 1000)
+        assert not withheld
+        assert not await is_kept_at(circle, "ben", claim)
 
     simulate(main, 0)

@@ -176,7 +176,7 @@ class CatalogTransaction:
         """Add at least one entry and publish the new head; the claims of its versions count as recorded.
 
         `ended` are claims of removed versions, at most `RELEASED_MAX` with one for each replaced page: they are
-        released as soon as another node has the head. `superseded` are claims of the same bytes as new ones: they are
+        released as soon as another node has the tree. `superseded` are claims of the same bytes as new ones: they are
         released at once if all pages have their copies, else once the new claims have theirs. Replaced pages are
         released at once, too, or kept until a later head for as long as somebody may need them.
 

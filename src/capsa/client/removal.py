@@ -40,7 +40,7 @@ _Look: TypeAlias = Callable[[Contents], Awaitable[Sequence[KeyView]]]
 class Removed(Struct, frozen=True):
     """The outcome for one key: the number and the bytes of its removed versions; `error` if none was removed.
 
-    The claims of removed versions are released. While `withheld`, no other node knows of the removal, and the blocks
+    The claims of removed versions are released. While `withheld`, no other node can read the removal, and the blocks
     stay.
     """
 

@@ -98,7 +98,7 @@ class Copying:
             holders=self.holders,
             workers=workers,
         )
-        self.releases = PendingReleases(config, storage=storage, peers=peers, workers=workers)
+        self.releases = PendingReleases(config, storage=storage, peers=peers, sending=self.sending, workers=workers)
         self.shortages = shortages = Shortages(
             config,
             storage=storage,

@@ -1,6 +1,6 @@
-"""Hand the releases of this home's claims to all nodes: at once, or once another node knows the catalog without them.
+"""Hand the releases of this home's claims to all nodes: at once, or once another node has the catalog without them.
 
-Were blocks deleted while the newest head that others know still names them, the loss of this home would leave a catalog
+Were blocks deleted while the newest head that others can read still names them, the loss of this home would leave a catalog
 that names files which are gone. The commands sign such releases along with the head; they are withheld until it is out.
 """
 
@@ -8,13 +8,16 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 
 from capsa.core.claims import ReleaseNote
 from capsa.core.gossip import Learned
 from capsa.core.ids import NodeId
 from capsa.core.messages import Release
+from capsa.core.repair import SILENT
 from capsa.errors import CapsaError, RefusedError
 from capsa.node.peers import Peers
+from capsa.node.sending import Sending
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
 from capsa.runtime import Lane, Workers
@@ -25,16 +28,22 @@ _log = logging.getLogger(__name__)
 class PendingReleases:
     """The releases that some node, this one included, has not confirmed yet."""
 
-    def __init__(self, config: NodeConfig, *, storage: Storage, peers: Peers, workers: Workers) -> None:
+    def __init__(
+        self, config: NodeConfig, *, storage: Storage, peers: Peers, sending: Sending, workers: Workers
+    ) -> None:
         self._config = config
         self._store = storage.store
         self._claims = storage.state.claims
         self._members = peers.members
         self._links = peers.links
         self._gossiper = peers.gossiper
+        self._attendance = peers.attendance
+        self._sending = sending
         self._released = storage.released
         self._workers = workers
         self._wake = asyncio.Event()
+        self._waiting_since = math.inf
+        """Since when, by the event loop, releases have waited for pages to be copied."""
 
     def parse(self, signed: bytes) -> ReleaseNote:
         """Return a release that a command hands in. `RefusedError` on another owner's, else as `ReleaseNote.parse`."""
@@ -58,16 +67,33 @@ class PendingReleases:
         self.wake()
 
     async def release_withheld(self, *, told: int) -> bool:
-        """Release what is withheld if `told` members have the newest head, or there are no others.
+        """Release what is withheld if `told` members have the newest head and can read it, or there are no others.
 
         Whether nothing is withheld any more.
         """
         while notes := await self._workers.run(Lane.DISK, self._claims.withheld):
-            if not told and self._members.others():
+            if self._members.others() and (not told or await self._waits_for_pages()):
                 return False
             for signed in notes:
                 await self.release(ReleaseNote.parse(signed, self._config.network))
+        self._waiting_since = math.inf
         return True
+
+    async def _waits_for_pages(self) -> bool:
+        """Whether pages of the newest catalog are only here, and it is worth waiting for a node that takes them.
+
+        It is not if a node refuses them because it is full: the releases may be what makes room there.
+        """
+        if not await self._workers.run(Lane.DISK, self._claims.has_pages_only_here):
+            return False
+        now = asyncio.get_running_loop().time()
+        self._waiting_since = min(self._waiting_since, now)
+        refusing = map(self._members.record, self._sending.refusing(pages=True))
+        if any(record is not None and record.capacity for record in refusing):
+            return False
+        if any(status in SILENT for status in self._attendance.holders().values()):
+            return True  # until they count as lost
+        return bool(self._sending.takers(pages=True)) and now - self._waiting_since < self._config.timing.repair_after
 
     async def ended(self, note: ReleaseNote) -> None:
         """Take note of a release that another node sent, and that is in the store already."""

@@ -265,11 +265,15 @@ class Claims:
             complete = newest
         if complete == newest:
             due = _ALL
-        elif known and not self.database.rows(_AT_HOME_ONLY):
+        elif known and not self.has_pages_only_here():
             due = _NEVER_COMPLETE
         else:
             due = _NEVER_OUT
         return PageStatus(complete, [ClaimId(claim) for claim in self.database.blobs(due, PAGES_MAX)])
+
+    def has_pages_only_here(self) -> bool:
+        """Whether the newest catalog has pages that want copies, and have none on another node."""
+        return bool(self.database.rows(_AT_HOME_ONLY))
 
     def _make_complete(self, head: bytes) -> None:
         self.database.set_value(_COMPLETE, head)

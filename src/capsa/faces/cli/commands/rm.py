@@ -173,4 +173,4 @@ class _RemovalReport(Report):
             kept = f", {self._files['failed']:,} not" if self._files["failed"] else ""
             self._screen.say(f"{count_of(self._files['removed'], 'file')} {self._what}{kept}; {show_size(self._size)}")
         if self._withheld:
-            self._screen.note("No other member can be reached: the copies are deleted only when one is online.")
+            self._screen.note("No other member has the new list of files: the copies are deleted only when one has it.")
