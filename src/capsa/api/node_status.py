@@ -84,13 +84,18 @@ def find_troubles(told: NodeStatus) -> list[str]:
         reasons.append("this computer has left the network: nothing new is stored from it")
     if not told.admitted:
         reasons.append("not admitted to the network yet")
-    if q.MISPLACED in told.failure:
+    if has_misplaced_files(told):
         reasons.append("files of this home were deleted, moved or replaced, so nothing new is stored: restart the node")
     elif told.failure:
         reasons.append("the disk failed, so nothing new is stored: check it, restart the node")
     if told.full:
         reasons.append("the disk is full: nothing new is stored on it")
     return reasons
+
+
+def has_misplaced_files(told: NodeStatus) -> bool:
+    """Whether files of the home were deleted, moved or replaced while its node ran."""
+    return q.MISPLACED in told.failure
 
 
 def judge_health(told: NodeStatus) -> tuple[str, list[str]]:

@@ -11,7 +11,7 @@ from capsa.api import node_status
 from capsa.api.connection import HomeConnection
 from capsa.api.gaps import find_gaps
 from capsa.api.keeping.status import kept_folders, with_overdue
-from capsa.api.keeping.watches import watched_folders
+from capsa.api.keeping.watches import describe_unstored, watched_folders
 from capsa.api.results import KeptFolder, NodeOffline, WatchedFolder, moment, offline_of
 from capsa.core.catalog.gaps import tell_gaps
 from capsa.core.ids import format_id
@@ -101,7 +101,8 @@ async def ask_status(connection: HomeConnection) -> Status:
     told = await node_status.ask_status(connection.link)
     now, home = connection.clock.now(), connection.home
     kept, overdue = kept_folders(home.root, now)
-    overdue = [*tell_gaps(await find_gaps(connection)), *overdue]
+    watched = watched_folders(home.root)
+    overdue = [*tell_gaps(await find_gaps(connection)), *overdue, *describe_unstored(watched)]
     health, reasons = with_overdue(*node_status.judge_health(told), overdue)
     return Status(
         node=format_id(home.node),
@@ -134,7 +135,7 @@ async def ask_status(connection: HomeConnection) -> Status:
         left=told.left,
         copied=JoinedCopies(told.joining, moment(told.joined) if told.joined else None),
         slowed=tuple(SlowedMember(format_id(one.owner), one.name, one.work) for one in told.slowed),
-        watched=tuple(watched_folders(home.root)),
+        watched=tuple(watched),
     )
 
 

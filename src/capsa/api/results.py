@@ -207,10 +207,14 @@ class KeptFolder(Struct, frozen=True):
 
 
 class WatchedFolder(Struct, frozen=True):
-    """A folder that a running `capsa put --watch` stores; `slower` as in `KeptFolder`."""
+    """A folder that a running `capsa put --watch` stores; `slower` as in `KeptFolder`.
+
+    `problem` is why it is not being stored just now, or empty.
+    """
 
     folder: str
     slower: str
+    problem: str = ""
 
 
 class Peer(Struct, frozen=True):

@@ -65,3 +65,8 @@ def test_the_worst_level_counts() -> None:
     assert found(OK, NOTE) is NOTE
     assert found(ERROR, OK, WARNING) is ERROR
     assert found(NOTE, WARNING, NOTE) is WARNING
+
+
+@pytest.mark.parametrize(("missing", "advice"), [(["store"], "capsa restart"), (["papers", "store"], "capsa recover")])
+def test_a_lost_store_needs_no_new_home(missing, advice):
+    assert advice in check_files(HomeFiles("/h", missing=missing)).remedy

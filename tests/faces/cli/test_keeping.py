@@ -51,7 +51,14 @@ def test_a_watched_folder_is_stored_until_ctrl_c(home: Path, photos: Path) -> No
         (photos / "hill").write_text("a hill")
         (photos / "sea").unlink()
         until(lambda: keys(home) == ["photos/hill", "photos/sea"])
-        assert run_well(home, "status").last["watched"] == [{"folder": str(photos), "slower": None}]
+        assert run_well(home, "status").last["watched"] == [{"folder": str(photos), "slower": None, "problem": None}]
+        photos.rename(photos.with_name("away"))
+        until(lambda: run_well(home, "status").last["watched"][0]["problem"])
+        told = run_well(home, "status").last
+        assert told["health"] != "ok"
+        assert f"{photos} is not being stored: {photos} cannot be read" in told["reasons"][-1]
+        photos.with_name("away").rename(photos)
+        until(lambda: not run_well(home, "status").last["watched"][0]["problem"])
         watching.send_signal(signal.SIGINT)
         out, _ = watching.communicate()
     assert watching.returncode == 0
@@ -114,7 +121,7 @@ def test_status_says_why_changes_are_stored_slower(
         with capsa.Client(home) as client:
             status = client.status()
     assert told["kept"][0]["slower"] == status.kept[0].slower == "one reason"
-    assert told["watched"] == [{"folder": "/caf\\xe9", "slower": "another reason"}]
+    assert told["watched"] == [{"folder": "/caf\\xe9", "slower": "another reason", "problem": None}]
     assert status.watched[0].slower == "another reason"
     assert "not at once: one reason" in text
     assert "not at once: another reason" in text

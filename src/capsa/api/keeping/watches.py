@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import fcntl
 import os
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, Protocol
 
 import msgspec
 
@@ -18,21 +18,33 @@ WATCHES_FOLDER: Final = "watches"
 _COMMANDS_MAX: Final = 256
 
 
+class WatchNote(Protocol):
+    """Notes of a folder why it is stored `slower`, or the `problem` that keeps it from being stored; empty: no more."""
+
+    def __call__(self, folder: str, slower: str | None = None, *, problem: str | None = None) -> None: ...
+
+
 @contextmanager
-def announce_watch(root: Path, folders: Sequence[str]) -> Iterator[Callable[[str, str], None]]:
-    """Show these folders in `status`; the function notes why one is stored slower. If the disk is full, it does not."""
-    slower = dict.fromkeys(folders, "")
+def announce_watch(root: Path, folders: Sequence[str]) -> Iterator[WatchNote]:
+    """Show these folders in `status`, with what is noted of them. If the disk is full, it does not."""
+    watched = {folder: WatchedFolder(_shown(Path(folder).absolute()), "") for folder in folders}
     descriptor: int | None = None
 
     def write() -> None:
-        data = msgspec.json.encode([WatchedFolder(_shown(folder), reason) for folder, reason in slower.items()])
+        data = msgspec.json.encode(list(watched.values()))
         if descriptor is not None:
             with suppress(OSError):
                 os.ftruncate(descriptor, os.pwrite(descriptor, data, 0))
 
-    def note(folder: str, reason: str) -> None:
-        slower[folder] = reason
-        write()
+    def note(folder: str, slower: str | None = None, *, problem: str | None = None) -> None:
+        before = watched[folder]
+        watched[folder] = WatchedFolder(
+            before.folder,
+            before.slower if slower is None else slower,
+            before.problem if problem is None else _shown(problem).rstrip("."),
+        )
+        if watched[folder] != before:
+            write()
 
     with ExitStack() as held:
         with suppress(OSError):
@@ -53,8 +65,8 @@ def _take_file(folder: Path, held: ExitStack) -> int | None:
     return None
 
 
-def _shown(folder: str) -> str:
-    return os.fsencode(Path(folder).absolute()).decode("utf-8", "backslashreplace")
+def _shown(text: str | Path) -> str:
+    return str(text).encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
 
 
 def watched_folders(root: Path) -> list[WatchedFolder]:
@@ -67,3 +79,8 @@ def watched_folders(root: Path) -> list[WatchedFolder]:
             except BlockingIOError:
                 folders += msgspec.json.decode(file.read(), type=list[WatchedFolder])
     return folders
+
+
+def describe_unstored(watched: Sequence[WatchedFolder]) -> list[str]:
+    """Return in words which of these folders are not being stored, and why."""
+    return [f"{one.folder} is not being stored: {one.problem}" for one in watched if one.problem]

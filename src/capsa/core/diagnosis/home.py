@@ -50,7 +50,10 @@ def check_files(files: HomeFiles) -> Finding:
             _FILES,
             Level.ERROR,
             f"Files are missing from the home {files.folder}: {listed(files.missing)}.",
-            "Restore the home from a backup, or make a new one with 'capsa recover' and the recovery words.",
+            "Move it back if you have it. Then run 'capsa restart', or 'capsa up' if no node runs: the node fetches "
+            "what it lacks from other nodes."
+            if list(files.missing) == ["store"]
+            else "Restore the home from a backup, or make a new one with 'capsa recover' and the recovery words.",
         )
     if files.unreadable:
         return Finding(

@@ -11,7 +11,17 @@ from msgspec.structs import replace
 
 from capsa.api.node_status import ask_peers, judge_health
 from capsa.client.link import HomeLink
-from capsa.core.inquiries import AwayLine, CareReply, NamedNode, PeerLine, Peers, PeersReply, SlowedOwner, StatusReply
+from capsa.core.inquiries import (
+    MISPLACED,
+    AwayLine,
+    CareReply,
+    NamedNode,
+    PeerLine,
+    Peers,
+    PeersReply,
+    SlowedOwner,
+    StatusReply,
+)
 from capsa.faces.cli.commands.peers import peer_lines
 from capsa.faces.cli.commands.status import status_lines
 from capsa.faces.cli.drawing.cells import cells
@@ -186,3 +196,8 @@ def test_a_home_whose_node_does_not_run_keeps_no_folders(alone: Capsa, tmp_path:
     assert reason not in alone("status")[1][-1]["reasons"]
     (alone.home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{tmp_path}"\n')
     assert reason in alone("status")[1][-1]["reasons"]
+
+
+def test_copies_are_not_called_complete_without_the_store():
+    lines = status_lines(replace(FINE, failure=f"The home's store {MISPLACED}."), CARED, NODE, "open", 200)
+    assert "  copies     not known until the node is restarted" in lines

@@ -248,13 +248,19 @@ async def _watch(options: Namespace, sources: PutSources, wish: PutOptions, scre
             if folder not in away:
                 screen.complain(error)
             away.add(folder)
+            note(folder, problem=error.message)
             return False
         away.discard(folder)
         return True
 
     def slow(folder: str, reason: str) -> None:
-        note_slower(folder, reason)
+        note(folder, reason)
         screen.note(one_line(f"{folder}: {describe_slower(reason) if reason else 'changes are stored at once again'}."))
+
+    def fail(error: CapsaError) -> None:
+        for folder in set(sources.paths) - away:
+            note(folder, problem=error.message)
+        screen.complain(error)
 
     async def put(quiet_s: float) -> bool:
         there = [folder for folder in sources.paths if is_there(folder)]
@@ -263,6 +269,8 @@ async def _watch(options: Namespace, sources: PutSources, wish: PutOptions, scre
         settled = SettledSources.of(replace(sources, paths=there), clock=context.clock, quiet_s=quiet_s)
         opened = await unlock_with(None)(context.home, context.link) if lent else context.opened
         report, _ = await _put_all(with_keys(context, opened=opened), options, settled, wish, screen)
+        for folder in there:
+            note(folder, problem="")
         if report.has_news:
             report.sum_up()
             screen.flush()
@@ -273,8 +281,8 @@ async def _watch(options: Namespace, sources: PutSources, wish: PutOptions, scre
             # Keys that the node keeps open are taken from it each time, so that 'capsa lock' holds here, too.
             lent = are_lent(context.home, options.passphrase_file) and await ask_how_long(context.link) > 0
             screen.note(f"Storing what changes in {', '.join(map(one_line, sources.paths))}, until Ctrl-C.")
-            with announce_watch(context.home.root, sources.paths) as note_slower:
-                await follow(sources.paths, [str(context.home.root)], put, screen.complain, slow)
+            with announce_watch(context.home.root, sources.paths) as note:
+                await follow(sources.paths, [str(context.home.root)], put, fail, slow)
     return Exit.DONE
 
 

@@ -11,9 +11,18 @@ from typing import Final
 from capsa.api.health import FileCounter, ask_health
 from capsa.api.homes import Home
 from capsa.api.keeping.status import kept_folders, with_overdue
-from capsa.api.keeping.watches import watched_folders
+from capsa.api.keeping.watches import describe_unstored, watched_folders
 from capsa.api.keys.unlocking import ask_how_long
-from capsa.api.node_status import NamedNode, NodeCare, NodeStatus, SlowedOwner, ask_care, ask_status, judge_health
+from capsa.api.node_status import (
+    NamedNode,
+    NodeCare,
+    NodeStatus,
+    SlowedOwner,
+    ask_care,
+    ask_status,
+    has_misplaced_files,
+    judge_health,
+)
 from capsa.api.results import KeptFolder, WatchedFolder
 from capsa.client.link import HomeLink
 from capsa.core.catalog.gaps import tell_gaps
@@ -52,6 +61,7 @@ async def main(options: Namespace, screen: Screen) -> None:
             overdue = [f"no node runs, so {count_of(len(kept), 'folder is', 'folders are')} not kept", *overdue]
         overdue = [*tell_gaps(context.link.gaps.since()), *overdue]  # `ask_health` has looked
     watched = watched_folders(home.root)
+    overdue += describe_unstored(watched)
     health, reasons = with_overdue(*judge_health(told), overdue)
     screen.document(
         {
@@ -89,7 +99,9 @@ async def main(options: Namespace, screen: Screen) -> None:
             "version": context.facts.version or None,
             "files": {"safety": files.safety, "sentence": files.sentence},
             "kept": [_kept_as_json(folder) for folder in kept],
-            "watched": [{"folder": one.folder, "slower": one.slower or None} for one in watched],
+            "watched": [
+                {"folder": one.folder, "slower": one.slower or None, "problem": one.problem or None} for one in watched
+            ],
             "slowed": [
                 {"owner": format_id(one.owner), "name": one.name, "work": list(one.work)} for one in told.slowed
             ],
@@ -133,7 +145,7 @@ def status_lines(
         ("reachable", f"{told.reachable}, from outside" if told.reachable == "yes" else told.reachable),
         ("keys", keys),
         *(("keeps", _kept(folder)) for folder in kept),
-        *(("watches", safe_line(f"{one.folder}: by 'capsa put --watch'{_slower(one.slower)}")) for one in watched),
+        *(("watches", _watched(one)) for one in watched),
         *([("copied", copied)] if copied else []),
         ("listens", ", ".join(map(safe_line, told.listening)) or "nowhere"),
         *([("distrusts", _names(told.distrusted))] if told.distrusted else []),
@@ -141,7 +153,7 @@ def status_lines(
         *([("slowed", _slowed(told.slowed))] if told.slowed else []),
         *([("waits for", _outdated(told.outdated))] if told.outdated else []),
     )
-    verdict = f"{health}: {'; '.join(reasons)}" if reasons else health
+    verdict = safe_line(f"{health}: {'; '.join(reasons)}") if reasons else health
     lines = textwrap.wrap(verdict, width, subsequent_indent="  ")
     for name, fact in facts:
         lines += textwrap.wrap(fact, width, initial_indent=f"  {name:10} ", subsequent_indent=" " * 13)
@@ -170,6 +182,11 @@ def _kept(folder: KeptFolder) -> str:
     failed = f", but {count_of(folder.failed, 'file')} could not be" if folder.failed else ""
     problem = f"; the last try failed: {folder.problem}" if folder.problem else ""
     return safe_line(f"{folder.folder}: {last}{failed}{problem}{_slower(folder.slower)}")
+
+
+def _watched(folder: WatchedFolder) -> str:
+    problem = f"; not being stored: {folder.problem}" if folder.problem else _slower(folder.slower)
+    return safe_line(f"{folder.folder}: by 'capsa put --watch'{problem}")
 
 
 def _slower(reason: str) -> str:
@@ -201,6 +218,8 @@ def _repair(told: NodeStatus) -> str:
 
 def _copies(told: NodeStatus) -> str:
     """Say which copies are missing or offline, of all files that were put from this home."""
+    if has_misplaced_files(told):
+        return "not known until the node is restarted"
     short = "some are missing ('capsa verify' names the files)" if told.underreplicated else ""
     offline = (
         f"{count_of(len(told.away), 'node with copies is', 'nodes with copies are')} offline{show_away(told.away)}"
