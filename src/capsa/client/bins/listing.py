@@ -90,13 +90,22 @@ class TrashedVersion(Struct, frozen=True):
 
 
 def removed_of(view: KeyView, contents: CurrentContents) -> list[RemovedVersion]:
-    """Return a key's removed versions, newest first, without repeats and without those whose bytes it has again."""
-    present = {(version.kind, version.size, version.digest) for version in view.versions}
+    """Return a key's removed versions, newest first, without repeats.
+
+    Left out are those whose bytes it has again, or had in a later version that moved.
+    """
+    present = {_content(version) for version in view.versions}
+    moved = {_content(version): version.lamport for version in reversed(view.removed) if view.has_moved(version)}
     found: dict[bytes, Numbered] = {}
     for one in number_removed(view):
-        if (one.version.kind, one.version.size, one.version.digest) not in present:
+        content = _content(one.version)
+        if content not in present and moved.get(content, -1) <= one.version.lamport:
             found.setdefault(one.version.root, one)
     return [RemovedVersion(one.version, one.number, _recorded(one.version, view, contents)) for one in found.values()]
+
+
+def _content(version: VersionEntry) -> tuple[object, ...]:
+    return version.kind, version.size, version.digest
 
 
 def _recorded(version: VersionEntry, view: KeyView, contents: CurrentContents) -> int | None:

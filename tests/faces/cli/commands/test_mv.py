@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 import pytest
 
 from tests.faces.cli.inprocess import run, run_well
@@ -52,3 +54,17 @@ def test_a_published_folder_is_not_moved_but_its_files_are(network, folder):
         assert [line["key"].rpartition("/")[2] for line in listed] == ["ocean", "sky"]
     finally:
         run_well(network.ann, "unpublish", folder)
+
+
+@pytest.mark.full
+def test_what_moved_is_not_in_the_bin_though_a_forgotten_snapshot_showed_the_same_bytes(network, folder, tmp_path):
+    album, sea = f"{folder}/album", tmp_path / "album" / "sea"
+    run_well(network.ann, "snapshot", album, "--name", "shown-once")
+    os.utime(sea, (1e9, 1e9))
+    run_well(network.ann, "put", str(sea), "--as", f"{album}/sea", "--new-version")
+    run_well(network.ann, "forget", "shown-once")
+    run_well(network.ann, "mv", album, f"{folder}/moved")
+    assert run_well(network.ann, "bin", "list", folder).documents == []
+    run_well(network.ann, "put", str(sea), "--as", f"{album}/sea")
+    run_well(network.ann, "rm", f"{album}/sea")
+    assert [line["key"] for line in run_well(network.ann, "bin", "list", folder).documents] == [f"{album}/sea"]
