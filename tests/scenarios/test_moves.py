@@ -359,3 +359,16 @@ def test_a_new_version_from_another_computer_is_private_while_a_holder_is_off(of
         assert [key for key in keys if not (await look(circle, key, "laptop"))[2]] == []
 
     simulate(main, 0)
+
+
+@pytest.mark.full
+def test_a_copy_of_a_private_file_onto_the_same_bytes_adds_a_private_version_once():
+    async def main(world):
+        circle = await gathered(world, "ann ben")
+        await circle.put("ann", {"plain": DATA})
+        await circle.put("ann", {"diary": DATA}, PutOptions(private=True))
+        copied = [(await circle.run("ann", carrying("diary", "plain", move=False)))[0] for _ in range(2)]
+        assert [one.stored.unchanged for one in copied] == [False, True]
+        assert (await look(circle, "plain"))[2]
+
+    simulate(main, 0)

@@ -81,7 +81,7 @@ class Files:
             clock=clock,
             entropy=entropy,
         )
-        self.mover = Mover(recorder, self.journal, roots, workers=workers, entropy=entropy, shape=shape)
+        self.mover = Mover(recorder, self.journal, roots, self._metadata, workers=workers, entropy=entropy, shape=shape)
         self._sender = Sender(link, self._signer, self.journal, workers=workers, clock=clock, shape=shape)
 
     async def put(

@@ -21,7 +21,7 @@ from capsa.client.folders import forget_folders
 from capsa.client.media import media_type_after
 from capsa.client.puts.jobs import Stored, check_put_key
 from capsa.client.puts.journal import Journal
-from capsa.client.puts.metadata import RootReader, seal_like
+from capsa.client.puts.metadata import MetadataUpdater, RootReader, seal_like
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import keep_small
 from capsa.client.recording import CatalogTransaction, Published, Recorder, Replaced
@@ -36,7 +36,7 @@ from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
 from capsa.core.commands import Committed, Offer, Wanted
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.core.moves import Route, Step, former_roots, note_of, plan_step, removals_of
+from capsa.core.moves import Route, Step, copied_version, former_roots, note_of, plan_step, removals_of
 from capsa.core.names import SEPARATOR, folders_of, last_part, nothing_under
 from capsa.core.packing import batched
 from capsa.core.pages import INLINE_SIZE_MAX, Kind, Root, Shape, name_on_page
@@ -92,6 +92,7 @@ class Mover:
         recorder: Recorder,
         journal: Journal,
         roots: RootReader,
+        metadata: MetadataUpdater,
         *,
         workers: Workers,
         entropy: Entropy,
@@ -102,6 +103,7 @@ class Mover:
         self._owner = recorder.owner
         self._journal = journal
         self._roots = roots
+        self._metadata = metadata
         self._workers = workers
         self._entropy = entropy
         self._shape = shape
@@ -196,16 +198,29 @@ class Mover:
         present = [view for view in views if view.versions or view.metadata]
         targets = [route.target_of(view.key) for view in present]
         statuses = await contents.survey(targets)
-        steps = []
+        steps, now = [], self._recorder.clock.now()
         for view, key in zip(present, targets, strict=True):
             status = statuses[key]
             if expected is not None and key == route.target and not expected(_held(status)):
                 raise SurpriseError(key)
-            step = plan_step(route, view, status, self._recorder.clock.now())
-            if step.carried:
-                _check_key(route, step)
-            steps.append(step)
+            steps.append(plan_step(route, view, status, now))
+        same = [
+            (copied_version(route, view), step.there) for view, step in zip(present, steps, strict=True) if step.there
+        ]
+        plain = await self._find_less_private(same)
+        for index, (view, key) in enumerate(zip(present, targets, strict=True)):
+            if key in plain:
+                steps[index] = plan_step(route, view, statuses[key], now, less_private=True)
+            if steps[index].carried:
+                _check_key(route, steps[index])
         return steps
+
+    async def _find_less_private(self, pairs: Sequence[tuple[VersionEntry, VersionEntry]]) -> set[str]:
+        """Return the keys of the second versions that are not private, where the first ones are."""
+        pairs = [(source, there) for source, there in pairs if source.kind is Kind.FILE and source.root != there.root]
+        private = await self._metadata.find_private([source for source, _ in pairs]) if pairs else set()
+        targets = [there for source, there in pairs if source.key in private]
+        return {one.key for one in targets} - await self._metadata.find_private(targets) if targets else set()
 
     # --- root pages
 

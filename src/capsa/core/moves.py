@@ -71,9 +71,15 @@ class Step(Struct, frozen=True):
     there: VersionEntry | None = None
 
 
-def plan_step(route: Route, view: KeyView, target: KeyStatus, now: float) -> Step:
+def copied_version(route: Route, view: KeyView) -> VersionEntry:
+    """Return the version that a copy takes of a key that has one."""
+    return route.version or view.versions[0]
+
+
+def plan_step(route: Route, view: KeyView, target: KeyStatus, now: float, *, less_private: bool = False) -> Step:
     """Return what to do with a key at Unix time `now`, given the status of the key that it goes to.
 
+    If the version there is `less_private` than the source, it does not do for a copy, even with the same bytes.
     Raises `RefusedError` if that would end a retention, hide other bytes, or make a file a folder.
     """
     key = route.target_of(view.key)
@@ -81,6 +87,8 @@ def plan_step(route: Route, view: KeyView, target: KeyStatus, now: float) -> Ste
     if route.version is not None:
         versions = (route.version,)
     there = _check(route, versions, key, target, now) if versions else None
+    if less_private:
+        there = None
     renamed = route.move and last_part(key) != last_part(view.key)
     if route.move and any(len(former_roots(view, one)) + renamed > RENAMES_MAX for one in versions):
         raise RefusedError(

@@ -1,7 +1,8 @@
 """Hand the releases of this home's claims to all nodes: at once, or once another node has the catalog without them.
 
-Were blocks deleted while the newest head that others can read still names them, the loss of this home would leave a catalog
-that names files which are gone. The commands sign such releases along with the head; they are withheld until it is out.
+Were blocks deleted while the newest head that others can read still names them, the loss of this home would leave a
+catalog that names files which are gone. The commands sign such releases along with the head; they are withheld until
+it is out, with its pages.
 """
 
 from __future__ import annotations

@@ -11,6 +11,8 @@ def test_a_folder_is_copied_and_moved(site):
     for data in (b"one", b"two"):
         site.file("PUT", "drafts/letter", data)
     [copy] = site.call("POST", "/copy", {"source": "drafts/letter", "to": "first", "version": "1"}).json["files"]
+    [same] = site.call("POST", "/copy", {"source": "drafts/letter", "to": "first", "version": 1}).json["files"]
+    assert same["unchanged"]
     [moved] = site.call("POST", "/move", {"source": "drafts", "to": "sent/"}).json["files"]
     assert (copy["key"], moved["source"], moved["key"]) == ("first", "drafts/letter", "sent/drafts/letter")
     assert len(site.call("GET", "/versions/sent/drafts/letter").json["versions"]) == moved["versions"] == 2

@@ -33,7 +33,7 @@ class Move(Struct, frozen=True):
 class Copy(Move, frozen=True):
     """The same for a copy, which may be of one `version` of a file, by number or id."""
 
-    version: str | None = None
+    version: str | int | None = None
 
 
 class Copied(Struct, frozen=True):
