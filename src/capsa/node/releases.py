@@ -72,21 +72,26 @@ class PendingReleases:
 
         Whether nothing is withheld any more.
         """
-        while notes := await self._workers.run(Lane.DISK, self._claims.withheld):
-            if self._members.others() and (not told or await self._waits_for_pages()):
+        while True:
+            notes, only_here = await self._workers.run(Lane.DISK, self._read_withheld)
+            if not notes:
+                self._waiting_since = math.inf
+                return True
+            if self._members.others() and (not told or (only_here and self._waits_for_pages())):
                 return False
             for signed in notes:
                 await self.release(ReleaseNote.parse(signed, self._config.network))
-        self._waiting_since = math.inf
-        return True
 
-    async def _waits_for_pages(self) -> bool:
-        """Whether pages of the newest catalog are only here, and it is worth waiting for a node that takes them.
+    def _read_withheld(self) -> tuple[list[bytes], bool]:
+        """Return some withheld releases, and whether pages of the newest catalog are only here."""
+        notes = self._claims.withheld()
+        return notes, bool(notes) and self._claims.has_pages_only_here()
+
+    def _waits_for_pages(self) -> bool:
+        """Whether it is worth waiting for a node that takes the pages that are only here.
 
         It is not if a node refuses them because it is full: the releases may be what makes room there.
         """
-        if not await self._workers.run(Lane.DISK, self._claims.has_pages_only_here):
-            return False
         now = asyncio.get_running_loop().time()
         self._waiting_since = min(self._waiting_since, now)
         refusing = map(self._members.record, self._sending.refusing(pages=True))
