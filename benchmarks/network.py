@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
 import time
 from collections.abc import Iterator, Mapping
@@ -11,6 +12,8 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.processes import HERE, Cpu, FailedError, Finished, Home, Node, Place, node, run
+from capsa.api.connection import watch_node
+from capsa.api.node_status import ask_status
 
 HOLDERS = 3
 """On how many nodes beside its home a file is durable, and how many there are unless somebody asks for more."""
@@ -69,9 +72,15 @@ class Network:
 
         `pages` are those of the catalog that it may have kept at most, where it looked for files by their keys.
         """
-        blocks = self.fetcher.home.ask("status")["blocks"]
+        blocks = asyncio.run(_count_blocks(self.fetcher.home.root))
         if blocks > pages:
             raise FailedError(f"The node that fetches holds {blocks} blocks itself.")
+
+
+async def _count_blocks(home: Path) -> int:
+    """Ask the node itself: `capsa status` would fetch and keep the catalog's pages, to see whether they can be had."""
+    async with watch_node(home) as connection:
+        return (await ask_status(connection.link)).blocks
 
 
 def check_durable(line: Mapping[str, Any], copies: int = HOLDERS) -> None:
