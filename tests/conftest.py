@@ -13,6 +13,7 @@ from typing import Any, NoReturn
 import pytest
 from hypothesis import settings
 
+from capsa.api.builds import this_build
 from tests.progress import Progress
 from tests.variants import leave_out, some
 
@@ -96,6 +97,7 @@ def _no_outside_names(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
     """Keep other programs out of `make test`: a machine may lack them, and they bring races."""
+    this_build()  # asks git once, if there is one
     with pytest.MonkeyPatch.context() as patch:
         if not any(mark.name in _BEYOND_MAKE_TEST for mark in item.iter_markers()):
             patch.setattr(subprocess.Popen, "__init__", _refuse_process)
