@@ -14,7 +14,7 @@ FLAGS =
 COMPILE = .venv/bin/python -m compileall -q src/capsa
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: demo test gate steady test-all check big big-machines big-faces long \
+.PHONY: demo test gate steady test-all check big big-machines big-torture big-faces long \
 	torture mutants bench curves bench-store deb single-file program clean
 
 demo: .venv/.installed
@@ -42,10 +42,13 @@ check: .venv/.installed-dev
 		src/capsa/faces/http/page
 
 # In parts, none of which may take more than 45 minutes.
-big: test-all big-machines big-faces
+big: test-all big-machines big-torture big-faces
 
 big-machines: .venv/.installed-dev
-	@.venv/bin/pytest -m "big and not long" tests/big tests/torture $(FLAGS)
+	@.venv/bin/pytest -m "big and not long" tests/big $(FLAGS)
+
+big-torture: .venv/.installed-dev
+	@.venv/bin/pytest -m "big and not long" tests/torture $(FLAGS)
 
 big-faces: .venv/.installed-dev
 	@.venv/bin/pytest -m "big and not long" --ignore tests/big --ignore tests/torture $(FLAGS)
