@@ -141,6 +141,7 @@ def test_files_are_listed_shared_removed_and_restored(home: capsa.Client) -> Non
     assert home.wait(timeout=10) == home.wait(timeout="10s") == 0
 
 
+@pytest.mark.gate
 def test_folders_go_in_and_come_out(home: capsa.Client, tmp_path: Path) -> None:
     tree = tmp_path / "tree"
     (tree / "in").mkdir(parents=True)
@@ -175,6 +176,7 @@ def test_what_is_deleted_in_a_folder_leaves_the_view_if_that_is_wanted(home: cap
     assert (before.files, after.files) == (2, 1)
 
 
+@pytest.mark.gate
 def test_a_folder_whose_only_file_becomes_a_folder_keeps_its_time(home: capsa.Client, tmp_path: Path) -> None:
     (inner := tmp_path / "source" / "outer" / "inner").parent.mkdir(parents=True)
     inner.write_text("a file")
@@ -214,6 +216,7 @@ def test_threads_share_a_client(home: capsa.Client) -> None:
     assert len(list(home.ls("threads/"))) == 6
 
 
+@pytest.mark.gate
 def test_two_clients_of_one_home_work_at_once(home: capsa.Client, root: Path) -> None:
     with capsa.Client(root) as other:
         home.write("both/1", b"1")
@@ -231,6 +234,7 @@ def test_a_client_that_is_the_node_closes_though_another_one_stays_open(root: Pa
     other.close()
 
 
+@pytest.mark.gate
 def test_what_is_left_half_read_is_given_up_in_any_thread_and_after_the_client(root: Path) -> None:
     with capsa.Client(root) as home:
         home.write("half/1", b"1")
@@ -241,6 +245,7 @@ def test_what_is_left_half_read_is_given_up_in_any_thread_and_after_the_client(r
     del listed
 
 
+@pytest.mark.gate
 def test_an_error_within_with_closes_the_home_and_goes_on(root: Path) -> None:
     with pytest.raises(ZeroDivisionError), capsa.Client(root) as home:
         home.write("error", b"x")
@@ -386,6 +391,7 @@ def test_a_client_goes_on_with_the_node_that_takes_its_nodes_place(root: Path) -
     node.stop()
 
 
+@pytest.mark.gate
 def test_copies_are_verified_and_repaired(home: capsa.Client) -> None:
     home.write("verified/one", b"1")
     for found in (home.verify("verified"), home.verify(deep=True), home.repair("verified/one")):

@@ -14,6 +14,7 @@ from capsa.api.settings import HomeSettings
 from tests.node.network import live, until
 
 
+@pytest.mark.gate
 async def test_a_node_logs_its_start_who_is_there_and_its_end(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -57,6 +57,7 @@ def test_a_move_keeps_versions_caps_and_time_and_the_file_has_its_new_name(home)
     assert after[0].file.media_type == "text/html"
 
 
+@pytest.mark.gate
 def test_what_moved_is_not_in_the_bin(home):
     home.write("moving", b"here")
     home.move("moving", "moved")
@@ -66,6 +67,7 @@ def test_what_moved_is_not_in_the_bin(home):
         home.restore("moving")
 
 
+@pytest.mark.gate
 def test_a_copy_has_one_version_and_a_repeat_changes_nothing(home):
     for data in (b"old", b"new"):
         home.write("a", data, new_version=True)
@@ -157,6 +159,7 @@ def test_folders_are_merged_only_on_request_and_not_at_all_if_one_file_is_in_the
     assert stored(home) == {"b/2": b"other", "b/c/1": b"1", "b/c/2": b"2", "b/c/3": b"3"}
 
 
+@pytest.mark.gate
 def test_a_key_that_would_be_too_long_stops_the_move_before_it_begins(home):
     fill(home, a_1=b"1", **{"a_" + "z" * 250: b"2"})
     with pytest.raises(UsageError, match="longer"):
@@ -189,6 +192,7 @@ def test_links_empty_folders_times_and_permissions_come_along(home, tmp_path, ac
     assert look(tmp_path / "bush") == look(tree)
 
 
+@pytest.mark.gate
 def test_a_folder_keeps_its_permissions_when_its_only_file_is_renamed(home, tmp_path):
     (tmp_path / "only").mkdir(mode=0o710)
     (tmp_path / "only" / "a").write_bytes(b"a")

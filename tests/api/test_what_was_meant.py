@@ -50,6 +50,7 @@ def test_a_cap_is_not_repeated_by_a_removal(home):
     assert cap not in str(refused.value)
 
 
+@pytest.mark.gate
 def test_a_recursive_removal_heeds_its_condition(home):
     stored = home.write("if/a", b"a")
     home.write("if/b", b"b")

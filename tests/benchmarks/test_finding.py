@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from benchmarks.finding.filling import fill
 from benchmarks.finding.searching import STEPS, run_step
 
 
+@pytest.mark.gate
 def test_a_small_catalog_is_searched_in_each_way(tmp_path: Path) -> None:
     fill(tmp_path, 3_000)
     figures = {step: run_step(tmp_path, step) for step in STEPS}

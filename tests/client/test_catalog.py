@@ -73,6 +73,7 @@ async def test_heads_that_are_outdone_leave_the_state_at_the_next_start(tmp_path
     assert counts == [3, 2]  # the newest, and the complete one before it
 
 
+@pytest.mark.gate
 async def test_a_command_that_dies_gives_the_head_lock_back(tmp_path: Path) -> None:
     source = write(tmp_path / "note.bin", noise(10))
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as first:
@@ -116,6 +117,7 @@ async def test_a_home_publishes_and_claims_for_itself_only(tmp_path: Path) -> No
         assert not (await bob.link.ask(c.Heads(), c.HeadsReply)).heads
 
 
+@pytest.mark.gate
 async def test_a_batch_is_recorded_by_one_head(tmp_path: Path) -> None:
     paths = [write(tmp_path / str(n), noise(20, str(n))) for n in range(20)]
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:

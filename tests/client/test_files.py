@@ -43,6 +43,7 @@ async def test_a_file_of_any_size_comes_back_as_it_was(tmp_path: Path, size: int
         assert await ann.get(stored, tmp_path / "out") == noise(size)
 
 
+@pytest.mark.gate
 async def test_a_key_that_holds_other_bytes_is_refused_and_keeps_them(tmp_path: Path) -> None:
     first, second = write(tmp_path / "1", noise(9000)), write(tmp_path / "2", noise(9000, "other"))
     async with live(tmp_path, "ann") as network, network.client("ann") as ann:
@@ -61,6 +62,7 @@ async def test_a_key_that_would_be_a_files_folder_is_refused(tmp_path: Path) -> 
                 await ann.put(source, key, copies=0)
 
 
+@pytest.mark.gate
 async def test_one_bad_file_does_not_stop_the_rest(tmp_path: Path) -> None:
     small, large = write(tmp_path / "small", noise(10)), write(tmp_path / "large", noise(20_000))
 
@@ -81,6 +83,7 @@ async def test_one_bad_file_does_not_stop_the_rest(tmp_path: Path) -> None:
         assert await keys_of(ann) == ["a", "d"]
 
 
+@pytest.mark.gate
 async def test_many_bad_files_leave_room_for_a_good_one(tmp_path: Path) -> None:
     class Torn(io.BytesIO):
         def readinto(self, buffer: object) -> int:
@@ -93,6 +96,7 @@ async def test_many_bad_files_leave_room_for_a_good_one(tmp_path: Path) -> None:
         assert [key for key, one in stored.items() if one.error is None] == ["good"]
 
 
+@pytest.mark.gate
 async def test_a_stream_gets_a_type_and_is_put_whole(tmp_path: Path) -> None:
     png = b"\x89PNG\r\n\x1a\n" + noise(30_000)
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
@@ -216,6 +220,7 @@ async def test_two_commands_of_one_home_at_once_lose_nothing(tmp_path: Path) -> 
             assert await keys_of(ann) == sorted(path.name for path in paths)
 
 
+@pytest.mark.gate
 async def test_of_two_puts_of_one_key_at_once_one_wins_and_the_other_is_told(tmp_path: Path) -> None:
     paths = [write(tmp_path / f"{n}.bin", noise(6000, str(n))) for n in range(2)]
     async with live(tmp_path, "ann", copies=0) as network:
@@ -238,6 +243,7 @@ async def test_of_two_puts_of_one_key_at_once_one_wins_and_the_other_is_told(tmp
             assert await ann.get(won, tmp_path / "out") == winner
 
 
+@pytest.mark.gate
 async def test_the_same_bytes_put_twice_at_once_are_one_version(tmp_path: Path) -> None:
     path = write(tmp_path / "film.bin", noise(50_000))
     async with live(tmp_path, "ann", copies=0) as network:

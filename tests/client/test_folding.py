@@ -40,6 +40,7 @@ def published(client: Client, monkeypatch: pytest.MonkeyPatch) -> list[c.Publish
     return told
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("others", [0, 1])
 async def test_a_catalog_that_has_forked_is_kept_apart(
     others: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -61,6 +62,7 @@ async def test_a_catalog_that_has_forked_is_kept_apart(
         assert [view.key async for view in contents.scan()] == ["a", *["b"] * others, "c"]
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("error", [IntegrityError("rotten"), NotFoundError("gone"), UnreachableError("far")])
 async def test_what_cannot_be_had_now_is_left_for_later(
     error: CapsaError, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -81,6 +83,7 @@ async def test_what_cannot_be_had_now_is_left_for_later(
         assert [head.folds for head in told] == [()]
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(("entry", "apart"), [(version("b"), False), (later("b"), True), (version("e\u0301"), True)])
 async def test_what_the_first_release_cannot_read_stays_where_it_is(
     entry: StoredEntry, apart: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

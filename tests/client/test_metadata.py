@@ -121,6 +121,7 @@ async def put_tree(client: Client, root: Path) -> list[Stored]:
     return [one async for one in client.files.put(walk(str(root), "t"))]  # type: ignore[arg-type]
 
 
+@pytest.mark.gate
 async def test_a_sticky_folder_comes_back_no_more_open_than_it_was(tmp_path: Path, tree: Path) -> None:
     """Without that bit, which is not stored, everybody could remove everybody's files."""
     for name, mode in (("in", 0o1777), ("empty", 0o1770)):
@@ -151,6 +152,7 @@ async def test_folders_come_back_with_their_times_and_permissions(tmp_path: Path
         assert looks(tmp_path / "later" / "t") == before | {"in": (0o711, OLD_NS + 9)}
 
 
+@pytest.mark.gate
 async def test_a_folder_that_was_there_keeps_its_permissions_unless_it_may_be_replaced(
     tmp_path: Path, tree: Path
 ) -> None:

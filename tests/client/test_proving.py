@@ -12,6 +12,7 @@ from capsa.errors import FormatError
 from tests.node.network import SMALL, live, noise, write
 
 
+@pytest.mark.gate
 async def test_a_file_of_a_later_version_counts_by_its_root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     source = write(tmp_path / "film.bin", noise(3 * SMALL.chunk_size))
 

@@ -123,6 +123,7 @@ async def test_a_renewal_writes_only_the_pages_around_what_changed(tmp_path: Pat
         assert len(await keys(network, client, "@ann/films")) == 901
 
 
+@pytest.mark.gate
 async def test_a_listing_that_cannot_be_read_now_stays(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as client:
         ann = Library(client, tmp_path)

@@ -18,6 +18,7 @@ from tests.node.network import live, noise, write
 M = TypeVar("M", bound=Message)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("base_complete", [True, False])
 async def test_a_head_is_complete_only_if_the_one_it_builds_on_was(
     base_complete: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -41,6 +41,7 @@ async def put_all(client: Client, folder: Path, names: Sequence[str], wish: PutO
     assert all(one.error is None for one in [one async for one in client.files.put(jobs, wish or PutOptions())])
 
 
+@pytest.mark.gate
 async def test_a_key_that_holds_another_version_than_expected_keeps_all(tmp_path: Path) -> None:
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await put_all(ann, tmp_path, ["film"])
@@ -79,6 +80,7 @@ async def test_claims_end_at_home_and_with_holders_and_only_those(tmp_path: Path
             assert await eye.proven(holder, blocks) == len(blocks)
 
 
+@pytest.mark.gate
 async def test_a_file_that_looks_as_it_did_is_stored_again(tmp_path: Path) -> None:
     source = write(tmp_path / "film", noise(20_000))
 
@@ -156,6 +158,7 @@ async def test_two_commands_that_remove_the_same_at_once(tmp_path: Path) -> None
         assert [type(one.error) for one in second] == [NotFoundError, NotFoundError]
 
 
+@pytest.mark.gate
 async def test_a_preview_removes_nothing(tmp_path: Path) -> None:
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await put_all(ann, tmp_path, ["a/b", "a/c"])

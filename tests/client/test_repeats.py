@@ -76,6 +76,7 @@ async def preview(client: Client, jobs: Sequence[Job], wish: PutOptions | None =
     return [one async for one in client.files.preview(jobs, wish or PutOptions())]
 
 
+@pytest.mark.gate
 async def test_a_file_that_looks_as_it_did_is_not_opened(tmp_path: Path, folder: Folder) -> None:
     folder.write("a", noise(100))
     folder.write("large", noise(20_000))
@@ -87,6 +88,7 @@ async def test_a_file_that_looks_as_it_did_is_not_opened(tmp_path: Path, folder:
         assert not folder.opened
 
 
+@pytest.mark.gate
 async def test_a_rewrite_that_is_dated_back_is_found(tmp_path: Path, folder: Folder) -> None:
     folder.write("a", noise(100))
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann", clock=Later()) as ann:
@@ -138,6 +140,7 @@ async def test_rereading_looks_whether_the_home_still_has_its_copy(
         assert await put_with_bob(PutOptions(reread=True)) == (1, 2)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("change", ["size", "time", "inode", "file system", "version"])
 async def test_a_file_that_looks_otherwise_is_read(tmp_path: Path, folder: Folder, change: str) -> None:
     folder.write("a", noise(100))
@@ -160,6 +163,7 @@ async def test_a_file_that_looks_otherwise_is_read(tmp_path: Path, folder: Folde
         assert isinstance(stored.error, RefusedError)
 
 
+@pytest.mark.gate
 async def test_a_touched_file_is_read_once_and_remembered(tmp_path: Path, folder: Folder) -> None:
     folder.write("a", noise(100))
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann", clock=Later()) as ann:
@@ -172,6 +176,7 @@ async def test_a_touched_file_is_read_once_and_remembered(tmp_path: Path, folder
             assert folder.opened == opened
 
 
+@pytest.mark.gate
 async def test_a_file_that_was_written_just_now_is_not_trusted(tmp_path: Path, folder: Folder) -> None:
     far_off_ns = 2 * LONG_AGO_NS  # later than any moment at which it is opened
     folder.write("a", noise(100), mtime_ns=far_off_ns)
@@ -266,6 +271,7 @@ async def test_a_further_version_takes_the_keys_place_and_leaves_the_old_one(tmp
         assert await ann.get(second, tmp_path / "new") == noise(5_000, "second")
 
 
+@pytest.mark.gate
 async def test_a_preview_says_what_a_put_would_do_and_does_nothing(tmp_path: Path, folder: Folder) -> None:
     for name in ("same", "touched", "other"):
         folder.write(name, noise(100))

@@ -44,6 +44,7 @@ def test_at_the_cap_of_records_the_devices_seen_last_stay(monkeypatch: pytest.Mo
         assert node.flooding() == {GUEST.owner}
 
 
+@pytest.mark.gate
 def test_at_the_cap_of_heads_the_newest_of_each_device_stay(monkeypatch: pytest.MonkeyPatch) -> None:
     chains = [chain_of(GUEST, device.node, 20, complete=15) for device in DEVICES[:3]]
     flood = [head for chain in chains for head in chain]

@@ -92,6 +92,7 @@ def test_ordinary_values_live_beside_those_of_a_later_version(group: str) -> Non
     assert the_first_release_takes(learned.news())
 
 
+@pytest.mark.gate
 def test_what_is_nonsense_to_ten_nodes_passes_through_them_unchanged() -> None:
     chain: Sequence[Gossip[Roster]] = [node() for _ in range(12)]
     chain[0].absorb(Sync(statements=(*MEMBERSHIP, *UNREAD), others=(*GROWN, LARGE)))

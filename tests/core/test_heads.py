@@ -197,6 +197,7 @@ def test_a_home_that_never_completes_costs_bounded_memory() -> None:
 SOME = [head(1), head(2), head(3), head(3, created=1), head(4, complete=head(2).ref), head(1, device=DESKTOP)]
 
 
+@pytest.mark.gate
 @given(st.lists(st.sampled_from(SOME)), st.lists(st.sampled_from(SOME)))
 def test_keeping_in_between_loses_nothing(some: Sequence[Head], more: Sequence[Head]) -> None:
     assert keep([*keep(some), *keep(more)]) == keep([*more, *some])

@@ -147,6 +147,7 @@ def test_only_a_member_admits() -> None:
         judge(cast, brings(cast), admitter="stranger")
 
 
+@pytest.mark.gate
 def test_nobody_is_admitted_who_could_not_prove_it() -> None:
     cast = Cast("0")
     statements: list[Signed] = []

@@ -44,6 +44,7 @@ def reveal(keystore: Keystore, owner: OwnerId, passphrase: str | None) -> bytes:
     return keystore.reveal(owner, passphrase)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("vector", VECTORS["opens"], ids=lambda vector: vector["why"])
 def test_keystores_are_frozen(vector: dict[str, Any]) -> None:
     stored = json.dumps(vector["keystore"]).encode()

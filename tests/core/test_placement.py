@@ -63,6 +63,7 @@ def test_shares_follow_weights() -> None:
         assert found[each.node] == pytest.approx(6000 * weight / 7, rel=0.08)
 
 
+@pytest.mark.gate
 def test_a_giant_weighs_at_most_four_times_the_median() -> None:
     candidates = [*(candidate(name, capacity=1024) for name in "abcd"), candidate("giant", capacity=2**62)]
     assert shares(candidates)[node("giant")] == pytest.approx(6000 * 4 / 8, rel=0.08)
@@ -81,6 +82,7 @@ def test_the_median_ignores_nodes_without_capacity() -> None:
     assert shares([*idle, *some]) == shares(some)
 
 
+@pytest.mark.gate
 def test_a_new_node_moves_only_its_share() -> None:
     before = [candidate(name) for name in "abcd"]
     old, new = Orders(before), Orders([*before, candidate("e")])
@@ -147,6 +149,7 @@ candidates_strategy = st.lists(
 )
 
 
+@pytest.mark.gate
 @given(candidates_strategy, st.integers(0, 12))
 def test_picks_for_fewer_copies_are_a_prefix(candidates: list[Candidate], copies: int) -> None:
     def pick(count: int) -> list[NodeId]:
@@ -158,6 +161,7 @@ def test_picks_for_fewer_copies_are_a_prefix(candidates: list[Candidate], copies
     assert set(all_of_them) == {c.node for c in ordered if c.node != node("a") and not c.full}
 
 
+@pytest.mark.gate
 @given(candidates_strategy, st.randoms(use_true_random=False))
 def test_the_order_does_not_depend_on_how_candidates_are_listed(candidates: list[Candidate], random: Any) -> None:
     shuffled = list(candidates)

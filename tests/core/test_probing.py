@@ -177,6 +177,7 @@ def test_a_few_nodes_that_are_cut_off_together_find_each_other() -> None:
         assert crowd.states(node) == {NodeState.ALIVE: 59}
 
 
+@pytest.mark.gate
 def test_a_clock_that_stands_still_changes_nothing() -> None:
     crowd = crowd_of()
     table = crowd.tables[crowd.nodes[0]]

@@ -120,6 +120,7 @@ def test_many_who_flood_cannot_keep_out_who_leads() -> None:
     assert sum(found.changes.values()) == OTHERS_CHANGES_MAX + 1
 
 
+@pytest.mark.gate
 @given(st.randoms(use_true_random=False), st.data())
 def test_the_order_of_arrival_does_not_matter(chance: Random, data: st.DataObject) -> None:
     numbers = st.tuples(st.sampled_from(["ann", "ben", "eve"]), st.integers(1, 5), st.sampled_from("abcd"))

@@ -116,6 +116,7 @@ def test_one_invite_brings_in_no_more_joins_than_have_room(monkeypatch: pytest.M
     assert gossip.roster.is_member(cast.owner("friend"))
 
 
+@pytest.mark.gate
 def test_the_leader_can_revoke_who_filled_all_room_with_made_up_members(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(statement_set, "STATEMENTS_SIZE_MAX", 20_000)
     monkeypatch.setattr(statement_set, "STRANGERS_SIZE_MAX", 1_000)

@@ -64,6 +64,7 @@ def test_trees_are_frozen(vector: dict[str, Any]) -> None:
     assert parse_root(unseal(sealed.key, Label.SEAL_PAGE, sealed.block), SHAPE) == root
 
 
+@pytest.mark.gate
 @given(st.integers(1, 300), st.integers(101, 1024), st.data())
 def test_a_walk_names_exactly_the_chunks_of_its_range(chunks: int, last: int, data: st.DataObject) -> None:
     root, pages = _build(chunks, last)

@@ -330,6 +330,7 @@ async def test_more_payload_than_allowed_is_left_on_the_wire() -> None:
         serving.cancel()
 
 
+@pytest.mark.gate
 async def test_a_peer_that_never_reads_is_not_served_for_ever() -> None:
     asked, size = 0, 256 * 1024
 
@@ -358,6 +359,7 @@ async def test_a_peer_that_never_reads_is_not_served_for_ever() -> None:
         serving.cancel()
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(
     "message",
     [CODEC.encode(Type.REQUEST, 0, Ping(), 0), Codec((Ask,)).encode(Type.REQUEST, 0, Ask(), 0)],

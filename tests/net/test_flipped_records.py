@@ -19,6 +19,7 @@ MESSAGE = b"the sea"
 RECORD_SIZE = RECORD_OVERHEAD + 4 + len(MESSAGE)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("bit", few(range(8), 2))
 async def test_no_bit_of_a_record_may_change(bit: int) -> None:
     for place in range(RECORD_SIZE):

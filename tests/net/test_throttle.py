@@ -66,6 +66,7 @@ class Traffic:
             await asyncio.sleep(0.5)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("direction", ["upload", "download"])
 def test_all_sessions_together_keep_to_the_limit_and_share_it(direction: str) -> None:
     traffic = Traffic(direction)
@@ -81,6 +82,7 @@ def test_small_messages_wait_for_little_of_what_is_sent() -> None:
     assert max(traffic.answered) < 0.5
 
 
+@pytest.mark.gate
 def test_small_messages_wait_less_once_the_line_proved_slow() -> None:
     """Then less is written at once. What the connections themselves hold, 256 KiB each, still comes first."""
     traffic = Traffic("download")

@@ -74,6 +74,7 @@ async def test_a_handshake_has_its_time(tmp_path: Path) -> None:
     await listener.close()
 
 
+@pytest.mark.gate
 async def test_a_dial_that_ends_during_the_handshake_says_so(tmp_path: Path) -> None:
     async def hang_up(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.close()
@@ -84,6 +85,7 @@ async def test_a_dial_that_ends_during_the_handshake_says_so(tmp_path: Path) -> 
             await connect_to(url, Recorder(), client_context(make_certificate(tmp_path)))
 
 
+@pytest.mark.gate
 def test_authorities_are_read_again_only_when_they_changed(tmp_path: Path) -> None:
     files = make_certificate(tmp_path)
     first = client_context(files)
@@ -110,6 +112,7 @@ def shake_hands(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
     here.do_handshake()
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("folder", ["missing", "empty"])
 def test_authorities_are_found_where_another_system_keeps_them(tmp_path, monkeypatch, folder):
     """As for the single file, whose OpenSSL was built on Debian."""
@@ -129,6 +132,7 @@ def test_authorities_are_found_where_another_system_keeps_them(tmp_path, monkeyp
         shake_hands(server_context(files, ""), client_context(TlsFiles()))
 
 
+@pytest.mark.gate
 def test_a_home_made_authority_is_taken_by_every_python(tmp_path, monkeypatch):
     """It has no key usage, which Python demands from 3.13 on."""
     usual = ssl.create_default_context

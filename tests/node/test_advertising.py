@@ -28,6 +28,7 @@ async def test_others_dial_what_a_node_advertises(tmp_path: Path) -> None:
             assert lines["ann"].addresses == (told,)
 
 
+@pytest.mark.gate
 async def test_who_advertises_nothing_keeps_its_sessions_itself(tmp_path: Path) -> None:
     async with live(tmp_path, "ann") as network:
         await network.up("ben", advertise=())
@@ -63,6 +64,7 @@ async def test_a_port_that_somebody_took_meanwhile_is_not_insisted_on(tmp_path: 
         assert network.address("ann") != before
 
 
+@pytest.mark.gate
 async def test_a_computer_that_changes_networks_tells_its_new_address(tmp_path: Path) -> None:
     hosts = ["127.0.0.1", "::1"]
     async with live(tmp_path, "ann") as network:

@@ -136,6 +136,7 @@ async def test_what_is_lost_for_good_does_not_keep_the_rest_from_coming_back(tmp
             assert await ann.get(stored, tmp_path / "out") == noise(60_000)
 
 
+@pytest.mark.gate
 async def test_a_home_that_lost_its_index_rebuilds_it(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(60_000))
     async with live(tmp_path, "ann", copies=0) as network:

@@ -21,6 +21,7 @@ async def keys_of(client: Client) -> list[str]:
     return [view.key async for view in (await client.files.catalog.contents()).scan()]
 
 
+@pytest.mark.gate
 async def test_a_head_whose_lock_has_passed_on_is_made_anew(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The line breaks as the first command publishes, and another one is done before it is back."""
     one, other = write(tmp_path / "one", noise(10)), write(tmp_path / "other", noise(20))

@@ -82,6 +82,7 @@ def all_held(session: Session, message: Message, payload: memoryview) -> Answer:
     return Held((bytes(32),) * len(message.ids)), ()
 
 
+@pytest.mark.gate
 async def test_holders_are_asked_at_once(tmp_path: Path) -> None:
     """One that is silent holds up nobody else's answer."""
     Together.all_asked = asyncio.Barrier(2)

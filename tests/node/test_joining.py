@@ -59,6 +59,7 @@ async def test_a_member_who_did_not_invite_admits_too(tmp_path: Path) -> None:
         await network.acquainted("bob", "cid")
 
 
+@pytest.mark.gate
 async def test_a_newcomer_with_nobody_online_comes_in_once_somebody_is(tmp_path: Path) -> None:
     async with live(tmp_path, "ann") as network:
         address = network.address("ann")
@@ -71,6 +72,7 @@ async def test_a_newcomer_with_nobody_online_comes_in_once_somebody_is(tmp_path:
         await become_member(network, "cid")
 
 
+@pytest.mark.gate
 async def test_a_silent_address_does_not_keep_a_newcomer_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """An invite may name an address behind a router first, which never answers."""
     monkeypatch.setattr(pool, "DIAL_TIMEOUT_SECONDS", 3600.0)
@@ -94,6 +96,7 @@ async def test_a_newcomer_is_told_why_no_address_works(tmp_path: Path, caplog: p
         await until(told)
 
 
+@pytest.mark.gate
 async def test_another_program_that_hangs_up_refuses_no_invite(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -129,6 +132,7 @@ async def test_an_invite_lets_one_owner_in_and_refuses_the_second(tmp_path: Path
             await network.down("thief")
 
 
+@pytest.mark.gate
 async def test_an_expired_invite_is_refused(tmp_path: Path) -> None:
     async with live(tmp_path, "ann") as network:
         network.newcomer("late", expires=1_000_000_000)

@@ -172,6 +172,7 @@ async def test_who_gave_wrong_bytes_is_dropped_and_asked_last(tmp_path: Path) ->
                 assert not [message for message in eve.asked[asked:] if isinstance(message, Get)]
 
 
+@pytest.mark.gate
 async def test_who_says_that_its_copy_has_rotted_has_none(tmp_path: Path) -> None:
     async with live(tmp_path, "ann") as network, lying(network, "eve", KeepsNothing(network, rotten)):
         await network.acquainted("ann", "eve")

@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+import pytest
+
 from tests.node.network import live
 
 
@@ -25,6 +27,7 @@ class Told:
         await asyncio.get_running_loop().create_future()
 
 
+@pytest.mark.gate
 async def test_a_member_that_is_found_is_connected_without_a_known_address(tmp_path: Path) -> None:
     async with live(tmp_path) as network:
         told = Told()

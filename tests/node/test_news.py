@@ -6,6 +6,8 @@ import asyncio
 from types import SimpleNamespace
 from typing import Any
 
+import pytest
+
 from capsa.core.gossip import Learned
 from capsa.core.ids import NodeId
 from capsa.core.membership import Step
@@ -83,6 +85,7 @@ class Scene:
         self.gossiper.pass_on(Learned(statements=(signed,)), None)
 
 
+@pytest.mark.gate
 def test_who_never_answers_keeps_no_news_from_others_and_lets_none_pile_up() -> None:
     async def main() -> None:
         quick, deaf = Peer(1, deaf=False), Peer(2, deaf=True)

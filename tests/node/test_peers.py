@@ -77,6 +77,7 @@ async def test_addresses_go_on_the_contact_card(tmp_path: Path) -> None:
         assert {line.addresses for line in told.contacts} == {(network.address("ann"),), (network.address("bob"),)}
 
 
+@pytest.mark.gate
 async def test_a_node_that_is_ready_has_said_where_it_listens(tmp_path: Path) -> None:
     """An invite made at that moment leads somewhere."""
     async with live(tmp_path, "ann") as network:

@@ -10,6 +10,7 @@ from capsa.node.progress import CopyProgress
 from capsa.testing.world.world import World, simulate
 
 
+@pytest.mark.gate
 def test_the_rest_takes_as_long_as_what_was_sent() -> None:
     async def main(world: World) -> None:
         progress = CopyProgress()

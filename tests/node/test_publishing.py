@@ -28,6 +28,7 @@ async def test_revocation_reaches_all_and_ends_sessions(tmp_path: Path) -> None:
             await until(is_out)
 
 
+@pytest.mark.gate
 async def test_forged_statement_is_refused(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben") as network:
         owner, home = network.owner("ben").owner, network.home("ann")

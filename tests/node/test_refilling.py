@@ -113,6 +113,7 @@ class Scene:
         await asyncio.wait([running])
 
 
+@pytest.mark.gate
 def test_a_lost_part_is_asked_for_at_once_and_then_no_more() -> None:
     async def main() -> None:
         scene = Scene()
@@ -127,6 +128,7 @@ def test_a_lost_part_is_asked_for_at_once_and_then_no_more() -> None:
     run(main())
 
 
+@pytest.mark.gate
 def test_a_part_that_nobody_has_is_asked_for_again_when_others_may_be_back() -> None:
     async def main() -> None:
         scene = Scene()
@@ -339,6 +341,7 @@ def test_a_home_that_is_alone_waits_for_nobody() -> None:
     run(main())
 
 
+@pytest.mark.gate
 def test_what_a_recovery_forgot_of_what_belongs_here_is_damaged_though_nobody_else_is_there() -> None:
     async def main() -> None:
         scene = Scene()

@@ -30,6 +30,7 @@ async def test_a_file_comes_back_on_both_sides_of_the_web(address: str, tmp_path
                 assert await there.get(stored, tmp_path / f"{name} at {other}") == data + name.encode()
 
 
+@pytest.mark.gate
 async def test_each_road_keeps_its_port(tmp_path: Path) -> None:
     listen = (WEB, "tcp://127.0.0.1:0")
     async with live(tmp_path, "ann") as network:
@@ -69,6 +70,7 @@ async def test_a_newcomer_comes_to_use_the_cheapest_road(tmp_path: Path, monkeyp
             await until(is_so)
 
 
+@pytest.mark.gate
 async def test_a_newcomer_is_told_how_to_use_the_only_road(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     async with live(tmp_path, "ann") as network:
         network.newcomer("cid")

@@ -62,6 +62,7 @@ async def for_seconds(one: Scrubber, seconds: float) -> None:
         await task
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("jump", [0.0, -365 * DAY, 365 * DAY], ids=["right", "behind", "ahead"])
 def test_a_pass_goes_on_after_a_restart(jump: float) -> None:
     async def main() -> None:
@@ -94,6 +95,7 @@ def test_every_period_has_its_pass() -> None:
     run(main())
 
 
+@pytest.mark.gate
 def test_a_store_that_cannot_be_read_is_tried_again() -> None:
     async def main() -> None:
         stage = Stage()
@@ -113,6 +115,7 @@ def test_a_store_that_cannot_be_read_is_tried_again() -> None:
     run(main())
 
 
+@pytest.mark.gate
 def test_what_cannot_be_read_of_its_progress_begins_anew() -> None:
     async def main() -> None:
         stage = Stage()

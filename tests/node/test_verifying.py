@@ -202,6 +202,7 @@ async def test_an_older_holder_proves_samples(tmp_path: Path, monkeypatch: pytes
         assert [line.name for line in verifier.sampled.values()] == ["bob"]
 
 
+@pytest.mark.gate
 async def test_an_older_node_of_this_home_is_to_be_restarted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Verifier, "handlers", {})
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
@@ -211,6 +212,7 @@ async def test_an_older_node_of_this_home_is_to_be_restarted(tmp_path: Path, mon
         assert "Restart it" in caught.value.hint
 
 
+@pytest.mark.gate
 async def test_strangers_blocks_are_not_read(tmp_path: Path) -> None:
     """Only blocks that a claim keeps are, and few at a time."""
     async with live(tmp_path, "ann", copies=0) as network, lying(network, "eye", capacity=0) as eye:

@@ -92,6 +92,7 @@ def test_what_a_release_offloaded_or_published_is_read_at_its_holder(release: st
     assert tree(tmp_path / "out") == published
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("release", RELEASES)
 def test_the_kits_that_a_release_printed_are_read(release: str, tmp_path: Path) -> None:
     lay_out(release, tmp_path)

@@ -133,6 +133,7 @@ async def test_power_failure_at_every_step(share: int) -> None:
             await check_rebuilt(after, life, before)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("seed", few(range(12)))
 async def test_an_index_that_falls_back_never_misses_what_was_removed(seed: int) -> None:
     """Its newest transactions may be lost, but none that says that what was in the file was forgotten."""
@@ -152,6 +153,7 @@ async def test_an_index_that_falls_back_never_misses_what_was_removed(seed: int)
     assert seen.parts == before.parts
 
 
+@pytest.mark.gate
 async def test_a_small_disk_is_filled_to_the_brim_and_emptied_again() -> None:
     """The segment that is written to is never full there; what is dead in it is given back all the same."""
     disk = sim_disk()
@@ -179,6 +181,7 @@ async def test_a_small_disk_is_filled_to_the_brim_and_emptied_again() -> None:
         assert [await store.get(block) for block, _ in blocks] == [data for _, data in blocks]
 
 
+@pytest.mark.gate
 async def test_without_room_for_what_counts_nothing_changes() -> None:
     disk, life, before = await lived()
     disk.capacity -= disk.space()[0]

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+import pytest
+
 from capsa.core.ids import BlockId
 from capsa.core.segments import NO_CLAIM, RecordHeader, RecordKind
 from capsa.stores.index import Index, SegmentState, Value
@@ -78,6 +80,7 @@ def test_what_another_claim_keeps_is_not_looked_at_until_that_is_released() -> N
     assert store.index.collectable(NOW + 8 * 86_400, retained=True, limit=9) == sorted(ids_of(BLOCKS))
 
 
+@pytest.mark.gate
 def test_what_many_claims_released_is_let_go_bit_by_bit() -> None:
     """A few with each commit, so that none takes long."""
     store = Store()

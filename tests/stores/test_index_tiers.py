@@ -70,6 +70,7 @@ def made_disk() -> SimDisk:
     return disk
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("size", few([100, 1, 10, 1000]))
 def test_each_tier_stays_about_as_small_as_it_should(size: int) -> None:
     disk = made_disk()

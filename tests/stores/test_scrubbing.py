@@ -168,6 +168,7 @@ async def test_a_damaged_part_or_release_is_reported_and_goes_on_counting(caplog
         assert await store.collectable(LATER) == ids_of([released])
 
 
+@pytest.mark.gate
 async def test_compaction_between_the_steps_hides_nothing() -> None:
     disk = sim_disk()
     blocks = make_blocks(*[500] * 40)
@@ -216,6 +217,7 @@ async def test_damage_where_nothing_counts_any_more_is_nobodys(
             assert await store.get(block[0]) == block[1]
 
 
+@pytest.mark.gate
 async def test_few_files_are_open_at_once(tmp_path: Path) -> None:
     workers = ThreadWorkers()
     async with running(SegmentRig(SystemDisk(tmp_path), workers).make()) as store:

@@ -196,6 +196,7 @@ async def life_goes_on(root: Path) -> list[Block]:
     return [*BLOCKS[::8], *fresh]
 
 
+@pytest.mark.gate
 async def test_an_index_from_last_week(tmp_path: Path) -> None:
     await filled(tmp_path)
     shutil.copytree(tmp_path / "store", tmp_path / "backup", ignore=shutil.ignore_patterns("segments", "reserve"))

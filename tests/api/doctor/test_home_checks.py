@@ -15,6 +15,7 @@ from capsa.core.diagnosis.findings import Level
 from capsa.net.tls import TlsFiles
 
 
+@pytest.mark.gate
 def test_databases_on_a_disk_that_can_only_be_read_are_not_called_damaged(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

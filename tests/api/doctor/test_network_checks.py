@@ -46,6 +46,7 @@ async def test_what_is_advertised_is_dialled(tmp_path: Path) -> None:
         assert (await findings_of(network, "dan"))["addresses"].level is Level.WARNING
 
 
+@pytest.mark.gate
 async def test_a_newcomer_is_not_told_that_another_program_answers_at_its_address(tmp_path: Path) -> None:
     async with live(tmp_path, "ann") as network:
         network.newcomer("cid")

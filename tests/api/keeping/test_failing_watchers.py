@@ -105,6 +105,7 @@ def longest_gap(start, rounds, end):
     return max(later - earlier for earlier, later in pairwise([start, *rounds, end]))
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(("behave", "reason"), [*FAILURES, (works, "")])
 def test_a_node_looks_within_the_hour_and_status_says_why(tmp_path, processes, behave, reason):
     async def life():

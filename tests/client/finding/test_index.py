@@ -97,6 +97,7 @@ async def test_a_removal_may_come_before_what_it_removes(tmp_path: Path, workers
     assert await lines(tmp_path, catalogs, workers) == await scanned(catalogs) != []
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("step", [23, pytest.param(1, marks=pytest.mark.full)])
 async def test_damage_anywhere_is_repaired_in_silence(step: int, tmp_path: Path, workers: ThreadWorkers) -> None:
     catalogs = Catalogs()
@@ -119,6 +120,7 @@ async def test_damage_anywhere_is_repaired_in_silence(step: int, tmp_path: Path,
         assert {path: path.read_bytes() for path in (tmp_path / FOLDER).iterdir()} == files
 
 
+@pytest.mark.gate
 async def test_a_disk_that_takes_nothing_and_others_who_write_only_slow_it_down(
     tmp_path: Path, workers: ThreadWorkers
 ) -> None:

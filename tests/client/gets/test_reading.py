@@ -106,6 +106,7 @@ async def test_a_tampered_part_file_is_cut_where_it_stops_being_right(
         assert counted.reports[0] == kept and sum(counted.reports) == SIZE
 
 
+@pytest.mark.gate
 async def test_a_part_file_longer_than_the_file_is_cut_to_it(tmp_path: Path) -> None:
     source, target = write(tmp_path / "film.bin", noise(SIZE)), tmp_path / "out"
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
@@ -154,6 +155,7 @@ async def test_a_range_is_those_bytes(tmp_path: Path) -> None:
             assert out.getvalue() == noise(SIZE)[start : start + length], (start, length)
 
 
+@pytest.mark.gate
 async def test_a_cap_with_a_wrong_key_opens_nothing(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(SIZE))
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
@@ -163,6 +165,7 @@ async def test_a_cap_with_a_wrong_key_opens_nothing(tmp_path: Path) -> None:
             await ann.reader.open(Cap(stored.cap.root, bytes(32)))
 
 
+@pytest.mark.gate
 async def test_an_existing_target_is_left_alone_unless_told(tmp_path: Path) -> None:
     source, target = write(tmp_path / "film.bin", noise(SIZE)), write(tmp_path / "out", b"mine")
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:

@@ -432,6 +432,7 @@ async def test_a_node_that_stays_away_ends_all(tmp_path: Path) -> None:
 # --- taken up again
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("moment", few([(90, 0), (0, 7), (1, 0), (30, 0), (300, 0), (0, 1), (0, 40)], 2))
 async def test_an_interrupted_restoring_is_taken_up(tmp_path: Path, moment: tuple[int, int]) -> None:
     """Cancelled when so many blocks were asked for, or so many files done."""
@@ -508,6 +509,7 @@ async def test_root_pages_that_the_home_has_come_together(tmp_path: Path) -> Non
     assert vault.fetched == len(vault.blocks) - len(vault.near)
 
 
+@pytest.mark.gate
 async def test_many_are_on_their_way_at_once_but_no_more_than_fit(tmp_path: Path) -> None:
     class Counting(Vault):
         now = most = 0

@@ -116,6 +116,7 @@ plain = st.builds(version, st.sampled_from(["a", "a/b", "b", "c"]), st.integers(
 unknown = st.builds(later, names, st.integers(1, 9), st.integers(0, 3), st.binary(max_size=300))
 
 
+@pytest.mark.gate
 @settings(max_examples=some(60))
 @given(
     st.lists(plain | plain.map(longer) | unknown, unique_by=order_of, min_size=1, max_size=25),

@@ -39,6 +39,7 @@ def test_names_are_those_of_all_keys_cut_at_the_next_slash(
     assert names(shelf, Siblings(roots, prefix)) == sorted(expected)
 
 
+@pytest.mark.gate
 def test_a_large_folder_is_leapt_over() -> None:
     shelf = Shelf()
     root = shelf.insert(None, [version(key) for key in ("a", *(f"b/{n:05}" for n in range(5000)), "c")]).root

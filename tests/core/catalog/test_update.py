@@ -38,6 +38,7 @@ def reachable(shelf: Shelf, root: PageRef | None) -> dict[bytes, bytes]:
     return found
 
 
+@pytest.mark.gate
 @settings(max_examples=some(60))
 @given(batches, st.sampled_from([1024, 1500, 4096]))
 def test_batches_equal_a_sorted_dict(batches: list[list[Entry]], page_size_max: int) -> None:
@@ -78,6 +79,7 @@ def test_one_more_file_reads_and_writes_one_page_a_level() -> None:
         assert sum(len(page.block) for page in update.pages) < (height + 1) * 2300
 
 
+@pytest.mark.gate
 def test_a_batch_touches_each_page_once() -> None:
     shelf = Shelf()
     tree = a_million_like_tree(shelf)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -28,6 +29,7 @@ def union(shelf: Shelf, *roots: PageRef | None, keys: KeyRange | None = None) ->
     return list(iter(lambda: shelf.drive(cursor.next_key()), None))
 
 
+@pytest.mark.gate
 @settings(max_examples=some(60))
 @given(catalogs, catalogs, catalogs)
 def test_union_is_commutative_associative_and_idempotent(a: list[Entry], b: list[Entry], c: list[Entry]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -36,6 +37,7 @@ def differing(
 FILES = st.dictionaries(st.integers(0, 99).map("key {:02}".format), st.integers(1, 2), max_size=60)
 
 
+@pytest.mark.gate
 @given(FILES, FILES, st.booleans())
 def test_exactly_what_differs_is_found(before: dict[str, int], after: dict[str, int], united: bool) -> None:
     shelf = Shelf()

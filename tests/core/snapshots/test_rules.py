@@ -134,6 +134,7 @@ def test_the_newest_stay_and_rules_that_are_applied_again_forget_no_more(
     assert kept(rules, left) == left
 
 
+@pytest.mark.gate
 @given(SNAPSHOTS, SNAPSHOTS, RULES)
 def test_a_clock_that_was_ahead_costs_no_true_snapshot(
     snapshots: list[Snapshot], others: list[Snapshot], rules: KeepRules

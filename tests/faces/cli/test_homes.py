@@ -211,6 +211,7 @@ def test_an_invite_of_nobody_who_listens_comes_with_a_hint(alone: Capsa) -> None
     assert "capsa up" in alone.stderr
 
 
+@pytest.mark.gate
 def test_joining_with_nobody_to_ask_is_left_to_up(
     alone: Capsa, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -281,6 +282,7 @@ def test_files_that_options_name_may_lie_below_a_tilde(
     assert (tmp_path / "kit.html").exists()
 
 
+@pytest.mark.gate
 def test_a_prefix_under_which_nothing_lies_is_told(alone: Capsa) -> None:
     """And the exit code stays: to scripts a list may be empty."""
     assert alone("ls", "phtos") == (0, [])

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.faces.cli.inprocess import run, run_well
 
 SMALL = 'segment_size = "64KiB"\npreallocation = 0\n'
 
 
+@pytest.mark.gate
 def test_a_command_without_a_running_node_writes_segments_of_the_size_that_was_set(tmp_path: Path) -> None:
     home, source = tmp_path / "ann", tmp_path / "source"
     run_well(home, "init", "--no-passphrase", "--copies", "0")

@@ -59,6 +59,7 @@ async def up(root: Path) -> AsyncIterator[Ready]:
         await asyncio.wait([running])
 
 
+@pytest.mark.gate
 async def test_a_command_without_a_node_becomes_one_and_leaves_nothing_behind(tmp_path: Path) -> None:
     home = await lay_out(tmp_path)
     source = write(tmp_path / "note.bin", noise(100))
@@ -118,6 +119,7 @@ async def test_a_command_goes_on_when_the_one_it_had_joined_is_done(tmp_path: Pa
             assert (await put(context, source)).error is None
 
 
+@pytest.mark.gate
 async def test_a_command_takes_over_when_the_one_it_had_joined_is_killed(tmp_path: Path) -> None:
     home = await lay_out(tmp_path)
     source = write(tmp_path / "note.bin", noise(100))

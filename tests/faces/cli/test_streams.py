@@ -87,6 +87,7 @@ def test_a_stdin_that_is_closed_is_told(home: Path, words: tuple[str, ...]) -> N
     assert (done.returncode, b"Stdin is closed" in done.stderr) == (2, True), done.stderr
 
 
+@pytest.mark.gate
 def test_the_same_commands_read_a_stdin_that_is_there(home: Path) -> None:
     assert run(home, "put", "-", "--as", "k", stdin=b"hello").code == 0
 

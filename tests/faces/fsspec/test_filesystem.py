@@ -49,6 +49,7 @@ def test_a_file_is_written_read_and_sought_in_by_its_address(fs: Any, root: Path
     assert fs.tail("films/a.mkv", 3) == data[-3:]
 
 
+@pytest.mark.gate
 def test_text_and_compressed_files_are_whole(fs: Any, root: Path) -> None:
     with fs.open("notes/a.txt", "w", encoding="utf-8") as file:
         file.write("Salvē!")
@@ -103,6 +104,7 @@ def test_a_file_that_is_never_closed_is_not_stored_and_that_is_told(fs: Any, mod
     assert not fs.exists("forgotten")
 
 
+@pytest.mark.gate
 def test_a_transaction_stores_all_or_nothing(fs: Any) -> None:
     with fs.transaction:
         fs.pipe("together/a", b"a")
@@ -132,6 +134,7 @@ def test_overwriting_adds_a_version_and_creating_is_refused(fs: Any, root: Path,
         fs.open("versions/a", "r+b")
 
 
+@pytest.mark.gate
 def test_a_file_is_fetched_over_another_and_into_an_open_one(fs: Any, tmp_path: Path) -> None:
     fs.pipe("fetched/a", b"new")
     (tmp_path / "a").write_bytes(b"older")
@@ -179,6 +182,7 @@ def test_threads_use_one_file_system(fs: Any) -> None:
     assert len(fs.ls("threads")) == 4
 
 
+@pytest.mark.gate
 def test_secrets_are_not_shown(fs: Any, root: Path) -> None:
     fs.pipe("secret", b"x")
     with capsa.Client(root) as home:
@@ -258,6 +262,7 @@ def test_appending_keeps_the_bytes_and_the_protection_and_loses_no_other_append(
         assert home.details("log/a").copies == 2
 
 
+@pytest.mark.gate
 @pytest.mark.filterwarnings("ignore:unclosed file:ResourceWarning")  # fsspec's block cache leaves its own open
 @pytest.mark.parametrize("cache", ["blockcache", "simplecache", "filecache"])
 def test_a_file_is_read_through_a_cache(fs, root, tmp_path, cache):
@@ -271,6 +276,7 @@ def test_a_file_is_read_through_a_cache(fs, root, tmp_path, cache):
     assert any(data[1_100_000:1_100_010] in one.read_bytes() for one in tmp_path.iterdir())
 
 
+@pytest.mark.gate
 def test_an_open_file_is_pickled_with_its_place_and_its_version(fs):
     fs.pipe_file("pickled", b"one\ntwo\nthree")
     with fs.open("pickled") as file:
@@ -283,6 +289,7 @@ def test_an_open_file_is_pickled_with_its_place_and_its_version(fs):
         assert file.read() == b"wo\nthree"
 
 
+@pytest.mark.gate
 def test_a_folder_was_modified_when_its_newest_file_was(fs):
     old, new = datetime(2001, 1, 1, tzinfo=UTC), datetime(2002, 1, 1, tzinfo=UTC)
     fs.pipe_file("times/a", b"", modified=old)

@@ -79,6 +79,7 @@ def test_a_name_that_exists_is_read_and_listed_as_itself(fs, root, d):
     assert fs.glob(d / "scan[0-9].csv") == [d / "scan1.csv"]
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(
     ("name", "options", "gone"),
     [

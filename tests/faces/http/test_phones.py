@@ -13,6 +13,7 @@ from capsa.faces.http import phones
 from capsa.faces.http.phones import Door, Phones
 
 
+@pytest.mark.gate
 async def test_a_door_that_closes_can_be_opened_again(monkeypatch: pytest.MonkeyPatch) -> None:
     told: list[str] = []
 

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections import Counter
 
+import pytest
 from msgspec.structs import replace
 
 from capsa.testing.swarm.plans import Befalls, Does, Plan, draw
 from capsa.testing.swarm.shrinking import shrink
 
 
+@pytest.mark.gate
 def test_a_seed_is_one_plan_and_many_seeds_have_everything() -> None:
     plans = [draw(seed) for seed in range(400)]
     assert plans == [draw(seed) for seed in range(400)]

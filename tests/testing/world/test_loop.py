@@ -15,6 +15,7 @@ def now() -> float:
     return asyncio.get_running_loop().time()
 
 
+@pytest.mark.gate
 def test_days_pass_at_once_and_in_order() -> None:
     async def main() -> list[tuple[str, float]]:
         woken: list[tuple[str, float]] = []
@@ -31,6 +32,7 @@ def test_days_pass_at_once_and_in_order() -> None:
     assert run(main()) == [("hour", 3600.0), ("day", 86400.0), ("week", 604800.0)]
 
 
+@pytest.mark.gate
 def test_a_timeout_comes_at_its_time() -> None:
     async def main() -> float:
         with pytest.raises(TimeoutError):
@@ -41,6 +43,7 @@ def test_a_timeout_comes_at_its_time() -> None:
     assert run(main()) == 3600.0
 
 
+@pytest.mark.gate
 def test_short_timers_still_come_after_a_century() -> None:
     async def main() -> float:
         await asyncio.sleep(100 * 365 * 86400)
@@ -132,6 +135,7 @@ async def _thread() -> None:
     await asyncio.to_thread(print)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(
     ("main", "error", "says"),
     [
@@ -155,6 +159,7 @@ def test_what_no_correct_program_does_ends_the_world(
         run(whole())
 
 
+@pytest.mark.gate
 def test_the_garbage_collector_is_as_it_was() -> None:
     async def main() -> bool:
         return gc.isenabled()

@@ -86,6 +86,7 @@ def now() -> float:
     return asyncio.get_running_loop().time()
 
 
+@pytest.mark.gate
 @simulated
 async def test_a_dial_takes_a_round_trip_and_both_sides_know_each_other(pair: Pair) -> None:
     connection = await pair.connect()
@@ -115,6 +116,7 @@ async def test_bytes_arrive_in_order_and_the_end_comes_last(pair: Pair) -> None:
     assert (pair.ann.error, pair.ben.error) == (None, None)
 
 
+@pytest.mark.gate
 @simulated
 async def test_small_buffers_get_everything(pair: Pair) -> None:
     pair.ben = Reader(room=1)
@@ -125,6 +127,7 @@ async def test_small_buffers_get_everything(pair: Pair) -> None:
     assert pair.ben.got == b"a byte at a time"
 
 
+@pytest.mark.gate
 @simulated
 async def test_a_reader_that_pauses_clogs_the_writer(pair: Pair) -> None:
     connection = await pair.connect()
@@ -142,6 +145,7 @@ async def test_a_reader_that_pauses_clogs_the_writer(pair: Pair) -> None:
     assert len(pair.ben.got) == WINDOW_BYTES + 1
 
 
+@pytest.mark.gate
 @simulated
 async def test_what_a_clogged_connection_keeps_is_sent_before_the_end(pair: Pair) -> None:
     connection = await pair.connect()
@@ -153,6 +157,7 @@ async def test_what_a_clogged_connection_keeps_is_sent_before_the_end(pair: Pair
     assert not pair.ann.may_write.is_set()
 
 
+@pytest.mark.gate
 @simulated
 async def test_writing_while_clogged_is_a_defect(pair: Pair) -> None:
     connection = await pair.connect()
@@ -161,6 +166,7 @@ async def test_writing_while_clogged_is_a_defect(pair: Pair) -> None:
         connection.write(memoryview(b"more"))
 
 
+@pytest.mark.gate
 @simulated
 async def test_an_abort_breaks_the_other_end(pair: Pair) -> None:
     connection = await pair.connect()
@@ -172,6 +178,7 @@ async def test_an_abort_breaks_the_other_end(pair: Pair) -> None:
     assert isinstance(pair.ben.error, ConnectionResetError)
 
 
+@pytest.mark.gate
 @simulated
 async def test_bandwidth_is_shared_by_all_connections_of_a_wire(pair: Pair) -> None:
     pair.network.set_link("ann", "ben", Link(latency_s=0.1, jitter=0, bandwidth_bytes_per_s=1_000_000))
@@ -189,6 +196,7 @@ async def test_bandwidth_is_shared_by_all_connections_of_a_wire(pair: Pair) -> N
     assert now() == pytest.approx(0.2 + 0.1 + 0.2 + 0.1 + 0.1)
 
 
+@pytest.mark.gate
 @simulated
 async def test_a_partition_holds_bytes_and_healing_lets_them_go(pair: Pair) -> None:
     connection = await pair.connect()
@@ -205,6 +213,7 @@ async def test_a_partition_holds_bytes_and_healing_lets_them_go(pair: Pair) -> N
     assert pair.ben.got == b"held, then free"
 
 
+@pytest.mark.gate
 @simulated
 async def test_a_partition_breaks_connections_that_wait_and_spares_idle_ones(pair: Pair) -> None:
     connection = await pair.connect()
@@ -218,6 +227,7 @@ async def test_a_partition_breaks_connections_that_wait_and_spares_idle_ones(pai
     assert not pair.ben.got
 
 
+@pytest.mark.gate
 @simulated
 async def test_a_partition_swallows_dials_until_their_deadline(pair: Pair) -> None:
     pair.network.partition({"ann"}, {"ben"})
@@ -229,6 +239,7 @@ async def test_a_partition_swallows_dials_until_their_deadline(pair: Pair) -> No
     await pair.connect()
 
 
+@pytest.mark.gate
 @simulated
 async def test_who_is_silenced_still_hears(pair: Pair) -> None:
     connection = await pair.connect()
@@ -243,6 +254,7 @@ async def test_who_is_silenced_still_hears(pair: Pair) -> None:
     assert pair.ben.got == b"held"
 
 
+@pytest.mark.gate
 @simulated
 async def test_who_is_silenced_answers_a_dial_in_vain(pair: Pair) -> None:
     pair.network.silence({"ben"}, to={"ann"})
@@ -252,6 +264,7 @@ async def test_who_is_silenced_answers_a_dial_in_vain(pair: Pair) -> None:
     await pair.ben.ended.wait()
 
 
+@pytest.mark.gate
 @simulated
 async def test_a_dial_that_is_cancelled_leaves_nothing_open(pair: Pair) -> None:
     for after in (0.0, 0.05, 0.15, 0.25):
@@ -271,6 +284,7 @@ async def test_a_dial_that_is_cancelled_leaves_nothing_open(pair: Pair) -> None:
         pair.network.crash("ben")
 
 
+@pytest.mark.gate
 @simulated
 async def test_a_crash_breaks_connections_for_others_when_they_hear_of_it(pair: Pair) -> None:
     await pair.connect()
@@ -284,6 +298,7 @@ async def test_a_crash_breaks_connections_for_others_when_they_hear_of_it(pair: 
         await pair.network.transport("ann").dial("sim://ben:1", Reader())
 
 
+@pytest.mark.gate
 @simulated
 async def test_lost_connections_end_at_both_sides(pair: Pair) -> None:
     await pair.connect()
@@ -294,6 +309,7 @@ async def test_lost_connections_end_at_both_sides(pair: Pair) -> None:
         assert isinstance(reader.error, ConnectionResetError)
 
 
+@pytest.mark.gate
 @simulated
 async def test_a_wire_may_break_connections_by_chance(pair: Pair) -> None:
     pair.network.set_link("ann", "ben", Link(latency_s=0.1, reset_chance=1.0))
@@ -304,6 +320,7 @@ async def test_a_wire_may_break_connections_by_chance(pair: Pair) -> None:
     assert isinstance(pair.ann.error, ConnectionResetError)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(
     "address", ["tcp://ben:1", "sim://ben", "sim://ben:", "sim://:1", "sim://ben:65536", "sim://ben:-1", "sim://ben:²"]
 )
@@ -318,6 +335,7 @@ def test_malformed_addresses_are_refused(address: str) -> None:
     run(main())
 
 
+@pytest.mark.gate
 @simulated
 async def test_doors_are_refused_where_they_are_taken_or_not_ours(pair: Pair) -> None:
     ben = pair.network.transport("ben")
@@ -334,6 +352,7 @@ async def test_doors_are_refused_where_they_are_taken_or_not_ours(pair: Pair) ->
     assert (await ben.listen("sim://ben:49152", Reader)).address == listener.address
 
 
+@pytest.mark.gate
 @simulated
 async def test_a_halted_transport_does_nothing_any_more(pair: Pair) -> None:
     ben = pair.network.transport("ben")
@@ -343,6 +362,7 @@ async def test_a_halted_transport_does_nothing_any_more(pair: Pair) -> None:
             await call
 
 
+@pytest.mark.gate
 @simulated
 async def test_a_tap_sees_what_is_sent_and_by_whom(pair: Pair) -> None:
     seen: list[tuple[str, str, bytes]] = []

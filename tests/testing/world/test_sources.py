@@ -65,6 +65,7 @@ def test_a_lane_is_serial_and_lanes_overlap() -> None:
     assert order != run(main(2))
 
 
+@pytest.mark.gate
 def test_what_a_job_returns_or_raises_reaches_its_caller() -> None:
     async def main() -> int:
         pool = workers()
@@ -75,6 +76,7 @@ def test_what_a_job_returns_or_raises_reaches_its_caller() -> None:
     assert run(main()) == 5
 
 
+@pytest.mark.gate
 def test_cancelling_the_caller_does_not_stop_the_job() -> None:
     async def main() -> list[int]:
         pool, done = workers(), list[int]()
@@ -90,6 +92,7 @@ def test_cancelling_the_caller_does_not_stop_the_job() -> None:
     assert run(main()) == [1, 2]
 
 
+@pytest.mark.gate
 def test_a_halted_pool_runs_nothing_and_cancels_its_callers() -> None:
     async def main() -> list[int]:
         pool, done = workers(), list[int]()

@@ -50,6 +50,7 @@ def test_many_seeds_replay(seed: int) -> None:
     assert simulate(scenario, seed) == simulate(scenario, seed)
 
 
+@pytest.mark.gate
 def test_a_host_keeps_its_name_disk_and_clock_and_gets_a_new_process() -> None:
     entropies: list[bytes] = []
 
@@ -71,6 +72,7 @@ def test_a_host_keeps_its_name_disk_and_clock_and_gets_a_new_process() -> None:
     assert len(set(entropies)) == 2
 
 
+@pytest.mark.gate
 def test_a_host_that_is_stopped_tidies_up_and_one_that_crashes_does_not() -> None:
     async def tidy(host: Host) -> None:
         try:
@@ -137,6 +139,7 @@ def test_the_power_may_fail_at_any_step_of_the_disk() -> None:
     assert reported == ["durable"]
 
 
+@pytest.mark.gate
 def test_a_crashed_host_breaks_its_connections_and_answers_again_after_its_start() -> None:
     async def listen(host: Host) -> None:
         await host.transport.listen("sim://ben:1", Recorder)
@@ -160,6 +163,7 @@ def test_a_crashed_host_breaks_its_connections_and_answers_again_after_its_start
     simulate(main, 1)
 
 
+@pytest.mark.gate
 def test_restart_runs_the_same_again() -> None:
     async def main(world: World) -> list[bool]:
         ann = world.host("ann")
@@ -173,6 +177,7 @@ def test_restart_runs_the_same_again() -> None:
     assert simulate(main, 1) == [True, False]
 
 
+@pytest.mark.gate
 def test_what_a_host_raises_ends_the_world_and_names_the_seed() -> None:
     async def fail(host: Host) -> None:
         await asyncio.sleep(1)
@@ -189,6 +194,7 @@ def test_what_a_host_raises_ends_the_world_and_names_the_seed() -> None:
     assert "start ann" in notes
 
 
+@pytest.mark.gate
 def test_what_a_crashed_process_raises_is_nobodys() -> None:
     async def fail_when_cancelled(host: Host) -> None:
         try:
@@ -205,6 +211,7 @@ def test_what_a_crashed_process_raises_is_nobodys() -> None:
     simulate(main, 1)
 
 
+@pytest.mark.gate
 def test_a_host_that_will_not_end_is_told_on() -> None:
     async def stubborn(host: Host) -> None:
         try:
@@ -222,6 +229,7 @@ def test_a_host_that_will_not_end_is_told_on() -> None:
         simulate(main, 1)
 
 
+@pytest.mark.gate
 def test_a_deadlock_keeps_its_reason() -> None:
     async def main(world: World) -> None:
         await asyncio.Event().wait()

@@ -140,6 +140,7 @@ def test_bash_completes_to_the_very_words(script: Path, typed: str, words: list[
     assert type_to_bash(script, typed) == [word.replace("{here}", here) for word in words]
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("shell", SHELLS)
 def test_a_script_names_every_command_and_option(shell: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["completion", shell]) == 0

@@ -39,6 +39,7 @@ def rebuild(home: Path, capfd: pytest.CaptureFixture[str]) -> tuple[int, dict[st
     return code, json.loads(capfd.readouterr().out)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("what", ["whole", "gone", "garbage", "truncated"])
 def test_the_index_comes_back(what: str, home: Path, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     index = home / "store" / "index.db"
@@ -58,6 +59,7 @@ def test_the_index_comes_back(what: str, home: Path, tmp_path: Path, capfd: pyte
     assert (tmp_path / "song").read_bytes() == CONTENT
 
 
+@pytest.mark.gate
 def test_what_is_damaged_is_counted(home: Path, capfd: pytest.CaptureFixture[str]) -> None:
     [segment] = (home / "store" / "segments").iterdir()
     shutil.copy(segment, segment.with_name("0000000002.segment.bak"))

@@ -64,6 +64,7 @@ def test_locked_keys_open_no_index(capsa: Capsa, tmp_path: Path) -> None:
     assert run(capsa.home, "find", "x").code == 9
 
 
+@pytest.mark.gate
 def test_mistakes_are_named(alone: Capsa) -> None:
     for words in (("--newer", "soon"), ("--larger", "much"), ("[b-a]*",), ("--prefix", "a//b"), ("--all", "--deleted")):
         assert alone("find", *words)[0] == 2

@@ -36,6 +36,7 @@ async def test_the_printed_code_and_the_phrase_bring_an_owner_back(tmp_path: Pat
         assert (enough["node"], enough["answered"], enough["warnings"]) == (few["node"], 3, [])
 
 
+@pytest.mark.gate
 def test_a_kit_is_written_where_there_are_no_hard_links(
     alone: Capsa, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -87,6 +87,7 @@ def test_one_file_is_put_under_its_name_and_gets_it_back(alone: Capsa, tree: Pat
         assert Path(os.fsdecode(name)).read_bytes() == b"in " + name
 
 
+@pytest.mark.gate
 def test_a_name_that_the_file_system_refuses_is_told_and_the_rest_comes(
     alone: Capsa, tree: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -209,6 +209,7 @@ def test_as_text_what_is_unchanged_is_only_counted(capsa: Capsa, photos: Path) -
     assert "photos/.x.capsa-part: skipped, left by an unfinished get\n" in capsa.stderr
 
 
+@pytest.mark.gate
 def test_without_r_each_file_is_told_of(capsa: Capsa, photos: Path) -> None:
     for what in ("B in", "unchanged, "):
         code, lines = capsa.text("put", "photos/1.jpg", "photos/sea/2.jpg")
@@ -217,6 +218,7 @@ def test_without_r_each_file_is_told_of(capsa: Capsa, photos: Path) -> None:
         assert all(what in line for line in lines)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(("words", "later"), [([], "'capsa up' makes"), (["--no-wait"], "'capsa up' makes")])
 def test_missing_copies_are_exit_code_4_and_told_once(capsa: Capsa, photos: Path, words: list[str], later: str) -> None:
     code, lines = capsa.text("put", "-r", "photos", "--copies", "2", *words)
@@ -258,6 +260,7 @@ def test_a_private_put_shares_no_block(capsa: Capsa, photos: Path) -> None:
     assert plain["cap"] == twin["cap"] != private["cap"]
 
 
+@pytest.mark.gate
 def test_exclusions_are_honoured(capsa: Capsa, photos: Path) -> None:
     fill(photos, "x.tmp", "sea/y.tmp", "raw/z.cr2")
     (photos / ".capsaignore").write_text("*.tmp\n")
@@ -465,6 +468,7 @@ def unlucky(monkeypatch: pytest.MonkeyPatch) -> dict[str, int]:
     return Unlucky.times
 
 
+@pytest.mark.gate
 def test_one_bad_file_does_not_stop_the_rest(capsa: Capsa, photos: Path, unlucky: dict[str, int]) -> None:
     fill(photos, "busy", "closed", "gone", "settling", "z")
     code, lines = capsa("put", "-r", "photos", "missing", "photos/1.jpg")
@@ -596,6 +600,7 @@ def test_other_permissions_are_told_and_stored_when_asked_for(capsa: Capsa, phot
     ]
 
 
+@pytest.mark.gate
 def test_what_the_kernel_makes_up_is_told_for_what_it_is(capsa: Capsa) -> None:
     code, [told] = capsa("put", "/proc/version")
     assert (code, "virtual file of the kernel" in told["error"]["message"]) == (7, True)

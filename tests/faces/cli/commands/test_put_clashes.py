@@ -39,6 +39,7 @@ def test_what_lies_in_the_current_folder_counts(alone: Capsa, monkeypatch: pytes
     assert [line["key"] for line in alone("put", "-r", "--dry-run", ".", "docs", "../a")[1]][:1] == ["docs/f"]
 
 
+@pytest.mark.gate
 def test_the_same_file_twice_is_no_clash_and_one_that_is_missing_fails_alone(alone: Capsa) -> None:
     Path("c").mkdir()
     Path("c/x").symlink_to("../a/x")

@@ -191,6 +191,7 @@ def test_how_the_store_is_cared_for(changes: dict[str, object], line: str) -> No
     assert line in status_lines(FINE, replace(CARED, **changes), NODE, "open", 80)
 
 
+@pytest.mark.gate
 def test_a_home_whose_node_does_not_run_keeps_no_folders(alone: Capsa, tmp_path: Path) -> None:
     reason = "no node runs, so 1 folder is not kept"
     assert reason not in alone("status")[1][-1]["reasons"]

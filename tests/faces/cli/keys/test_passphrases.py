@@ -187,6 +187,7 @@ def test_stdin_is_not_two_things(folder: Path, capsys: pytest.CaptureFixture[str
     assert (code, document["error"]["kind"]) == (2, "usage")
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(("mode", "noted"), [(0o600, False), (0o640, True), (0o604, True), (0o400, False)])
 def test_a_passphrase_file_that_others_can_read_is_noted(
     locked: Path, capsys: pytest.CaptureFixture[str], mode: int, noted: bool
@@ -289,6 +290,7 @@ def test_keys_are_not_unlocked_for_ever(locked: Path, capsys: pytest.CaptureFixt
     assert run(capsys, "unlock", f"--for={time}", "--passphrase-file", GOOD)[0] == 2
 
 
+@pytest.mark.gate
 def test_keys_without_a_passphrase_need_no_unlocking(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(capsys, "init", "--no-passphrase")[0] == 0
     assert run(capsys, "unlock")[:2] == (0, {"unlocked": True, "until": None})
@@ -296,6 +298,7 @@ def test_keys_without_a_passphrase_need_no_unlocking(folder: Path, capsys: pytes
     assert run(capsys, "status")[1]["keys"] == "open"
 
 
+@pytest.mark.gate
 def test_without_a_node_nothing_keeps_the_keys(locked: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code, document, _ = run(capsys, "unlock", "--passphrase-file", GOOD)
     assert (code, document["error"]["kind"]) == (7, "refused")

@@ -126,6 +126,7 @@ def test_roff_shows_what_was_meant(made: str, expected: str) -> None:
     assert made == expected
 
 
+@pytest.mark.gate
 def test_all_pages_are_written_and_replace_older_ones(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     folder = tmp_path / "share" / "man1"
     folder.mkdir(parents=True)
