@@ -28,7 +28,7 @@ def _allow_open_files() -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if 0 <= soft < _OPEN_FILES_MIN:
         wanted = 4 * _OPEN_FILES_MIN
-        with suppress(OSError, ValueError):  # `doctor` tells of a limit that stays low
+        with suppress(OSError, ValueError):  # `doctor` reports a limit that stays low
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted if hard < 0 else min(wanted, hard), hard))
 
 

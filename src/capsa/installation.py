@@ -1,6 +1,6 @@
 """How this capsa was installed, and so how an extra is added to it.
 
-capsa is not on PyPI: asked for by its name, an installer would fetch nothing, or somebody else's package.
+capsa is not on PyPI: asked for by its name, an installer would fetch nothing, or a stranger's package.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def how_to_add(extra: str) -> str:
     present = {match[3] for match in found if match[3] in _EXTRAS and any(metadata.distributions(name=match[2]))}
     extras = ",".join(sorted({*present, extra}))
     source, editable = _source(installed.read_text("direct_url.json"))
-    # By their own names, the packages need no source of capsa, which may be gone or newer by now.
+    # By their own names, the packages need no source of capsa, which may be gone or newer.
     packages = [match[1] for match in found if match[3] == extra]
 
     if installer == _CONTAINER:

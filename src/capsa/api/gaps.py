@@ -23,7 +23,7 @@ H = TypeVar("H", bound="OpenHome")
 P = ParamSpec("P")
 T = TypeVar("T")
 OnIncomplete: TypeAlias = Callable[[IncompleteError], None] | None
-"""What is told of a result that may be incomplete; it may raise the error."""
+"""Called for a result that may be incomplete; it may raise the error."""
 
 _PATIENCE_SECONDS: Final = 7.0
 

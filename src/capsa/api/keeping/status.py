@@ -17,7 +17,7 @@ def kept_folders(root: Path, now: float) -> tuple[list[KeptFolder], list[str]]:
     try:
         rules = read_settings(root).keep or ()
         written = (root / SETTINGS_FILE).stat().st_mtime
-    except (CapsaError, OSError):  # `up` and `doctor` tell of it
+    except (CapsaError, OSError):  # `up` and `doctor` report it
         return [], []
     if not rules:
         return [], []

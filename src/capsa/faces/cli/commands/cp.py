@@ -50,7 +50,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
 
 async def carry_all(options: Namespace, screen: Screen, *, move: bool) -> Exit:
-    """Copy or move each source, and tell of each file."""
+    """Copy or move each source, and report each file."""
     sources, target = list(dict.fromkeys(options.sources)), options.target
     version = None if move else options.version
     if len(sources) > 1 and not target.endswith(SEPARATOR) and as_key(target):
@@ -77,7 +77,7 @@ async def carry_all(options: Namespace, screen: Screen, *, move: bool) -> Exit:
 
 
 class _MoveReport(Report):
-    """Tells of each file that is copied or moved."""
+    """Reports each file that is copied or moved."""
 
     def __init__(self, screen: Screen, done: str) -> None:
         super().__init__(screen)
@@ -91,7 +91,7 @@ class _MoveReport(Report):
         return super().exit or (Exit.FEWER_COPIES if self._short else Exit.DONE)
 
     def tell(self, moved: Moved) -> None:
-        """Tell of one file."""
+        """Report one file."""
         stored = moved.stored
         assert stored.cap is not None
         self._files[self._done] += 1
@@ -114,7 +114,7 @@ class _MoveReport(Report):
         self._screen.say(f"{one_line(moved.source)}: {what} {one_line(stored.key)}{versions}, {copies}")
 
     def sum_up(self) -> None:
-        """Tell of many files in one line."""
+        """Report many files in one line."""
         if self._files[self._done] > 1:
             self._screen.say(f"{count_of(self._files[self._done], 'file')} {self._done}; {show_size(self._size)}")
         if self._short:
