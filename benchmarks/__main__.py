@@ -23,7 +23,7 @@ from benchmarks.recorded import Record
 from benchmarks.table import table
 from benchmarks.telling import load, tell, tell_measured
 from benchmarks.workloads import WORKLOADS
-from capsa.core.quantities import parse_size
+from capsa.core.text.quantities import parse_size
 from capsa.errors import UsageError
 
 

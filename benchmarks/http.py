@@ -22,7 +22,7 @@ from benchmarks import ground
 from benchmarks.network import network
 from benchmarks.processes import FailedError, Node, telling_failures
 from capsa.api.browsers.listening import read_token
-from capsa.core.quantities import parse_size
+from capsa.core.text.quantities import parse_size
 
 _PIECE: Final = 1024 * 1024
 _ASSET: Final = re.compile(rb"""(?:src|href|from|import)[ =]*["']\.?/?([a-z]+\.(?:js|css|svg))["']""")

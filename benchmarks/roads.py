@@ -25,7 +25,7 @@ from benchmarks.road_ends import PLAIN
 from benchmarks.telling import binary
 from benchmarks.workloads.file import put
 from benchmarks.workloads.uplink import DELAY_SECONDS, LOSS, RATE
-from capsa.core.quantities import parse_size
+from capsa.core.text.quantities import parse_size
 from capsa.net.transports.table import WAYS
 from tests.net.certificates import make_certificate
 

@@ -16,7 +16,7 @@ import time
 from pathlib import Path
 
 from capsa.api.connection import connect_home
-from capsa.core.caps import parse_cap
+from capsa.core.files.caps import parse_cap
 
 
 async def _range(home: Path, start: int, stop: int, times: int, target: Path) -> list[float]:

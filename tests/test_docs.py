@@ -14,13 +14,13 @@ import pytest
 
 import capsa
 from capsa.api.settings import SETTINGS_FILE, HomeSettings, read_settings
-from capsa.core.commands import COMMAND_MESSAGES
+from capsa.core.control.commands import COMMAND_MESSAGES
 from capsa.core.keys import Label
+from capsa.core.members.secrets import SECRET_MESSAGES
 from capsa.core.messages import PEER_MESSAGES, Message
+from capsa.core.peers.relays import RELAY_MESSAGES
+from capsa.core.peers.rumours import PROBE_MESSAGES
 from capsa.core.publications import PUBLICATION_MESSAGES
-from capsa.core.relaying import RELAY_MESSAGES
-from capsa.core.rumours import PROBE_MESSAGES
-from capsa.core.secrets import SECRET_MESSAGES
 from capsa.errors import CapsaError
 from capsa.faces.cli.manual.pages import ENVIRONMENT
 from capsa.faces.cli.parser import parse

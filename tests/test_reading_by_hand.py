@@ -12,9 +12,9 @@ import pytest
 
 from capsa.client.puts.sealer import FileSealer, SealOptions
 from capsa.client.puts.sources import StreamSource
-from capsa.core.caps import Cap, format_cap
+from capsa.core.files.caps import Cap, format_cap
+from capsa.core.files.pages import Shape
 from capsa.core.ids import BlockId, ClaimId
-from capsa.core.pages import Shape
 from capsa.stores.disk import SystemDisk
 from capsa.stores.segments import SegmentStore
 from capsa.testing.store_cast import TestClock

@@ -25,7 +25,7 @@ from benchmarks.processes import telling_failures
 from benchmarks.provenance import Provenance
 from benchmarks.telling import load as load_averages
 from benchmarks.telling import tell
-from capsa.core.quantities import parse_size
+from capsa.core.text.quantities import parse_size
 from capsa.errors import UsageError
 
 _PICTURES: Final = Path(__file__).parents[2] / "docs" / "pictures"

@@ -16,7 +16,7 @@ from typing import Final
 
 from benchmarks.durability.losses import Losses
 from benchmarks.durability.spread import PATTERN, Spread
-from capsa.core.placement import Candidate
+from capsa.core.copies.placement import Candidate
 from capsa.node.settings import REPAIR_PERCENT, Timing
 
 COPIES: Final = (3, 4, 5)

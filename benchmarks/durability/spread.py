@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from random import Random
 from typing import Final
 
+from capsa.core.copies.placement import GROUP_BITS, Candidate, Orders, picks
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.placement import GROUP_BITS, Candidate, Orders, picks
 
 PATTERN: Final = (
     ("ann", "hill", 4000),

@@ -12,13 +12,13 @@ from blake3 import blake3
 
 from capsa.client.contents import Contents
 from capsa.client.gaps import GapLog
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.pages import Child, Inner, Leaf, NewPage, PageRef, Steps, open_page, seal_page
 from capsa.core.catalog.update import insert
+from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.keys import OwnerKeys
-from capsa.core.packing import batched
-from capsa.core.pages import Kind
 
 KEYS: Final = OwnerKeys.from_entropy(bytes(32))
 DEVICE: Final = NodeId(b"\x01" * 32)

@@ -15,11 +15,11 @@ import apsw
 from benchmarks.inventories.filling import NETWORK, OWNER
 from benchmarks.telling import mb, tell
 from capsa.core.claims import ClaimPart
-from capsa.core.envelope import Codec, Type
-from capsa.core.frames import HEADER_SIZE
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import PEER_MESSAGES, GetSums, Message
-from capsa.core.records import RECORD_OVERHEAD
+from capsa.core.wire.envelope import Codec, Type
+from capsa.core.wire.frames import HEADER_SIZE
+from capsa.core.wire.records import RECORD_OVERHEAD
 from capsa.node.comparing import Comparing
 from capsa.node.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.node.settings import Timing

@@ -29,7 +29,7 @@ from benchmarks.peers.tahoe import TAHOE
 from benchmarks.peers.workload import Workload
 from benchmarks.processes import telling_failures
 from benchmarks.telling import load, tell
-from capsa.core.quantities import parse_size
+from capsa.core.text.quantities import parse_size
 
 PEERS = {peer.facts.name.lower(): peer for peer in (CAPSA, TAHOE, KUBO, SEAWEEDFS, GARAGE, SYNCTHING)}
 _SMALL_SIZE = 16 * 1024

@@ -9,14 +9,13 @@ from typing import Final
 from blake3 import blake3
 from msgspec import Struct
 
-from capsa.core.envelope import Codec, Type
-from capsa.core.gossip import Gossip
+from capsa.core.copies.placement import Candidate, Orders, picks
+from capsa.core.gossip.sync import Gossip
+from capsa.core.gossip.values import Record, Value, read_value
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.keys import DeviceKey, Ed25519Key
-from capsa.core.messages import Message, Sync
-from capsa.core.placement import Candidate, Orders, picks
-from capsa.core.signing import Signed, encode_signed
-from capsa.core.statements import (
+from capsa.core.members.roster import Roster
+from capsa.core.members.statements import (
     NodeRecord,
     admit,
     certify,
@@ -28,8 +27,9 @@ from capsa.core.statements import (
     record,
     say_features,
 )
-from capsa.core.trust import Roster
-from capsa.core.values import Record, Value, read_value
+from capsa.core.messages import Message, Sync
+from capsa.core.signatures import Signed, encode_signed
+from capsa.core.wire.envelope import Codec, Type
 
 COPIES: Final = 3
 OVERHEAD: Final = 4 + 2 + 16

@@ -17,11 +17,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from benchmarks.scale.knowledge import Knowledge, Library, Member, size_of
-from capsa.core.features import ABILITIES
 from capsa.core.ids import NodeId
-from capsa.core.membership import Membership, NodeState
+from capsa.core.members.features import ABILITIES
 from capsa.core.messages import Hello, Sync
-from capsa.core.rumours import RUMOURS_MAX, ProbedFor, ProbeFor, ProbePing, ProbePong, Rumour
+from capsa.core.peers.failure_detector import Membership, NodeState
+from capsa.core.peers.rumours import RUMOURS_MAX, ProbedFor, ProbeFor, ProbePing, ProbePong, Rumour
 from capsa.net.pool import SESSIONS_MAX
 from capsa.node.gossip import FANOUT
 from capsa.node.probing import IDLE_MAX, IDLE_SECONDS, NONCE_SIZE

@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from benchmarks.scale.machines import Machine, Network
-from capsa.core.membership import NodeState
+from capsa.core.peers.failure_detector import NodeState
 
 SETTLING_S: Final = 5.0
 QUIET_S: Final = 60.0

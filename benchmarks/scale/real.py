@@ -7,7 +7,7 @@ import statistics
 from collections.abc import Callable, Mapping
 
 from benchmarks.scale.measuring import CUT_OFF, CUT_S, QUIET_S, Row
-from capsa.core.inquiries import Peers, PeersReply
+from capsa.core.control.status import Peers, PeersReply
 from capsa.node.settings import Timing
 from capsa.testing.world.members import Circle, Desk
 from capsa.testing.world.world import World, simulate

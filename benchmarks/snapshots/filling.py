@@ -15,11 +15,11 @@ from capsa.client.puts.sealer import Block
 from capsa.client.puts.sources import Source
 from capsa.client.puts.upload import keep_small
 from capsa.client.recording import CatalogTransaction
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import RemovalEntry, VersionEntry
 from capsa.core.claims import ClaimItem
-from capsa.core.packing import batched
-from capsa.core.pages import Kind
-from capsa.core.tree import Metadata, inline_root, seal_page
+from capsa.core.files.pages import Kind
+from capsa.core.files.tree import Metadata, inline_root, seal_page
 
 _TOGETHER: Final = 1024
 AROUND: Final = 10

@@ -24,7 +24,7 @@ from benchmarks.network import HOLDERS, Network, check_durable, network
 from benchmarks.processes import telling_failures
 from benchmarks.telling import load, tell
 from benchmarks.workloads.small import FILE_SIZE, make_tree
-from capsa.core.quantities import parse_size
+from capsa.core.text.quantities import parse_size
 from capsa.node.scrubbing import FIRST_SECONDS
 
 _WITHOUT: Final = "benchmarks.upkeep.without"

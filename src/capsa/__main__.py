@@ -10,7 +10,7 @@ from contextlib import suppress
 from types import FrameType
 
 _INTERRUPTED = 130  # as `capsa.faces.cli.exits` has it, which is not there yet
-_OPEN_FILES_MIN = 1024  # as `capsa.core.diagnosis.machine` has it
+_OPEN_FILES_MIN = 1024  # as `capsa.core.health.diagnosis.machine` has it
 
 
 def main() -> int:

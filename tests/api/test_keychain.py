@@ -9,7 +9,7 @@ import pytest
 import capsa
 from capsa.api.homes import Home
 from capsa.api.keys.keychain import Keychain, forget_keys, recall_keys, remember_keys, system_keychain
-from capsa.core.keystore import SealedKeystore
+from capsa.core.keystore.key_file import SealedKeystore
 from capsa.errors import RefusedError
 
 SECRET = "correct horse"

@@ -4,7 +4,7 @@ import pytest
 
 from capsa.api.members import find_subjects
 from capsa.core.ids import NodeId, OwnerId, format_id
-from capsa.core.member_list import DeviceEntry, MemberEntry
+from capsa.core.members.member_list import DeviceEntry, MemberEntry
 from capsa.errors import NotFoundError
 
 

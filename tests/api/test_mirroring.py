@@ -19,7 +19,7 @@ from capsa.client.puts.borders import Borders
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import Job, PutOptions, uncounted
 from capsa.client.puts.sources import FileSource
-from capsa.core.mirroring import parse_mirror_limit
+from capsa.core.files.mirror import parse_mirror_limit
 from capsa.errors import DiskError, NoSpaceError, RefusedError
 
 NEW = PutOptions(new_version=True)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from capsa.api.node_names import ID_SHOWN, find_nodes
+from capsa.core.control.status import PeerLine
 from capsa.core.ids import format_id
-from capsa.core.inquiries import PeerLine
 from capsa.errors import NotFoundError, UsageError
 
 

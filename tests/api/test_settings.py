@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.api.settings import HomeSettings, read_settings, write_settings
-from capsa.core.keeping import FolderRule
-from capsa.core.mirroring import MirrorLimit
+from capsa.core.files.mirror import MirrorLimit
+from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KEEP_ALL, KeepRules
 from capsa.errors import UsageError
 from capsa.net.tls import TlsFiles

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.standing import BROKEN_MAX
+from capsa.core.peers.reputation import BROKEN_MAX
 from tests.big.members import Members, members
 from tests.big.test_large_file import check_pieces, write_pieces
 

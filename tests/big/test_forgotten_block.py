@@ -9,7 +9,7 @@ import pytest
 
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import NetworkId
-from capsa.core.signing import decode_signed
+from capsa.core.signatures import decode_signed
 from capsa.faces.cli.demo.processes import run_well
 from capsa.node.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.stores.disk import SystemDisk

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.cards import parse_card
 from capsa.core.ids import to_base32
+from capsa.core.members.cards import parse_card
 from tests.big.hosts import Host, hosts
 from tests.node.network import noise, write
 from tests.releases.capsas import FIRST, released

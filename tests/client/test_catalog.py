@@ -9,8 +9,8 @@ from pathlib import Path
 import apsw
 import pytest
 
-from capsa.core import commands as c
-from capsa.core.heads import Head
+from capsa.core.catalog.heads import Head
+from capsa.core.control import commands as c
 from capsa.core.messages import Sync
 from capsa.errors import CapsaError
 from tests.node.liar import lying

@@ -14,10 +14,10 @@ from capsa.client.puts.jobs import Job, PutOptions, Stored
 from capsa.client.puts.sources import StreamSource
 from capsa.client.puts.upload import BUFFERS
 from capsa.core.claims import ClaimItem, ReleaseNote, make_part, make_release
-from capsa.core.commands import Commit, Committed, Done, EndClaims, Keep, Kept, Retire
+from capsa.core.control.commands import Commit, Committed, Done, EndClaims, Keep, Kept, Retire
 from capsa.core.ids import BlockId, Buffer, ClaimId, NetworkId, block_id
 from capsa.core.messages import GetReleases, Message, Releases
-from capsa.core.signing import decode_signed
+from capsa.core.signatures import decode_signed
 from capsa.errors import CapsaError, ChangedError, NotFoundError, RefusedError
 from tests.node.liar import lying
 from tests.node.network import Client, job_of, live, noise, until, write

@@ -11,11 +11,11 @@ from msgspec.structs import replace
 from capsa.client import recording
 from capsa.client.contents import Contents
 from capsa.client.folding import TakenOver
-from capsa.core import commands as c
 from capsa.core.catalog.entries import StoredEntry
+from capsa.core.catalog.entry_copy import EntryShare
+from capsa.core.catalog.folds import KEPT_APART, Fold
 from capsa.core.catalog.pages import Steps
-from capsa.core.catalog.taking import Share
-from capsa.core.folding import KEPT_APART, Fold
+from capsa.core.control import commands as c
 from capsa.core.ids import NodeId
 from capsa.core.messages import Message
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, UnreachableError
@@ -72,7 +72,7 @@ async def test_what_cannot_be_had_now_is_left_for_later(
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await ann.put(source, "a")
 
-        def failing(*_: object) -> Steps[Share]:
+        def failing(*_: object) -> Steps[EntryShare]:
             yield from ()
             raise error
 
@@ -93,9 +93,9 @@ async def test_what_the_first_release_cannot_read_stays_where_it_is(
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await ann.put(source, "a")
 
-        def share(*_: object) -> Steps[Share]:
+        def share(*_: object) -> Steps[EntryShare]:
             yield from ()
-            return Share((entry,), 1)
+            return EntryShare((entry,), 1)
 
         monkeypatch.setattr("capsa.client.folding.choose", lambda heads, *_, **__: list(heads))
         monkeypatch.setattr("capsa.client.folding.next_share", share)

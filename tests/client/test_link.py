@@ -8,7 +8,7 @@ from typing import cast
 import pytest
 
 from capsa.client.link import HomeLink
-from capsa.core.commands import Done, Greet
+from capsa.core.control.commands import Done, Greet
 from capsa.core.messages import Message
 from capsa.errors import LostConnectionError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Reply

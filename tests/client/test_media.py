@@ -12,7 +12,7 @@ from puremagic.main import magic_footer_array, magic_header_array
 
 from capsa.client import media
 from capsa.client.media import DEFAULT_MEDIA_TYPE, HEAD_SIZE, extension_of, media_type_of
-from capsa.core.pages import MEDIA_TYPE_SNAPSHOT, check_media_type
+from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT, check_media_type
 
 PNG = b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR" + bytes(50)
 PDF = b"%PDF-1.7\n%\xe2\xe3\xcf\xd3\n" + bytes(50)

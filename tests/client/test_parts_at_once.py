@@ -10,7 +10,7 @@ from capsa.client.link import HomeLink
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import Signer, Upload
 from capsa.core.claims import ClaimItem
-from capsa.core.commands import Kept, Wanted
+from capsa.core.control.commands import Kept, Wanted
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, block_id
 
 

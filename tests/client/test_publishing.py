@@ -15,10 +15,10 @@ from capsa.client.published import OthersContents, PublishingMember, find_folder
 from capsa.client.publishing import Publisher, read_publications
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.snapshots.reading import LISTING
-from capsa.core.caps import Cap
 from capsa.core.catalog.entries import Dot, VersionEntry
+from capsa.core.files.caps import Cap
+from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
-from capsa.core.pages import Kind
 from capsa.core.publications import Folder, Mark, Published, combine
 from capsa.core.snapshots.listing import ListingWriter, pages_of
 from capsa.errors import FormatError, NotFoundError, UnreachableError, UsageError

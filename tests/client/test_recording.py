@@ -9,7 +9,7 @@ from typing import TypeVar
 import pytest
 from msgspec.structs import replace
 
-from capsa.core import commands as c
+from capsa.core.control import commands as c
 from capsa.core.ids import Buffer
 from capsa.core.messages import Message
 from capsa.net.session import Session

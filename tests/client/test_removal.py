@@ -15,10 +15,10 @@ from capsa.client.puts.jobs import Job, PutOptions
 from capsa.client.puts.sources import FileSource
 from capsa.client.puts.walk import walk
 from capsa.client.removal import Removed
-from capsa.core import commands as c
+from capsa.core.catalog.heads import Head
 from capsa.core.catalog.view import KeyView
-from capsa.core.heads import Head
-from capsa.core.restore import Selection
+from capsa.core.control import commands as c
+from capsa.core.files.restore_paths import Selection
 from capsa.errors import NotFoundError, SurpriseError
 from tests.node.liar import lying
 from tests.node.network import SMALL, Client, job_of, live, noise, until, write

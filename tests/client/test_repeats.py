@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import BATCH_FILES, Job, Preview, PutOptions, Stored
 from capsa.client.puts.sources import FileSource, FolderSource, LinkSource, Source, StreamSource
-from capsa.core.pages import Kind
+from capsa.core.files.pages import Kind
 from capsa.errors import NotFoundError, RefusedError
 from capsa.node.refill import Refiller
 from capsa.node.runtime import SystemClock

@@ -11,12 +11,10 @@ from blake3 import blake3
 
 from capsa.client.gets.restore import Order, Restored, Restorer
 from capsa.core.catalog.entries import Dot, VersionEntry
-from capsa.core.ids import BlockId, ClaimId, NodeId, block_id
-from capsa.core.keys import Label
-from capsa.core.pages import MEDIA_TYPE_FOLDER, MEDIA_TYPE_LINK, BlockRef, Kind, Root
-from capsa.core.restore import Selection
-from capsa.core.sealing import seal
-from capsa.core.tree import (
+from capsa.core.encryption import seal
+from capsa.core.files.pages import MEDIA_TYPE_FOLDER, MEDIA_TYPE_LINK, BlockRef, Kind, Root
+from capsa.core.files.restore_paths import Selection
+from capsa.core.files.tree import (
     Metadata,
     SealedPage,
     TreeBuilder,
@@ -25,6 +23,8 @@ from capsa.core.tree import (
     link_root,
     seal_page,
 )
+from capsa.core.ids import BlockId, ClaimId, NodeId, block_id
+from capsa.core.keys import Label
 from capsa.errors import NotFoundError
 from capsa.node.runtime import ThreadWorkers
 from tests.node.network import SMALL

@@ -6,8 +6,8 @@ from blake3 import blake3
 
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.keys import DeviceKey, Ed25519Key
-from capsa.core.signing import Signed
-from capsa.core.statements import (
+from capsa.core.members.roster import Roster
+from capsa.core.members.statements import (
     admit,
     certify,
     confirm,
@@ -20,7 +20,7 @@ from capsa.core.statements import (
     revoke,
     take_over,
 )
-from capsa.core.trust import Roster
+from capsa.core.signatures import Signed
 
 NOW = 1_800_000_000
 

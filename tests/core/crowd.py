@@ -7,9 +7,9 @@ from collections import Counter
 from collections.abc import Callable
 
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.membership import Membership, NodeState, Settings
-from capsa.core.rumours import Rumour
-from capsa.core.statements import NodeRecord
+from capsa.core.members.statements import NodeRecord
+from capsa.core.peers.failure_detector import Membership, NodeState, Settings
+from capsa.core.peers.rumours import Rumour
 
 TICK = 0.5
 

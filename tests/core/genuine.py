@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from capsa.core.cards import Contact, ContactCard, Invite, make_card
+from capsa.core.catalog.heads import Head, HeadRef, make_head
 from capsa.core.catalog.pages import PageRef
 from capsa.core.claims import ClaimItem, ClaimPart, ReleaseNote, make_part, make_receipt, make_release
-from capsa.core.heads import Head, HeadRef, make_head
 from capsa.core.ids import BlockId, ClaimId, NetworkId
 from capsa.core.keys import OwnerKeys
-from capsa.core.signing import Signed
-from capsa.core.statements import NodeRecord, record
+from capsa.core.members.cards import Contact, ContactCard, Invite, make_card
+from capsa.core.members.statements import NodeRecord, record
+from capsa.core.signatures import Signed
 from tests.core.cast import NOW, Cast, seed
 
 CAST: Final = Cast("olga")

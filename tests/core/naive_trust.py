@@ -6,8 +6,17 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Generic, TypeAlias, TypeVar
 
-from capsa.core.signing import Signed
-from capsa.core.statements import Admission, Body, Certificate, Founding, Grant, Revocation, digest, read_statement
+from capsa.core.members.statements import (
+    Admission,
+    Body,
+    Certificate,
+    Founding,
+    Grant,
+    Revocation,
+    digest,
+    read_statement,
+)
+from capsa.core.signatures import Signed
 
 B = TypeVar("B", bound=Body)
 Kept: TypeAlias = frozenset[bytes] | None
@@ -25,7 +34,7 @@ class Fact(Generic[B]):
 
 
 class NaiveTrust:
-    """The rules of `capsa.core.trust`, without chains that are too long, which need nine owners."""
+    """The rules of `capsa.core.members.roster`, without chains that are too long, which need nine owners."""
 
     def __init__(self, statements: Iterable[Signed]) -> None:
         facts = [Fact(digest(each), each.signer, body) for each in statements if (body := read_statement(each))]

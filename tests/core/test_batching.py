@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.batching import BATCH_MAX, MEASURED_SECONDS, batch_at
+from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, batch_at
+from capsa.core.encryption import sealed_size
+from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.messages import PAYLOAD_SIZE_MAX
-from capsa.core.pages import DEFAULT_SHAPE
-from capsa.core.rates import RecentRate
-from capsa.core.sealing import sealed_size
+from capsa.core.meters import RecentRate
 
 BLOCK = sealed_size(DEFAULT_SHAPE.chunk_size)
 

@@ -24,10 +24,10 @@ from capsa.core.claims import (
     make_receipt,
     make_release,
 )
+from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.keys import DeviceKey, Ed25519Key
-from capsa.core.sealing import BLOCK_SIZE_MAX
-from capsa.core.signing import SIGNED_SIZE_MAX, encode_signed, sign
+from capsa.core.signatures import SIGNED_SIZE_MAX, encode_signed, sign
 from capsa.errors import FormatError, IntegrityError, SignatureError
 
 VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[1] / "vectors" / "claims.json").read_text())

@@ -6,13 +6,14 @@ from random import Random
 
 import pytest
 
-from capsa.core import gossip, heads
-from capsa.core.heads import Head, newest
+from capsa.core.catalog import heads
+from capsa.core.catalog.heads import Head, newest
+from capsa.core.gossip import sync
+from capsa.core.gossip.values import Record
 from capsa.core.keys import DeviceKey
+from capsa.core.members.statements import certify
 from capsa.core.messages import Sync
-from capsa.core.statements import certify
-from capsa.core.values import Record
-from tests.core.test_gossip import (
+from tests.core.gossip.test_sync import (
     FOUNDER,
     FOUNDER_DEVICE,
     GUEST,
@@ -32,7 +33,7 @@ CERTIFICATES = bytes_of(certify(GUEST.signing, device, NETWORK, created=6) for d
 
 
 def test_at_the_cap_of_records_the_devices_seen_last_stay(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(gossip, "RECORDS_MAX", 3)
+    monkeypatch.setattr(sync, "RECORDS_MAX", 3)
     flood = [record_of(GUEST, device, incarnation=number + 1) for number, device in enumerate(DEVICES)]
     for order in (flood, flood[::-1]):
         node = full_node()

@@ -11,20 +11,20 @@ from contextlib import suppress
 
 import pytest
 
-from capsa.core.caps import Cap, format_cap, parse_cap
-from capsa.core.cards import format_card, format_invite, parse_card, parse_invite
 from capsa.core.catalog.pages import Leaf, open_page, seal_page
 from capsa.core.claims import ReleaseNote
+from capsa.core.copies.proofs import proof, proves
+from capsa.core.encryption import SUITE_CHACHA20_POLY1305, seal, unseal
+from capsa.core.files.caps import Cap, format_cap, parse_cap
+from capsa.core.files.pages import parse_root
+from capsa.core.files.private import open_secret, seal_secret
+from capsa.core.files.tree import Metadata, inline_root
+from capsa.core.files.tree import seal_page as seal_file_page
 from capsa.core.ids import Buffer
 from capsa.core.keys import Label
-from capsa.core.keystore import Hardness, OpenKeystore, SealedKeystore, parse_keystore
-from capsa.core.pages import parse_root
-from capsa.core.presence import prove_presence, verify_presence
-from capsa.core.private import open_secret, seal_secret
-from capsa.core.proofs import proof, proves
-from capsa.core.sealing import SUITE_CHACHA20_POLY1305, seal, unseal
-from capsa.core.tree import Metadata, inline_root
-from capsa.core.tree import seal_page as seal_file_page
+from capsa.core.keystore.key_file import Hardness, OpenKeystore, SealedKeystore, parse_keystore
+from capsa.core.members.cards import format_card, format_invite, parse_card, parse_invite
+from capsa.core.peers.presence import prove_presence, verify_presence
 from capsa.errors import CapsaError, IntegrityError
 from tests.core.cast import seed
 from tests.core.catalog.samples import SECRET, version

@@ -13,18 +13,18 @@ import pytest
 from blake3 import blake3
 from msgspec.structs import replace
 
+from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.encoding import encode
-from capsa.core.gossip import Gossip
-from capsa.core.heads import Head
+from capsa.core.gossip.sync import Gossip
 from capsa.core.ids import NetworkId
+from capsa.core.members.roster import Roster
+from capsa.core.members.statements import STATEMENT_SIZE_MAX, verify_record, verify_statement
 from capsa.core.messages import LIST_MAX, Sync
-from capsa.core.signing import decode_signed, encode_signed, sign
-from capsa.core.statements import STATEMENT_SIZE_MAX, verify_record, verify_statement
-from capsa.core.trust import Roster
+from capsa.core.signatures import decode_signed, encode_signed, sign
 from capsa.errors import FormatError
 from tests.core.cast import Cast
-from tests.core.test_gossip import exchange, over_the_wire
+from tests.core.gossip.test_sync import exchange, over_the_wire
 
 VECTORS: dict[str, list[Any]] = json.loads((Path(__file__).parents[1] / "vectors" / "growth.json").read_text("utf-8"))
 MEMBERSHIP = [bytes.fromhex(signed) for signed in VECTORS["statements"]]

@@ -11,8 +11,8 @@ from itertools import combinations_with_replacement, product
 
 import pytest
 
-from capsa.core import frames
-from capsa.core.frames import FIRST_HEADER_SIZE, FrameReader, FrameWriter, Outgoing
+from capsa.core.wire import frames
+from capsa.core.wire.frames import FIRST_HEADER_SIZE, FrameReader, FrameWriter, Outgoing
 from capsa.testing.transports import pattern
 from tests.variants import few
 

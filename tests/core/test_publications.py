@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from capsa.core.catalog.pages import PageRef
 from capsa.core.encoding import encode
+from capsa.core.gossip.values import check_value
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.keys import Ed25519Key
 from capsa.core.publications import (
@@ -27,8 +28,7 @@ from capsa.core.publications import (
     newest,
     sign_publication,
 )
-from capsa.core.signing import Signed, encode_signed
-from capsa.core.values import check_value
+from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import FormatError, IntegrityError, SignatureError, UsageError
 from tests.core.cast import seed
 

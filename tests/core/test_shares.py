@@ -9,15 +9,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from capsa.core import statement_set
-from capsa.core.gossip import Gossip
+from capsa.core.gossip.sync import Gossip
 from capsa.core.keys import DeviceKey
+from capsa.core.members import statement_set
+from capsa.core.members.roster import Roster
+from capsa.core.members.statements import certify, invite, revoke
 from capsa.core.messages import Sync
-from capsa.core.signing import Signed, encode_signed
-from capsa.core.statements import certify, invite, revoke
-from capsa.core.trust import Roster
+from capsa.core.signatures import Signed, encode_signed
 from tests.core.cast import NOW, Cast, seed
-from tests.core.test_gossip import contents, exchange
+from tests.core.gossip.test_sync import contents, exchange
 from tests.variants import some
 
 HONEST = Cast("a")

@@ -12,9 +12,9 @@ import pytest
 import capsa
 from capsa.api.connection import connect_home
 from capsa.api.keys.unlocking import unlock_with
-from capsa.core.chains import new_chain
+from capsa.core.catalog.chains import new_chain
+from capsa.core.control.members import PublishStatements, StatementsPublished
 from capsa.core.ids import format_id
-from capsa.core.publishing import PublishStatements, StatementsPublished
 from capsa.errors import IncompleteError, IncompleteWarning
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import run, run_well

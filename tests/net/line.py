@@ -6,7 +6,7 @@ import asyncio
 from dataclasses import dataclass, field
 from typing import Final
 
-from capsa.core.frames import Outgoing
+from capsa.core.wire.frames import Outgoing
 from capsa.errors import CapsaError
 from capsa.net.base import Connection, Receiver
 from capsa.net.channel import Channel, PlainChannel

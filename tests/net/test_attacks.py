@@ -9,9 +9,9 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from capsa.core.envelope import Codec, Type
-from capsa.core.frames import FrameWriter, Outgoing
 from capsa.core.messages import PAYLOAD_SIZE_MAX, Failure, Get, Got, Message, Ping, Pong, Put, PutDone
+from capsa.core.wire.envelope import Codec, Type
+from capsa.core.wire.frames import FrameWriter, Outgoing
 from capsa.errors import LostConnectionError, NotMemberError, UnreachableError
 from capsa.net import pool as pools
 from capsa.net.accept_limiter import HANDSHAKES_A_HOST_MAX, HANDSHAKES_MAX, AcceptLimiter

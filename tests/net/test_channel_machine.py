@@ -11,8 +11,8 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
-from capsa.core import frames
-from capsa.core.frames import Outgoing
+from capsa.core.wire import frames
+from capsa.core.wire.frames import Outgoing
 from capsa.testing.transports import pattern
 from tests.net.line import Side, join, settle
 from tests.variants import some

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from capsa.core.messages import Ping, Pong
-from capsa.core.records import RECORD_OVERHEAD, RECORD_SIZE_MAX
+from capsa.core.wire.records import RECORD_OVERHEAD, RECORD_SIZE_MAX
 from capsa.errors import LostConnectionError, ProtocolError
 from tests.net.cast import Meddler, make_pool, running
 from tests.net.line import Side, join, settle

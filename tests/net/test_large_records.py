@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from capsa.core import records
-from capsa.core.features import LARGE_RECORDS
-from capsa.core.frames import FrameReader, FrameWriter, Outgoing
+from capsa.core.members.features import LARGE_RECORDS
 from capsa.core.messages import Hello, Message, Ping, Pong
-from capsa.core.records import LARGE_PLAINTEXT_SIZE_MAX, PLAINTEXT_SIZE_MAX, NoiseOpener, NoiseSealer
+from capsa.core.wire import records
+from capsa.core.wire.frames import FrameReader, FrameWriter, Outgoing
+from capsa.core.wire.records import LARGE_PLAINTEXT_SIZE_MAX, PLAINTEXT_SIZE_MAX, NoiseOpener, NoiseSealer
 from capsa.errors import ProtocolError
 from capsa.net import outbound
 from capsa.net.inbound import Inbound

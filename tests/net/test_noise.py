@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from capsa.core.records import RECORD_OVERHEAD, NoiseOpener, NoiseSealer
+from capsa.core.wire.records import RECORD_OVERHEAD, NoiseOpener, NoiseSealer
 from capsa.errors import CapsaError, NotMemberError, ProtocolError
 from capsa.net.noise import PATTERN, Handshake, static_public
 

@@ -7,9 +7,9 @@ from collections.abc import Callable
 
 import pytest
 
-from capsa.core.envelope import Codec
 from capsa.core.ids import NodeId
 from capsa.core.messages import Hello, Message, Ping, Pong
+from capsa.core.wire.envelope import Codec
 from capsa.errors import (
     BusyError,
     LostConnectionError,

@@ -7,8 +7,8 @@ from collections.abc import Collection, Sequence
 import pytest
 
 from capsa.core.keys import DeviceKey
+from capsa.core.members.secrets import SECRET_MESSAGES, GetSecrets, Secrets
 from capsa.core.messages import Message, Ping, Pong
-from capsa.core.secrets import SECRET_MESSAGES, GetSecrets, Secrets
 from capsa.errors import NotMemberError
 from capsa.net.base import Transport
 from capsa.net.identity import Peer, SharedSecret, Standing

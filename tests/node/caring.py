@@ -8,8 +8,8 @@ from typing import Any, ParamSpec, TypeVar
 
 import apsw
 
-from capsa.core.collection import Allowance
 from capsa.core.ids import NodeId
+from capsa.core.store.collection import Allowance
 from capsa.node.settings import Timing
 from capsa.node.state import State
 from capsa.runtime import Lane

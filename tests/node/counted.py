@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from capsa.core.claims import ClaimItem, ClaimPart, ReleaseNote, make_part, make_release
+from capsa.core.copies.repair import HolderStatus
 from capsa.core.ids import ClaimId, NetworkId, NodeId, block_id
 from capsa.core.keys import Ed25519Key
-from capsa.core.repair import HolderStatus
 from capsa.node.claims.copies import Confirmation, Copies
 
 _KEY: Final = Ed25519Key(bytes(32))

@@ -15,6 +15,8 @@ import apsw
 
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, NodeId
+from capsa.core.members.secrets import SECRET_MESSAGES
+from capsa.core.members.statements import NodeRecord, record
 from capsa.core.messages import (
     PEER_MESSAGES,
     Find,
@@ -29,11 +31,9 @@ from capsa.core.messages import (
     Pong,
     Sync,
 )
+from capsa.core.peers.rumours import PROBE_MESSAGES
 from capsa.core.publications import PUBLICATION_MESSAGES
-from capsa.core.rumours import PROBE_MESSAGES
-from capsa.core.secrets import SECRET_MESSAGES
-from capsa.core.signing import encode_signed
-from capsa.core.statements import NodeRecord, record
+from capsa.core.signatures import encode_signed
 from capsa.errors import NotFoundError
 from capsa.net.base import Transport
 from capsa.net.pool import Pool

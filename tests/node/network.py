@@ -21,14 +21,14 @@ from capsa.client.gets.reading import Reader
 from capsa.client.link import HomeLink
 from capsa.client.puts.jobs import Job, PutOptions, Stored
 from capsa.client.puts.sources import FileSource
-from capsa.core import commands as c
-from capsa.core import inquiries as q
-from capsa.core import statements as st
-from capsa.core.diary import Outlook
+from capsa.core.control import commands as c
+from capsa.core.control import status as q
+from capsa.core.files.pages import Shape
+from capsa.core.health.event_log import Observation
 from capsa.core.ids import NodeId
 from capsa.core.keys import DeviceKey, Ed25519Key, OwnerKeys
-from capsa.core.pages import Shape
-from capsa.core.signing import Signed, encode_signed
+from capsa.core.members import statements as st
+from capsa.core.signatures import Signed, encode_signed
 from capsa.net.base import Transport
 from capsa.net.lan import Discovery
 from capsa.net.local import connect
@@ -297,7 +297,7 @@ class Network:
         """The names of those whose nodes are up."""
         return list(self._running)
 
-    async def look(self, name: str) -> Outlook:
+    async def look(self, name: str) -> Observation:
         """What a running node sees for its log."""
         seen = await self._running[name].node.look()
         assert seen is not None

@@ -9,7 +9,7 @@ from typing import Final
 
 import apsw
 
-from capsa.core.signing import Signed, encode_signed
+from capsa.core.signatures import Signed, encode_signed
 from capsa.net.identity import Peer, Role
 from capsa.node.identity import Identity
 from capsa.node.membership import Members

@@ -7,10 +7,10 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from typing import Final
 
-from capsa.core.features import RELAY, RELAYED
 from capsa.core.ids import NodeId
+from capsa.core.members.features import RELAY, RELAYED
 from capsa.core.messages import Hello, Message
-from capsa.core.relaying import RELAY_MESSAGES, RelayAddress
+from capsa.core.peers.relays import RELAY_MESSAGES, RelayAddress
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory, Transport
 from capsa.net.identity import SharedSecret
 from capsa.net.pool import VERSION, Pool

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core import inquiries as q
+from capsa.core.control import status as q
 from tests.node.network import live, until
 
 

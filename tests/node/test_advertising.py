@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from capsa.core import inquiries as q
+from capsa.core.control import status as q
 from tests.node.network import live, until
 
 

@@ -10,9 +10,9 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.api.node_status import judge_health
-from capsa.core import statements as st
-from capsa.core.heads import make_head
-from capsa.core.signing import encode_signed
+from capsa.core.catalog.heads import make_head
+from capsa.core.members import statements as st
+from capsa.core.signatures import encode_signed
 from capsa.node.membership import Members
 from capsa.node.runtime import ThreadWorkers
 from capsa.node.state import State

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.inquiries import Balance, BalanceReply
+from capsa.core.control.status import Balance, BalanceReply
 from tests.node.network import Network, live, noise, write
 
 

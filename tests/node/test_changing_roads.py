@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from capsa.client.gets.blocks import LastingBlocks, PatientBlocks
 from capsa.client.gets.reading import Reader
-from capsa.core import inquiries as q
+from capsa.core.control import status as q
 from capsa.errors import UnreachableError
 from capsa.net import pool
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory, Transport

@@ -7,12 +7,19 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.bins import Whereabouts, WhereaboutsReply
-from capsa.core.claiming import Adopt, BatchClaims, ClaimBlocks, ClaimsOfBatch, TellBlocks
 from capsa.core.claims import ClaimItem, ClaimPart, make_part, make_release
-from capsa.core.commands import Committed, Copies, CopiesReply, Done, EndClaims
+from capsa.core.control.claims import (
+    Adopt,
+    BatchClaims,
+    ClaimBlocks,
+    ClaimsOfBatch,
+    TellBlocks,
+    Whereabouts,
+    WhereaboutsReply,
+)
+from capsa.core.control.commands import Committed, Copies, CopiesReply, Done, EndClaims
+from capsa.core.control.status import Transfers, TransfersReply
 from capsa.core.ids import BlockId, ClaimId
-from capsa.core.inquiries import Transfers, TransfersReply
 from tests.node.liar import lying
 from tests.node.network import Client, Network, job_of, live, noise, until, write
 from tests.node.test_offloading import offload, restart, timed

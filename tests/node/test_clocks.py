@@ -8,9 +8,9 @@ from typing import Any, cast
 
 import pytest
 
-from capsa.core.collection import Allowance
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.messages import Hello
+from capsa.core.store.collection import Allowance
 from capsa.net.identity import Peer
 from capsa.net.session import Session
 from capsa.node.clocks import Clocks

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from capsa.core.collection import Allowance
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.membership import Membership
+from capsa.core.peers.failure_detector import Membership
+from capsa.core.store.collection import Allowance
 from capsa.node.collection import Collector, Emptied
 from capsa.stores.base import PENDING_SECONDS
 from capsa.stores.memory import MemoryStore

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from capsa.client.puts.upload import BUFFERS
 from capsa.core.claims import make_release
-from capsa.core.commands import Done, EndClaims
+from capsa.core.control.commands import Done, EndClaims
 from capsa.core.messages import Claim, Message, Put
 from capsa.net.rpc import Answer
 from capsa.net.session import Session

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core import commands as c
-from capsa.core import inquiries as q
+from capsa.core.control import commands as c
+from capsa.core.control import status as q
 from capsa.core.ids import BlockId, ClaimId, block_id
 from capsa.core.messages import PassedOn, PassOn, Put
 from capsa.errors import NoSpaceError, RefusedError

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from capsa.core.copies.repair import CopyStatus, HolderStatus
 from capsa.core.ids import ClaimId, NodeId
-from capsa.core.repair import CopyStatus, HolderStatus
 from capsa.node.claims.copies import Confirmation, Copies
 from capsa.node.claims.offloaded import OffloadedClaims
 from capsa.node.state import State

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core import inquiries as q
+from capsa.core.control import status as q
 from tests.node.network import content_of, live, noise, write
 
 PAGE_SIZE = 4096

@@ -8,7 +8,7 @@ import pytest
 
 from capsa.core.keys import DeviceKey
 from capsa.core.messages import Duplicate, Present
-from capsa.core.presence import prove_presence, verify_presence
+from capsa.core.peers.presence import prove_presence, verify_presence
 from capsa.errors import ProtocolError, RefusedError
 from capsa.node.duplicates import Duplicates
 from tests.node.liar import lying

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core import floods
-from capsa.core.floods import RATES, Rate, Work
-from capsa.core.inquiries import SlowedOwner
+from capsa.core.control.status import SlowedOwner
+from capsa.core.members.statements import NodeRecord, record
 from capsa.core.messages import Find, Found, Sync
-from capsa.core.signing import encode_signed
-from capsa.core.statements import NodeRecord, record
+from capsa.core.peers import floods
+from capsa.core.peers.floods import RATES, Rate, Work
+from capsa.core.signatures import encode_signed
 from tests.node.liar import lying, not_found
 from tests.node.network import live
 

@@ -9,12 +9,12 @@ from pathlib import Path
 import apsw
 import pytest
 
-from capsa.core import statements as st
-from capsa.core.heads import Head, make_head
+from capsa.core.catalog.heads import Head, make_head
 from capsa.core.ids import NodeId
 from capsa.core.keys import DeviceKey
+from capsa.core.members import statements as st
 from capsa.core.messages import Sync
-from capsa.core.signing import encode_signed
+from capsa.core.signatures import encode_signed
 from capsa.node.membership import Members
 from capsa.node.runtime import ThreadWorkers
 from capsa.node.state import State

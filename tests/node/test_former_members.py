@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from capsa.client.statements import publish
-from capsa.core.statements import revoke
+from capsa.core.members.statements import revoke
 from capsa.errors import NotMemberError
 from tests.node.liar import lying
 from tests.node.network import live

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 import pytest
 
-from capsa.core import commands as c
+from capsa.core.control import commands as c
 from capsa.core.messages import Message
 from capsa.errors import RefusedError
 from capsa.net.session import Session

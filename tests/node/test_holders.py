@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core import inquiries as q
+from capsa.core.control import status as q
 from capsa.core.messages import LIST_MAX, Claim, Claimed, GetPart, Have, Held, Inventory, Message, Parts
 from capsa.errors import NotFoundError, RefusedError
 from capsa.net.rpc import Answer

@@ -16,7 +16,7 @@ import pytest
 
 from capsa.core.ids import NetworkId, to_base32
 from capsa.core.keys import DeviceKey, OwnerKeys
-from capsa.core.keystore import Hardness, SealedKeystore
+from capsa.core.keystore.key_file import Hardness, SealedKeystore
 from capsa.errors import CapsaError, HomeError, HomeInUseError, LockedError, RefusedError
 from capsa.node.home import Credentials, Home, HomeContents
 from capsa.stores.disk import SystemDisk

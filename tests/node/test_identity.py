@@ -11,11 +11,11 @@ from pathlib import Path
 import apsw
 import pytest
 
-from capsa.core import statements as st
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import DeviceKey
-from capsa.core.signing import Signed, encode_signed
-from capsa.core.trust import PROOF_STATEMENTS_MAX, Roster
+from capsa.core.members import statements as st
+from capsa.core.members.roster import PROOF_STATEMENTS_MAX, Roster
+from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import NotMemberError
 from capsa.net.identity import Role
 from capsa.node.identity import Identity

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core import inquiries as q
+from capsa.core.control import status as q
 from capsa.node import roads
 from capsa.testing.world.members import Circle, Desk
 from capsa.testing.world.world import World, simulate

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core import commands as c
+from capsa.core.control import commands as c
 from capsa.core.messages import Get, Inventory, Ping, Pong
 from capsa.errors import CapsaError, NotMemberError
 from capsa.net import pool

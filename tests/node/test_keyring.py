@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from capsa.core import openkeys as keys
+from capsa.core.control import commands as keys
 from capsa.core.keys import OwnerKeys
 from capsa.errors import HomeError, RefusedError
 from capsa.node.keyring import Keyring

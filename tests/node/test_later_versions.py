@@ -9,12 +9,12 @@ from pathlib import Path
 import apsw
 import pytest
 
-from capsa.core import statement_set
+from capsa.core.gossip.values import digest_of
 from capsa.core.keys import DeviceKey
+from capsa.core.members import statement_set
+from capsa.core.members.statements import NodeRecord, record
 from capsa.core.messages import Sync
-from capsa.core.signing import encode_signed, sign
-from capsa.core.statements import NodeRecord, record
-from capsa.core.values import digest_of
+from capsa.core.signatures import encode_signed, sign
 from capsa.node.membership import Members
 from capsa.node.runtime import ThreadWorkers
 from capsa.node.settings import NodeConfig

@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.core.claims import ClaimPart, make_receipt
-from capsa.core.commands import Keep, Kept
+from capsa.core.control.commands import Keep, Kept
 from capsa.core.ids import BlockId, block_id
 from capsa.core.keys import DeviceKey
 from capsa.core.messages import (

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from capsa.api.node_status import ask_peers
-from capsa.core.inquiries import PeerLine, Peers, PeersReply
+from capsa.core.control.status import PeerLine, Peers, PeersReply
 from capsa.core.messages import BODY_SIZE_MAX
 from capsa.node.listing import page_of
 

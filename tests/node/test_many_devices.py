@@ -8,13 +8,13 @@ import pytest
 
 from capsa.client.current import Owner, ask_heads
 from capsa.client.recovery import recover
-from capsa.core import statements as st
-from capsa.core.folding import FOLDS_MAX
-from capsa.core.heads import SEEN_MAX, Head, make_head
+from capsa.core.catalog.folds import FOLDS_MAX
+from capsa.core.catalog.heads import SEEN_MAX, Head, make_head
 from capsa.core.ids import NetworkId
 from capsa.core.keys import DeviceKey, OwnerKeys
+from capsa.core.members import statements as st
 from capsa.core.messages import LIST_MAX, Sync
-from capsa.core.signing import encode_signed
+from capsa.core.signatures import encode_signed
 from tests.node.liar import lying
 from tests.node.network import live, noise, secret_of, write
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from capsa.core import inquiries as q
+from capsa.core.control import status as q
 from tests.node.liar import lying
 from tests.node.network import FAST, content_of, live, noise, until, write
 

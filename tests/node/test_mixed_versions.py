@@ -10,12 +10,12 @@ import msgspec
 import pytest
 from blake3 import blake3
 
-from capsa.core import statements as st
-from capsa.core.features import FEATURES
-from capsa.core.heads import Head
+from capsa.core.catalog.heads import Head
 from capsa.core.ids import BlockId, NodeId
+from capsa.core.members import statements as st
+from capsa.core.members.features import FEATURES
 from capsa.core.messages import Claim, Claimed, GetPart, Ping, Pong, Put, Release, Released, Sync
-from capsa.core.signing import encode_signed, sign
+from capsa.core.signatures import encode_signed, sign
 from capsa.errors import CapsaError, FormatError, NotMemberError
 from capsa.net.identity import Peer
 from capsa.node.serving import Serving

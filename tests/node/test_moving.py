@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from capsa.core.claims import ClaimItem, make_part
-from capsa.core.evicting import Evict, Evicted
-from capsa.core.features import ABILITIES
+from capsa.core.control.copies import Evict, Evicted
 from capsa.core.ids import BlockId, ClaimId, NodeId, block_id
+from capsa.core.members.features import ABILITIES
 from capsa.core.messages import Claim, Claimed, Hello, Message, Put
 from capsa.errors import RefusedError
 from capsa.net.base import Transport

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from capsa.core.members.statements import NodeRecord, record
 from capsa.core.messages import Message, Sync
-from capsa.core.signing import encode_signed
-from capsa.core.statements import NodeRecord, record
+from capsa.core.signatures import encode_signed
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node import links

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from capsa.core.gossip import Learned
+from capsa.core.gossip.sync import Learned
 from capsa.core.ids import NodeId
-from capsa.core.membership import Step
 from capsa.core.messages import Message, Sync
-from capsa.core.signing import Signed, encode_signed
+from capsa.core.peers.failure_detector import TickResult
+from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import CapsaError, DeadlineError
 from capsa.node.gossip import Gossiper
 from capsa.testing.world.loop import run
@@ -59,7 +59,7 @@ class Scene:
             "members": SimpleNamespace(
                 admitted=False,
                 table=SimpleNamespace(
-                    tick=lambda now, connected: Step([], []), heard=lambda node, now: None, probing=False
+                    tick=lambda now, connected: TickResult([], []), heard=lambda node, now: None, probing=False
                 ),
                 roster=SimpleNamespace(owner_of=lambda node: None if node in self.revoked else node),
                 compare=Sync,

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.heads import NO_HEAD
+from capsa.core.catalog.heads import NO_HEAD
 from capsa.core.ids import ClaimId, NodeId
 from capsa.errors import ChangedError
 from capsa.node.claims.lifecycle import PageChange, PageStatus

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core import commands as c
-from capsa.core import inquiries as q
+from capsa.core.control import commands as c
+from capsa.core.control import status as q
 from capsa.errors import UnreachableError
 from tests.node.network import live, until
 

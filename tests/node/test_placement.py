@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from capsa.core.ids import NodeId
-from capsa.core.statements import NodeRecord
+from capsa.core.members.statements import NodeRecord
 from capsa.node.placement import Placement
 
 BEN = NodeId(b"b" * 32)

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.membership import Settings
 from capsa.core.messages import Ping, Pong, Sync
-from capsa.core.rumours import ProbedFor, ProbeFor, ProbePing, ProbePong, Rumour, is_there
-from capsa.core.suspicion import ProbeSettings
+from capsa.core.peers.failure_detector import Settings
+from capsa.core.peers.rumours import ProbedFor, ProbeFor, ProbePing, ProbePong, Rumour, is_there
+from capsa.core.peers.suspicion import ProbeSettings
 from capsa.errors import NotFoundError
 from capsa.node import membership, probing
 from tests.node.liar import lying

@@ -8,11 +8,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from capsa.core import statements as st
 from capsa.core.catalog.pages import PageRef
-from capsa.core.features import PUBLICATIONS
+from capsa.core.control.members import PublishStatements, StatementsPublished
 from capsa.core.ids import BlockId, ClaimId
+from capsa.core.members import statements as st
+from capsa.core.members.features import PUBLICATIONS
 from capsa.core.messages import PEER_MESSAGES, Hello, Message
+from capsa.core.peers.rumours import PROBE_MESSAGES
 from capsa.core.publications import (
     PUBLICATION_MESSAGES,
     ComparePublications,
@@ -29,9 +31,7 @@ from capsa.core.publications import (
     combine,
     sign_publication,
 )
-from capsa.core.publishing import PublishStatements, StatementsPublished
-from capsa.core.rumours import PROBE_MESSAGES
-from capsa.core.signing import encode_signed
+from capsa.core.signatures import encode_signed
 from capsa.errors import IntegrityError, RefusedError
 from capsa.net.base import Transport
 from capsa.net.pool import VERSION, Pool

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.client.statements import publish, read_roster
-from capsa.core.statements import revoke
+from capsa.core.members.statements import revoke
 from capsa.errors import IntegrityError
 from tests.node.network import live, until
 

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.commands import Keep, Kept
+from capsa.core.control.commands import Keep, Kept
+from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.ids import NodeId, block_id
-from capsa.core.pages import DEFAULT_SHAPE
 from capsa.errors import NotFoundError, UnreachableError
 from capsa.net.base import Connection, Receiver
 from capsa.net.session import Session

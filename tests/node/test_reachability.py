@@ -10,7 +10,7 @@ from typing import Any, cast
 
 import pytest
 
-from capsa.core.features import DIAL_BACK
+from capsa.core.members.features import DIAL_BACK
 from capsa.core.messages import DialBack, DialledBack, Hello, Message
 from capsa.net.rpc import Reply
 from capsa.node.reachability import ASK_AGAIN_SECONDS, Reachability

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from capsa.core.features import RELAY, RELAYED
+from capsa.core.members.features import RELAY, RELAYED
 from capsa.core.messages import Ping, Pong
 from capsa.net.throttle import LimitedTransport, RateLimit
 from capsa.net.transports.memory import MemoryNetwork

@@ -8,9 +8,9 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from capsa.core.features import RELAY, RELAYED
+from capsa.core.members.features import RELAY, RELAYED
 from capsa.core.messages import Ping, Pong
-from capsa.core.relaying import PIECE_SIZE_MAX, PIECES_MAX, OfferRelayed, OpenRelayed, RelayAddress, Relayed
+from capsa.core.peers.relays import PIECE_SIZE_MAX, PIECES_MAX, OfferRelayed, OpenRelayed, RelayAddress, Relayed
 from capsa.errors import BusyError, LostConnectionError, NotFoundError, ProtocolError, RefusedError, UnreachableError
 from capsa.net.relay import PASSED_AT_ONCE
 from capsa.net.session import Session

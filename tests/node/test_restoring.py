@@ -9,8 +9,8 @@ import pytest
 
 from capsa.client.gets.restore import Order, Restored, Restorer, selected
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.restore_paths import Selection
 from capsa.core.messages import Get
-from capsa.core.restore import Selection
 from capsa.node.runtime import ThreadWorkers
 from tests.node.liar import lying
 from tests.node.network import SMALL, live, noise, write

@@ -12,10 +12,10 @@ from msgspec.structs import replace
 
 from capsa.client.copies import VersionCopies, ask_copies
 from capsa.client.statements import publish, read_roster
-from capsa.core import statements as st
 from capsa.core.keys import DeviceKey
-from capsa.core.revoking import plan_revocation
-from capsa.core.signing import Signed, encode_signed
+from capsa.core.members import statements as st
+from capsa.core.members.revocation import plan_revocation
+from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import CapsaError
 from tests.node.liar import lying
 from tests.node.network import FAST, Client, Network, live, noise, secret_of, until, write

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from capsa.core import inquiries as q
+from capsa.core.control import status as q
 from capsa.net import dialling
 from tests.node.network import PATIENCE_SECONDS, live, noise, until, write
 from tests.variants import few

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from capsa.client.statements import publish, read_statements
-from capsa.core import statements as st
 from capsa.core.encoding import encode
 from capsa.core.ids import to_base32
-from capsa.core.messages import Ping, Pong
-from capsa.core.secrets import (
+from capsa.core.members import statements as st
+from capsa.core.members.roster import Roster
+from capsa.core.members.secrets import (
     ChangeSecret,
     GetSecrets,
     SecretChange,
@@ -22,8 +22,8 @@ from capsa.core.secrets import (
     commit,
     order_secrets,
 )
-from capsa.core.signing import decode_signed, encode_signed
-from capsa.core.trust import Roster
+from capsa.core.messages import Ping, Pong
+from capsa.core.signatures import decode_signed, encode_signed
 from capsa.errors import CapsaError
 from capsa.node.home import Credentials
 from capsa.node.membership import Members

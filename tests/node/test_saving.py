@@ -11,9 +11,9 @@ from typing import ParamSpec, TypeVar
 import apsw
 import pytest
 
+from capsa.core.members.statements import NodeRecord, record
 from capsa.core.messages import Sync
-from capsa.core.signing import encode_signed
-from capsa.core.statements import NodeRecord, record
+from capsa.core.signatures import encode_signed
 from capsa.errors import NoSpaceError
 from capsa.node.membership import Members
 from capsa.node.runtime import ThreadWorkers

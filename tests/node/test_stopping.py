@@ -12,11 +12,11 @@ import apsw
 import pytest
 from msgspec.structs import replace
 
-from capsa.core import statements as st
-from capsa.core.commands import Greet, Greeted
+from capsa.core.control.commands import Greet, Greeted
+from capsa.core.control.members import PublishStatements, StatementsPublished
 from capsa.core.ids import NodeId
-from capsa.core.publishing import PublishStatements, StatementsPublished
-from capsa.core.signing import encode_signed
+from capsa.core.members import statements as st
+from capsa.core.signatures import encode_signed
 from capsa.errors import NoSpaceError
 from capsa.node.addresses import AddressKeeper
 from capsa.node.runtime import SystemClock, ThreadWorkers

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from capsa.client.statements import publish, read_roster
-from capsa.core.features import FEATURES
-from capsa.core.signing import decode_signed
-from capsa.core.statements import digest, name_follower, revoke, say_features, take_over
+from capsa.core.members.features import FEATURES
+from capsa.core.members.statements import digest, name_follower, revoke, say_features, take_over
+from capsa.core.signatures import decode_signed
 from tests.node.network import live, until
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core import inquiries as q
+from capsa.core.control import status as q
 from capsa.core.ids import NodeId
 from capsa.node.transfers import NODES_MAX, PutReport, Transfers
 from tests.node.network import Client, Network, live, noise, until, write

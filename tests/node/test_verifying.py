@@ -14,10 +14,10 @@ from capsa.client.proving import block_ids
 from capsa.client.verifying import CopyVerifier, VerifiedVersion
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import ClaimPart
+from capsa.core.control.copies import Repairs, RepairsReply
+from capsa.core.copies.repair import CopyStatus
 from capsa.core.ids import ClaimId
 from capsa.core.messages import HaveWhole, HeldWhole
-from capsa.core.repair import CopyStatus
-from capsa.core.verifying import Repairs, RepairsReply
 from capsa.errors import UnknownKindError
 from capsa.node.claims.copies import Confirmation
 from capsa.node.replication import Replicator

@@ -10,8 +10,8 @@ from typing import Any
 import apsw
 import pytest
 
+from capsa.core.copies.repair import HolderStatus
 from capsa.core.ids import BlockId, NodeId
-from capsa.core.repair import HolderStatus
 from capsa.node.orphans import OrphanRepair
 from capsa.node.settings import Timing
 from capsa.node.shortages import Shortage

@@ -15,7 +15,7 @@ import pytest
 
 from capsa import Client
 from capsa.client.phrases import phrase_of, read_phrase
-from capsa.core.cards import format_card, make_card, parse_card
+from capsa.core.members.cards import format_card, make_card, parse_card
 from capsa.faces.cli import main
 from capsa.faces.cli.demo.processes import NodeProcess, Outcome, stop_all
 from capsa.faces.cli.exits import Exit

@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from capsa.core.absences import Absent, AbsentReply
-from capsa.core.inquiries import Peers, PeersReply
+from capsa.core.control.status import Peers, PeersReply
+from capsa.core.peers.absences import Absent, AbsentReply
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.test_departures import NAMES, REPAIR_AFTER, Members

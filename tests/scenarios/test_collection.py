@@ -8,9 +8,9 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from capsa.core import commands as c
-from capsa.core import inquiries as q
 from capsa.core.claims import ClaimItem, make_part, make_release
+from capsa.core.control import commands as c
+from capsa.core.control import status as q
 from capsa.core.ids import BlockId, ClaimId, block_id
 from capsa.testing.world.inspection import holdings
 from capsa.testing.world.members import TIMING, Circle, Desk

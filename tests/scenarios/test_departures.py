@@ -9,9 +9,9 @@ from itertools import pairwise
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.evicting import Evict, Evicted
+from capsa.core.control.copies import Evict, Evicted
+from capsa.core.control.status import Holders, HoldersReply, Status, StatusReply
 from capsa.core.ids import BlockId
-from capsa.core.inquiries import Holders, HoldersReply, Status, StatusReply
 from capsa.testing.swarm.platters import Platters
 from capsa.testing.swarm.promises import Promises
 from capsa.testing.world.lying.lies import Lie

@@ -11,10 +11,10 @@ import pytest
 from capsa.client.current import Owner
 from capsa.client.puts.jobs import Job, PutOptions, Stored
 from capsa.client.recovery import Recovered, recover
-from capsa.core.commands import HeadLockTaken, OpenPuts, TakeHeadLock
-from capsa.core.heads import Head
+from capsa.core.catalog.heads import Head
+from capsa.core.control.commands import HeadLockTaken, OpenPuts, TakeHeadLock
+from capsa.core.control.status import Status, StatusReply
 from capsa.core.ids import BlockId, Buffer
-from capsa.core.inquiries import Status, StatusReply
 from capsa.core.messages import Message
 from capsa.errors import CapsaError, NotFoundError
 from capsa.node.fetching import Fetcher

@@ -6,7 +6,7 @@ import errno
 
 import pytest
 
-from capsa.core.inquiries import Status, StatusReply
+from capsa.core.control.status import Status, StatusReply
 from capsa.errors import CapsaError, DiskError, NoSpaceError
 from capsa.testing.world.faults import FOREVER, Operation
 from capsa.testing.world.members import Circle, Desk

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from capsa.core.inquiries import Peers, PeersReply, Status, StatusReply
+from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
 from capsa.errors import RefusedError
 from capsa.testing.world.members import CONTROL_PORT, PEER_PORT, Circle, Desk
 from capsa.testing.world.world import World, simulate

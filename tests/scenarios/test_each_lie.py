@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 import pytest
 
-from capsa.core.inquiries import Status, StatusReply
+from capsa.core.control.status import Status, StatusReply
 from capsa.net.rpc import HANDLERS_MAX, REQUESTS_MAX
 from capsa.testing.world.loop import VirtualLoop
 from capsa.testing.world.lying.lies import Lie

@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
-from capsa.core import commands as c
-from capsa.core import folding
-from capsa.core.heads import Head
+from capsa.core.catalog import folds
+from capsa.core.catalog.heads import Head
+from capsa.core.control import commands as c
 from capsa.testing.world.members import Circle, Desk
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.test_devices import listed, only, recovered, settle_again
@@ -29,7 +29,7 @@ async def read_of(circle: Circle, name: str) -> list[str]:
 
 @pytest.fixture(autouse=True)
 def _every_device_counts_as_silent(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(folding, "SILENT_SECONDS", -(10**9))
+    monkeypatch.setattr(folds, "SILENT_SECONDS", -(10**9))
 
 
 @pytest.mark.full

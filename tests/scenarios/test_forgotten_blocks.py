@@ -7,8 +7,8 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
+from capsa.core.control.status import Holders, HoldersReply
 from capsa.core.ids import BlockId
-from capsa.core.inquiries import Holders, HoldersReply
 from capsa.node import orphans
 from capsa.testing.world.inspection import forget_block
 from capsa.testing.world.members import TIMING, Circle

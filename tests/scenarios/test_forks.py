@@ -9,10 +9,10 @@ import pytest
 
 from capsa.client.folding import TakenOver
 from capsa.client.recording import CatalogTransaction
-from capsa.core.chains import ChainTold, TellChain
-from capsa.core.commands import Heads, HeadsReply
+from capsa.core.catalog.chains import ChainReply, TellChain
+from capsa.core.control.commands import Heads, HeadsReply
+from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
 from capsa.core.ids import NodeId
-from capsa.core.inquiries import Peers, PeersReply, Status, StatusReply
 from capsa.errors import NoSpaceError
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.inspection import copy_disk
@@ -27,7 +27,7 @@ OTHERS = ["ben", "cat", "desk"]
 
 async def chain_of(circle: Circle, name: str) -> NodeId:
     """The device whose heads a home signs."""
-    return NodeId((await circle.run(name, lambda desk: desk.link.ask(TellChain(), ChainTold))).device)
+    return NodeId((await circle.run(name, lambda desk: desk.link.ask(TellChain(), ChainReply))).device)
 
 
 async def put_by(circle: Circle, name: str, key: str) -> NodeId:

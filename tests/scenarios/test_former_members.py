@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from capsa.client.statements import publish
 from capsa.core.keys import Ed25519Key
-from capsa.core.signing import Signed, encode_signed
-from capsa.core.statements import admit, digest, invite, join, revoke
+from capsa.core.members.statements import admit, digest, invite, join, revoke
+from capsa.core.signatures import Signed, encode_signed
 from capsa.testing.world.members import TIMING
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate

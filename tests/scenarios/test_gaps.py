@@ -11,8 +11,8 @@ from capsa.client.snapshots.desk import SnapshotDesk
 from capsa.client.snapshots.reading import read_snapshots
 from capsa.client.statements import publish
 from capsa.core.catalog.pages import fetch_root
-from capsa.core.commands import BinEmptied, EmptyBin
-from capsa.core.statements import revoke
+from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.members.statements import revoke
 from capsa.errors import IncompleteError, UnreachableError
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.members import SHAPE, Circle

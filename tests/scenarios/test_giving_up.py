@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from capsa.core import commands as c
-from capsa.core import inquiries as q
+from capsa.core.control import commands as c
+from capsa.core.control import status as q
 from capsa.core.messages import Message
 from capsa.errors import CapsaError, LostConnectionError, NoSpaceError
 from capsa.testing.world.members import Circle, Desk

@@ -8,8 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.client.statements import publish
-from capsa.core.inquiries import Peers, PeersReply
-from capsa.core.statements import revoke
+from capsa.core.control.status import Peers, PeersReply
+from capsa.core.members.statements import revoke
 from capsa.testing.world.members import Circle, Desk
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate

@@ -9,10 +9,10 @@ from capsa.client import recording
 from capsa.client.contents import Contents
 from capsa.client.folding import TakenOver
 from capsa.core.catalog.entries import NewerEntry, StoredEntry, read_entry
-from capsa.core.catalog.reading import Cursor, KeyRange
-from capsa.core.commands import HeadLockTaken
+from capsa.core.catalog.folds import Fold
+from capsa.core.catalog.scan import Cursor, KeyRange
+from capsa.core.control.commands import HeadLockTaken
 from capsa.core.encoding import encode
-from capsa.core.folding import Fold
 from capsa.core.ids import NodeId
 from capsa.testing.world.members import Circle, Desk
 from capsa.testing.world.world import World, simulate

@@ -12,10 +12,10 @@ import msgspec
 import pytest
 from msgspec.structs import replace as changed
 
-from capsa.core.envelope import Codec
 from capsa.core.ids import Buffer
 from capsa.core.messages import Message, Sync
-from capsa.core.signing import encode_signed, sign
+from capsa.core.signatures import encode_signed, sign
+from capsa.core.wire.envelope import Codec
 from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.rpc import Answer, Reply
 from capsa.net.session import Handler, Session

@@ -7,9 +7,9 @@ import asyncio
 import pytest
 
 from capsa.client.statements import read_roster
-from capsa.core.leaving import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
-from capsa.core.signing import encode_signed
-from capsa.core.statements import revoke
+from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
+from capsa.core.members.statements import revoke
+from capsa.core.signatures import encode_signed
 from capsa.errors import CapsaError
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate

@@ -10,7 +10,7 @@ from collections.abc import Collection
 
 import pytest
 
-from capsa.core.inquiries import Holders, HoldersReply
+from capsa.core.control.status import Holders, HoldersReply
 from capsa.errors import CapsaError
 from capsa.testing.world.inspection import holdings, lose_store
 from capsa.testing.world.lying.lies import Lie

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.client.puts.jobs import PutOptions, Stored
-from capsa.core.inquiries import Status, StatusReply
+from capsa.core.control.status import Status, StatusReply
 from capsa.errors import NotFoundError, UnreachableError
 from capsa.testing.world.faults import FOREVER, Faults, Operation
 from capsa.testing.world.inspection import holdings, lose_disk, lose_store

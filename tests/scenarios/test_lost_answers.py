@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from capsa.core.gossip import Learned
+from capsa.core.gossip.sync import Learned
 from capsa.core.messages import Admit, Admitted
 from capsa.net.identity import Peer
 from capsa.node.admission import Admissions

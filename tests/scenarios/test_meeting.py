@@ -7,8 +7,8 @@ import asyncio
 import pytest
 
 from capsa.client.statements import publish
-from capsa.core.commands import Greet, Greeted
-from capsa.core.statements import revoke
+from capsa.core.control.commands import Greet, Greeted
+from capsa.core.members.statements import revoke
 from capsa.testing.world.members import PEER_PORT, Circle, Desk
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate

@@ -12,7 +12,7 @@ from capsa.api.sources import PutSources
 from capsa.client.puts.borders import Borders
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import PutOptions, uncounted
-from capsa.core.mirroring import MirrorLimit
+from capsa.core.files.mirror import MirrorLimit
 from capsa.testing.world.members import Circle, Desk
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.test_devices import agree, settle_again

@@ -10,13 +10,13 @@ from msgspec.structs import replace
 from capsa.client.copies import ask_copies
 from capsa.client.offloading import FileOffloader
 from capsa.client.puts.jobs import PutOptions
-from capsa.core import commands as c
-from capsa.core.inquiries import Status, StatusReply
+from capsa.core.catalog.moves import Route
+from capsa.core.control import commands as c
+from capsa.core.control.status import Status, StatusReply
+from capsa.core.encryption import unseal
+from capsa.core.files.pages import parse_root
+from capsa.core.files.tree import seal_page
 from capsa.core.keys import Label
-from capsa.core.moves import Route
-from capsa.core.pages import parse_root
-from capsa.core.sealing import unseal
-from capsa.core.tree import seal_page
 from capsa.errors import CapsaError, IncompleteError, LostConnectionError, NotFoundError, UnreachableError
 from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle
 from capsa.testing.world.world import simulate

@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from capsa.api.verifying import CopyReport, verify_copies
 from capsa.client.copies import VersionCopies, ask_copies
 from capsa.client.offloading import FileOffloader, Offloaded
-from capsa.core.evicting import Evict, Evicted
+from capsa.core.control.copies import Evict, Evicted
+from capsa.core.control.status import Status, StatusReply
 from capsa.core.ids import BlockId
-from capsa.core.inquiries import Status, StatusReply
 from capsa.errors import UnreachableError
 from capsa.stores.segments import SegmentStore
 from capsa.testing.world.inspection import lose_store

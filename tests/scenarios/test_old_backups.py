@@ -7,7 +7,7 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.inquiries import Status, StatusReply
+from capsa.core.control.status import Status, StatusReply
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.inspection import copies, copy_disk, holdings
 from capsa.testing.world.members import Circle

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 from capsa.client.catalog import NewVersion
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.removal import Removed
+from capsa.core.catalog.heads import Head
 from capsa.core.catalog.view import KeyView
-from capsa.core.commands import Copies, CopiesReply
-from capsa.core.heads import Head
+from capsa.core.control.commands import Copies, CopiesReply
 from capsa.core.ids import ClaimId
 from capsa.errors import CapsaError, LostConnectionError, NotFoundError
 from capsa.node.state import State

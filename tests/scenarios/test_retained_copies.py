@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from capsa.client.puts.jobs import PutOptions
 from capsa.core.claims import make_release
-from capsa.core.commands import Done, EndClaims
-from capsa.core.features import RETENTION
+from capsa.core.control.commands import Done, EndClaims
+from capsa.core.members.features import RETENTION
 from capsa.core.messages import Hello
 from capsa.net.session import Session
 from capsa.node.peers import Peers

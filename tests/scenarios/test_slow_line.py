@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
-from capsa.core.commands import Fetch, HeadLockTaken, Keep, Kept, TakeHeadLock
+from capsa.core.control.commands import Fetch, HeadLockTaken, Keep, Kept, TakeHeadLock
 from capsa.core.ids import block_id
 from capsa.errors import DeadlineError
 from capsa.testing.world.members import TIMING, Circle, Desk

@@ -8,8 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.client.puts.jobs import PutOptions
-from capsa.core import inquiries as q
-from capsa.core.commands import BinEmptied, EmptyBin
+from capsa.core.control import status as q
+from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.testing.world.members import TIMING, Circle
 from capsa.testing.world.world import simulate
 

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from capsa.core.trust import Roster
+from capsa.core.members.roster import Roster
 from capsa.testing.swarm.members.acts import Acts
 from capsa.testing.swarm.members.cast import Cast
 from capsa.testing.swarm.members.ending import Ending

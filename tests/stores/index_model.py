@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId, ClaimId, OwnerId
-from capsa.core.segments import RecordHeader, RecordKind, record_size
+from capsa.core.store.segments import RecordHeader, RecordKind, record_size
 from capsa.stores.base import PENDING_RENEWED_SECONDS, PENDING_SECONDS, StoreStats
 from capsa.stores.queries import Place, SegmentLoad
 

@@ -8,7 +8,7 @@ from contextlib import suppress
 import pytest
 
 from capsa.core.ids import block_id
-from capsa.core.segments import RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE, record_size
+from capsa.core.store.segments import RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE, record_size
 from capsa.errors import DiskError, NoSpaceError
 from capsa.stores.base import BlockStore
 from capsa.stores.segments import SegmentStore

@@ -11,7 +11,7 @@ from typing import ParamSpec, TypeVar
 import pytest
 from blake3 import blake3
 
-from capsa.core.segments import SEGMENT_HEADER_SIZE, SegmentHeader, encode_segment_header
+from capsa.core.store.segments import SEGMENT_HEADER_SIZE, SegmentHeader, encode_segment_header
 from capsa.errors import CapsaError, DiskError, HomeError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.runtime import Lane
 from capsa.stores.base import BlockStore

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from capsa.core.ids import BlockId
-from capsa.core.segments import (
+from capsa.core.store.segments import (
     RECORD_HEADER_SIZE,
     SEGMENT_HEADER_SIZE,
     RecordKind,

@@ -7,7 +7,7 @@ from typing import Final
 import pytest
 
 from capsa.core.ids import BlockId
-from capsa.core.segments import NO_CLAIM, RecordHeader, RecordKind
+from capsa.core.store.segments import NO_CLAIM, RecordHeader, RecordKind
 from capsa.stores.index import Index, SegmentState, Value
 from capsa.stores.queries import Place
 from capsa.testing.store_cast import START, claim_id, claim_part, ids_of, make_blocks, release_of

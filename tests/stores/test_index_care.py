@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsa.core.segments import NO_CLAIM, RecordHeader, RecordKind, record_size
+from capsa.core.store.segments import NO_CLAIM, RecordHeader, RecordKind, record_size
 from capsa.stores.index import Applied, Index, SegmentState
 from capsa.stores.queries import Listed, Place, SegmentLoad
 from capsa.testing.store_cast import START, Block, claim_id, claim_part, ids_of, make_blocks, release_of

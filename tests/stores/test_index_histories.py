@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from capsa.core.claims import ClaimItem, make_part
 from capsa.core.ids import BlockId, ClaimId, OwnerId
-from capsa.core.segments import NO_CLAIM, RecordHeader, RecordKind, record_size
+from capsa.core.store.segments import NO_CLAIM, RecordHeader, RecordKind, record_size
 from capsa.stores.base import PENDING_SECONDS
 from capsa.stores.index import Applied, Index, SegmentState
 from capsa.stores.queries import Listed, Place

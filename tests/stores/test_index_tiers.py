@@ -11,7 +11,7 @@ import apsw
 import pytest
 
 from capsa.core.ids import BlockId
-from capsa.core.segments import RecordHeader, RecordKind
+from capsa.core.store.segments import RecordHeader, RecordKind
 from capsa.stores.disk import Disk, SystemDisk
 from capsa.stores.index import Applied, Index, SegmentState
 from capsa.stores.queries import Place, Queries

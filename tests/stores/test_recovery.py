@@ -10,7 +10,7 @@ from blake3 import blake3
 
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId
-from capsa.core.segments import (
+from capsa.core.store.segments import (
     NO_CLAIM,
     RecordHeader,
     RecordKind,

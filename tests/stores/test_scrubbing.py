@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from capsa.core.ids import BlockId
-from capsa.core.segments import RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE, record_size
+from capsa.core.store.segments import RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE, record_size
 from capsa.errors import DiskError
 from capsa.node.runtime import ThreadWorkers
 from capsa.stores.base import BlockStore, Scrubbed

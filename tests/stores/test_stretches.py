@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.segments import RECORD_HEADER_SIZE
+from capsa.core.store.segments import RECORD_HEADER_SIZE
 from capsa.stores.queries import Place
 from capsa.stores.reader import Reader
 from capsa.stores.stretches import read_records

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsa.core.inventories import sum_of
+from capsa.core.copies.inventories import sum_of
 from capsa.testing.store_cast import claim_id, claim_part, ids_of, make_blocks, release_of, running
 from tests.stores.rigs import InlineWorkers, SegmentRig, sim_disk
 

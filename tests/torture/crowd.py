@@ -15,8 +15,8 @@ from contextlib import suppress
 from itertools import cycle, repeat
 from typing import Final
 
-from capsa.core.cards import ContactCard, parse_card
 from capsa.core.keys import Label
+from capsa.core.members.cards import ContactCard, parse_card
 from capsa.net.noise import Handshake
 
 STRANGERS: Final = 300

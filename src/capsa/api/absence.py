@@ -8,8 +8,8 @@ from msgspec import Struct
 
 from capsa.api.connection import HomeConnection
 from capsa.api.results import moment_if
-from capsa.core.absences import Absent, AbsentReply, check_absence
-from capsa.core.quantities import parse_retention
+from capsa.core.peers.absences import Absent, AbsentReply, check_absence
+from capsa.core.text.quantities import parse_retention
 
 
 class Absence(Struct, frozen=True):

@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.core.statements import ADDRESS_LENGTH_MAX, ADDRESSES_MAX, check_address
+from capsa.core.members.statements import ADDRESS_LENGTH_MAX, ADDRESSES_MAX, check_address
 from capsa.errors import FormatError, UsageError
 from capsa.net.transports.table import WAYS, parse_url
 

@@ -9,9 +9,9 @@ from capsa.api.finding import find_version
 from capsa.api.results import File, Listing, file_of
 from capsa.client.copies import ask_copies
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import UnionCursor
-from capsa.core.names import prefix_spellings, spellings
+from capsa.core.files.names import prefix_spellings, spellings
 from capsa.errors import UsageError
 
 LIMIT_MAX: Final = 1000

@@ -28,11 +28,11 @@ from capsa.client.proving import find_copies
 from capsa.client.removal import Removed, Remover
 from capsa.client.verifying import VerifiedVersion
 from capsa.client.versions import number_versions, pick_removed, version_id
-from capsa.core.caps import format_cap, looks_like_cap
-from capsa.core.names import check_new_key, prefix_spellings, spellings
-from capsa.core.pages import Kind
-from capsa.core.quantities import parse_duration
-from capsa.core.restore import Selection
+from capsa.core.files.caps import format_cap, looks_like_cap
+from capsa.core.files.names import check_new_key, prefix_spellings, spellings
+from capsa.core.files.pages import Kind
+from capsa.core.files.restore_paths import Selection
+from capsa.core.text.quantities import parse_duration
 from capsa.errors import NotFoundError, RefusedError, SurpriseError, UsageError
 
 _NAMED_MAX: Final = 1000

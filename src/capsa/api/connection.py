@@ -17,7 +17,7 @@ from capsa.client.contents import Contents
 from capsa.client.current import CurrentContents, Owner, read_contents
 from capsa.client.link import PATIENCE_SECONDS, HomeLink
 from capsa.core.catalog.pages import Page
-from capsa.core.commands import Greet, Greeted
+from capsa.core.control.commands import Greet, Greeted
 from capsa.core.ids import BlockId
 from capsa.core.keys import OwnerKeys
 from capsa.errors import HomeInUseError, RefusedError, leading

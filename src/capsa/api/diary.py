@@ -1,4 +1,4 @@
-"""Log what the owner of a node wants to read after a month. `capsa.core.diary` decides what that is."""
+"""Log what the owner of a node wants to read after a month. `capsa.core.health.event_log` decides what that is."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 from capsa.api.builds import this_build
-from capsa.core.diary import ID_SHOWN, Diary, Entry, Outlook
+from capsa.core.health.event_log import ID_SHOWN, Entry, EventLog, Observation
 from capsa.core.ids import format_id
-from capsa.core.quantities import show_seconds, show_size
+from capsa.core.text.quantities import show_seconds, show_size
 from capsa.errors import CapsaError
 from capsa.node.app import Ready
 
@@ -22,7 +22,7 @@ _log = logging.getLogger("capsa")
 
 
 @asynccontextmanager
-async def logged_life(look: Callable[[], Awaitable[Outlook | None]]) -> AsyncIterator[Life]:
+async def logged_life(look: Callable[[], Awaitable[Observation | None]]) -> AsyncIterator[Life]:
     """Log the life of the node that runs within this context, which `look` looks at once a minute."""
     life = Life()
     diary = asyncio.create_task(_keep_diary(look))
@@ -75,9 +75,9 @@ class Life:
             _log_entry(Entry(f"The node ended after {show_seconds(ran_s)}. {self.why}", {"seconds": round(ran_s)}))
 
 
-async def _keep_diary(look: Callable[[], Awaitable[Outlook | None]]) -> None:
+async def _keep_diary(look: Callable[[], Awaitable[Observation | None]]) -> None:
     """Log what is new once a minute, until cancelled."""
-    diary = Diary()
+    diary = EventLog()
     while True:
         await asyncio.sleep(LOOK_SECONDS)
         try:

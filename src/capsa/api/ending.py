@@ -9,8 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.running_node import RETRY_SECONDS, START_SECONDS, join_node
-from capsa.core.commands import Greeted
-from capsa.core.ending import End
+from capsa.core.control.commands import End, Greeted
 from capsa.errors import HomeInUseError, LostConnectionError, RefusedError, UnknownKindError
 from capsa.net.session import Session
 from capsa.node.home import Home

@@ -8,7 +8,7 @@ from capsa.api.connection import HomeConnection
 from capsa.api.node_names import find_nodes
 from capsa.api.node_status import ask_peers
 from capsa.api.results import EvictedOwner
-from capsa.core.evicting import Evict, Evicted
+from capsa.core.control.copies import Evict, Evicted
 from capsa.core.ids import format_id
 
 

@@ -17,10 +17,10 @@ from capsa.client.diskpaths import name_of
 from capsa.client.gets.restore import Order, Restored, Restorer, selected
 from capsa.client.media import own_name
 from capsa.client.puts.metadata import is_private
-from capsa.core.caps import Cap, looks_like_cap, parse_cap
-from capsa.core.names import nothing_under, spellings
-from capsa.core.pages import Root
-from capsa.core.restore import Selection
+from capsa.core.files.caps import Cap, looks_like_cap, parse_cap
+from capsa.core.files.names import nothing_under, spellings
+from capsa.core.files.pages import Root
+from capsa.core.files.restore_paths import Selection
 from capsa.errors import NotFoundError
 
 

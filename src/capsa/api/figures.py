@@ -8,8 +8,8 @@ from msgspec import Struct
 
 from capsa.api import node_status
 from capsa.api.connection import HomeConnection
+from capsa.core.control.status import Examine, Examined
 from capsa.core.ids import format_id
-from capsa.core.inquiries import Examine, Examined
 from capsa.errors import NoSpaceError
 from capsa.runtime import Lane
 

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from capsa.api.connection import HomeConnection
 from capsa.client.contents import Contents
 from capsa.client.versions import pick
-from capsa.core.caps import looks_like_cap
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
-from capsa.core.names import SEPARATOR, Spellings, nothing_under, usual
+from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import SEPARATOR, Spellings, nothing_under, usual
 from capsa.errors import NotFoundError, UsageError
 
 

@@ -25,8 +25,8 @@ from capsa.api.results import moment
 from capsa.client.copies import ask_copies, each_copies
 from capsa.client.current import CurrentContents
 from capsa.core.catalog.gaps import describe
-from capsa.core.health import FileCounts, HealthFacts, Safety, tell_health
-from capsa.core.quantities import count_of
+from capsa.core.health.verdict import FileCounts, HealthFacts, Safety, tell_health
+from capsa.core.text.quantities import count_of
 
 _SHARE: Final = 20
 """Counting takes one part in so many of the time, however many files there are,"""

@@ -12,8 +12,8 @@ from capsa.api.node_status import ask_peers
 from capsa.api.results import moment, moment_if
 from capsa.client.copies import ask_copies
 from capsa.client.proving import find_holdings
+from capsa.core.files.names import spellings
 from capsa.core.ids import NodeId, format_id
-from capsa.core.names import spellings
 
 
 class Holder(Struct, frozen=True):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from capsa.core.typedpaths import with_tilde
+from capsa.core.text.typed_paths import with_tilde
 from capsa.errors import UsageError
 from capsa.node.home import Home
 

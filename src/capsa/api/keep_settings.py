@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Final
 
 from capsa.client.diskpaths import part_of
-from capsa.core.keeping import DAY, EVERY_SECONDS, FolderRule
-from capsa.core.mirroring import MirrorLimit, parse_mirror_limit
-from capsa.core.names import typed_new_key
-from capsa.core.quantities import parse_duration, show_seconds
+from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
+from capsa.core.files.names import typed_new_key
+from capsa.core.schedule import DAY, EVERY_SECONDS, FolderRule
 from capsa.core.snapshots.rules import KeepRules, parse_keep_count, parse_keep_within
+from capsa.core.text.quantities import parse_duration, show_seconds
 from capsa.errors import UsageError
 
 FOLDERS_MAX: Final = 100

@@ -10,11 +10,11 @@ from msgspec import Struct
 from capsa.api.connection import HomeConnection
 from capsa.api.node_status import looks
 from capsa.client.statements import read_roster
-from capsa.core.leaving import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
-from capsa.core.quantities import count_of, show_size
-from capsa.core.revoking import time_after
-from capsa.core.signing import encode_signed
-from capsa.core.statements import revoke
+from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
+from capsa.core.members.revocation import time_after
+from capsa.core.members.statements import revoke
+from capsa.core.signatures import encode_signed
+from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import RefusedError
 
 _LOOKS_MIN: Final = 10

@@ -15,13 +15,13 @@ from capsa.api.results import StoredFile, moment, stored_file_of
 from capsa.api.snapshots import Snapshot, contents_at
 from capsa.client.bins.restoring import RESTORED_MAX, RestoreRequest
 from capsa.client.contents import Contents
-from capsa.core.caps import looks_like_cap
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.reading import KeyRange
-from capsa.core.names import prefix_spellings, usual
-from capsa.core.restore import Selection
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import prefix_spellings, usual
+from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Difference, Differences
-from capsa.core.snapshots.when import means_now
+from capsa.core.snapshots.selector import means_now
 from capsa.errors import CapsaError, NotFoundError, UsageError
 
 When: TypeAlias = str | datetime | Snapshot

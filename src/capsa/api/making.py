@@ -21,15 +21,15 @@ from capsa.client.link import HomeLink
 from capsa.client.phrases import phrase_of, read_phrase
 from capsa.client.recovery import Recovered
 from capsa.client.recovery import recover as recover_catalogs
-from capsa.core import statements
-from capsa.core.cards import ContactCard, Invite, parse_card_or_invite, parse_invite
-from capsa.core.commands import Greet, Greeted
+from capsa.core.control.commands import Greet, Greeted
 from capsa.core.ids import NetworkId, format_id
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
-from capsa.core.keystore import SALT_SIZE, SealedKeystore
-from capsa.core.passphrases import check_new_passphrase
-from capsa.core.signing import encode_signed
-from capsa.core.times import rfc3339
+from capsa.core.keystore.key_file import SALT_SIZE, SealedKeystore
+from capsa.core.keystore.passphrases import check_new_passphrase
+from capsa.core.members import statements
+from capsa.core.members.cards import ContactCard, Invite, parse_card_or_invite, parse_invite
+from capsa.core.signatures import encode_signed
+from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError, UnreachableError, UsageError
 from capsa.node.home import Credentials, Home, HomeContents
 from capsa.node.runtime import SystemClock, SystemEntropy

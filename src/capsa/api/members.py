@@ -17,13 +17,13 @@ from capsa.api.node_status import PeerLine, ask_peers
 from capsa.api.results import moment
 from capsa.api.rotating import Rotation
 from capsa.client.statements import publish, read_roster
-from capsa.core.chains import ChainTold, TellChain
+from capsa.core.catalog.chains import ChainReply, TellChain
+from capsa.core.control.members import PUBLISHED_MAX
 from capsa.core.ids import format_id
-from capsa.core.member_list import DeviceEntry, MemberEntry, list_members
-from capsa.core.publishing import PUBLISHED_MAX
-from capsa.core.revoking import RevocationPlan, check_revoker, plan_revocation
-from capsa.core.statements import CHAIN_NAME
-from capsa.core.trust import Roster
+from capsa.core.members.member_list import DeviceEntry, MemberEntry, list_members
+from capsa.core.members.revocation import RevocationPlan, check_revoker, plan_revocation
+from capsa.core.members.roster import Roster
+from capsa.core.members.statements import CHAIN_NAME
 from capsa.errors import NotFoundError, RefusedError, UsageError
 
 _NEAR_MAX: Final = 3
@@ -147,7 +147,7 @@ async def revoke(
 
 
 async def _find_chains(connection: HomeConnection, roster: Roster, word: str) -> list[bytes]:
-    """Return the ids that a word names under which other copied homes of this owner write (`capsa.core.chains`).
+    """Return the ids that a word names under which other copied homes of this owner write (`capsa.core.catalog.chains`).
 
     They run no node and are in no list, but a message names one whose catalog cannot be read.
     """
@@ -158,7 +158,7 @@ async def _find_chains(connection: HomeConnection, roster: Roster, word: str) ->
         if len(wanted) >= ID_SHOWN and format_id(node).startswith(wanted)
         if any((one.signer, one.body.name) == (connection.home.owner, CHAIN_NAME) for one in certificates)
     ]
-    own = (await connection.link.ask(TellChain(), ChainTold)).device if found else None
+    own = (await connection.link.ask(TellChain(), ChainReply)).device if found else None
     return [node for node in found if node != own]
 
 

@@ -17,8 +17,8 @@ from capsa.client.puts.missing import StoredFolder
 from capsa.client.puts.origins import UNSTORED_MAX
 from capsa.client.puts.walk import shown
 from capsa.client.removal import Removed
-from capsa.core.mirroring import FEW, MirrorLimit
-from capsa.core.quantities import count_of
+from capsa.core.files.mirror import FEW, MirrorLimit
+from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, RefusedError, SurpriseError, from_wire
 
 Before: TypeAlias = Callable[[], Awaitable[None]]

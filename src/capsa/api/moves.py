@@ -12,11 +12,11 @@ from capsa.client.catalog import Expected
 from capsa.client.moves import Moved
 from capsa.client.publishing import read_publications
 from capsa.client.versions import pick
-from capsa.core.caps import looks_like_cap
-from capsa.core.moves import Route
-from capsa.core.names import SEPARATOR, as_key, last_part
+from capsa.core.catalog.moves import Route
+from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import SEPARATOR, as_key, last_part
+from capsa.core.files.restore_paths import Selection
 from capsa.core.publications import combine
-from capsa.core.restore import Selection
 from capsa.errors import RefusedError, UsageError
 
 

@@ -11,13 +11,13 @@ from capsa.api.own_status import ask_status
 from capsa.api.results import Balance, Event, Invitation, OwnerBalance, Peer, moment, peer_of
 from capsa.api.rotating import newest_secret
 from capsa.client.current import ask_heads
-from capsa.core import statements
-from capsa.core.cards import Contact, ContactCard, Invite, format_invite, make_card
+from capsa.core.control.status import Balance as AskBalance
+from capsa.core.control.status import BalanceReply, Contacts, ContactsReply
 from capsa.core.ids import format_id
-from capsa.core.inquiries import Balance as AskBalance
-from capsa.core.inquiries import BalanceReply, Contacts, ContactsReply
 from capsa.core.keys import Ed25519Key
-from capsa.core.signing import decode_signed
+from capsa.core.members import statements
+from capsa.core.members.cards import Contact, ContactCard, Invite, format_invite, make_card
+from capsa.core.signatures import decode_signed
 from capsa.errors import RefusedError
 
 _SEED_SIZE = 32

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from difflib import get_close_matches
 from typing import Final
 
+from capsa.core.control.status import PeerLine
 from capsa.core.ids import format_id
-from capsa.core.inquiries import PeerLine
 from capsa.errors import NotFoundError, UsageError
 
 ID_SHOWN: Final = 12

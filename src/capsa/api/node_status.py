@@ -7,9 +7,9 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Final, TypeAlias
 
 from capsa.client.link import HomeLink
-from capsa.core import inquiries as q
-from capsa.core.commands import BinEmptied, EmptyBin
-from capsa.core.quantities import count_of
+from capsa.core.control import status as q
+from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.text.quantities import count_of
 
 NodeStatus: TypeAlias = q.StatusReply
 NodeCare: TypeAlias = q.CareReply

@@ -21,10 +21,10 @@ from capsa.api.homes import home_folder
 from capsa.api.running_node import RETRY_SECONDS, join_node
 from capsa.api.settings import HomeSettings, check_relay, read_settings
 from capsa.core.keys import Label
-from capsa.core.owner_limit import limit_in_bytes, parse_limit
-from capsa.core.quantities import check_rate_limit, parse_rate_limit, parse_size
-from capsa.core.scrub import PERIOD_SECONDS
-from capsa.core.statements import check_name
+from capsa.core.members.statements import check_name
+from capsa.core.store.owner_limit import limit_in_bytes, parse_limit
+from capsa.core.store.scrub import PERIOD_SECONDS
+from capsa.core.text.quantities import check_rate_limit, parse_rate_limit, parse_size
 from capsa.errors import CapsaError, HomeInUseError, leading
 from capsa.net.base import Transport
 from capsa.net.lan import LanDiscovery, check_installed

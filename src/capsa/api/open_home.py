@@ -37,8 +37,8 @@ from capsa.api.rotating import Rotation, rotate
 from capsa.api.thefts import RevokeArguments, revoke
 from capsa.api.traffic import Flow, watch_traffic
 from capsa.client.gaps import GapLog
-from capsa.core.kit import Kit
-from capsa.core.quantities import parse_duration
+from capsa.core.keystore.kit import Kit
+from capsa.core.text.quantities import parse_duration
 from capsa.errors import LockedError, UsageError
 
 

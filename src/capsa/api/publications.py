@@ -22,11 +22,11 @@ from capsa.client.published import (
 from capsa.client.publishing import Publisher, read_publications
 from capsa.client.recording import Recorder
 from capsa.client.statements import read_roster
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.names import SEPARATOR, last_part
+from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import OwnerId, format_id
-from capsa.core.names import SEPARATOR, last_part
 from capsa.core.publications import check_folder_name, combine
-from capsa.core.restore import Selection
 from capsa.errors import NotFoundError, UsageError
 
 _LOCK = "publishing"

@@ -9,7 +9,7 @@ from typing import Final, Self
 
 from capsa.api.room import Room
 from capsa.client.gets.reading import Reader
-from capsa.core.pages import Kind, Root
+from capsa.core.files.pages import Kind, Root
 from capsa.errors import RefusedError
 
 _FIRST_SIZE: Final = 1024 * 1024

@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 from capsa.client.catalog import ClashError
 from capsa.client.removal import Removed, Remover
-from capsa.core.names import SEPARATOR, folders_of
-from capsa.core.restore import Selection
+from capsa.core.files.names import SEPARATOR, folders_of
+from capsa.core.files.restore_paths import Selection
 from capsa.errors import CapsaError, IncompleteError, NotFoundError
 
 

@@ -9,10 +9,10 @@ from msgspec import Struct, field
 from capsa.client.copies import VersionCopies
 from capsa.client.puts.jobs import Stored
 from capsa.client.versions import version_id
-from capsa.core.caps import format_cap
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.control.status import AwayLine, PeerLine
+from capsa.core.files.caps import format_cap
 from capsa.core.ids import format_id
-from capsa.core.inquiries import AwayLine, PeerLine
 from capsa.errors import CapsaError
 
 

@@ -10,7 +10,8 @@ from capsa.api.connection import HomeConnection
 from capsa.api.own_status import NamedNode
 from capsa.client.statements import read_statements
 from capsa.core.ids import OwnerId, format_id
-from capsa.core.secrets import (
+from capsa.core.members.roster import Roster
+from capsa.core.members.secrets import (
     AFTER_MAX,
     OWNER_CHANGES_MAX,
     SECRET_SIZE,
@@ -23,9 +24,8 @@ from capsa.core.secrets import (
     order_secrets,
     read_change,
 )
-from capsa.core.signing import Signed, encode_signed
-from capsa.core.statements import digest
-from capsa.core.trust import Roster
+from capsa.core.members.statements import digest
+from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import RefusedError, UnknownKindError
 
 _NUMBER_MAX = 2**53 - 1

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.client.link import HomeLink
-from capsa.core.commands import COMMAND_MESSAGES, Greet, Greeted
+from capsa.core.control.commands import COMMAND_MESSAGES, Greet, Greeted
 from capsa.errors import DeadlineError, HomeInUseError, ProtocolError, UnreachableError
 from capsa.net.local import connect
 from capsa.net.session import Session

@@ -20,15 +20,15 @@ from capsa.api.snapshots import contents_at
 from capsa.client.contents import Contents
 from capsa.client.finding.index import NameIndex
 from capsa.client.finding.resolving import Found, Resolver, Standing
-from capsa.core.catalog.reading import KeyRange
-from capsa.core.finding.bounds import parse_since
-from capsa.core.finding.patterns import Pattern, parse_name, parse_pattern, parse_words
-from capsa.core.finding.selecting import Hit, Query, Scope, Selector
+from capsa.core.batches import batched
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.names import SEPARATOR, prefix_spellings
+from capsa.core.files.pages import Kind
 from capsa.core.messages import LIST_MAX
-from capsa.core.names import SEPARATOR, prefix_spellings
-from capsa.core.packing import batched
-from capsa.core.pages import Kind
-from capsa.core.quantities import parse_size
+from capsa.core.search.bounds import parse_since
+from capsa.core.search.patterns import Pattern, parse_name, parse_pattern, parse_words
+from capsa.core.search.selection import Hit, Query, Scope, Selector
+from capsa.core.text.quantities import parse_size
 from capsa.errors import UsageError
 from capsa.runtime import Lane
 

@@ -10,12 +10,12 @@ from capsa.api.connection import HomeConnection
 from capsa.api.publications import list_folders, open_published
 from capsa.client.contents import Contents
 from capsa.client.finding.resolving import Found, Resolver
-from capsa.core.catalog.reading import KeyRange
-from capsa.core.finding.lines import PART_KEYS, Lines
-from capsa.core.finding.selecting import Hit, Query, Scope, Selector
+from capsa.core.batches import batched
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.names import SEPARATOR
 from capsa.core.messages import LIST_MAX
-from capsa.core.names import SEPARATOR
-from capsa.core.packing import batched
+from capsa.core.search.lines import PART_KEYS, Lines
+from capsa.core.search.selection import Hit, Query, Scope, Selector
 from capsa.errors import UsageError
 from capsa.runtime import Lane
 

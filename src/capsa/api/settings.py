@@ -19,10 +19,12 @@ from capsa.api.addresses import NOWHERE, advertised_addresses, listen_addresses,
 from capsa.api.browsers.address import check_hosts, check_http_setting
 from capsa.api.keep_settings import parse_command, parse_folders, parse_keep_rules
 from capsa.api.settings_template import ABOUT, template
-from capsa.core.decoding import decode_text
-from capsa.core.keeping import FolderRule
-from capsa.core.owner_limit import parse_limit
-from capsa.core.quantities import (
+from capsa.core.members.statements import check_name
+from capsa.core.schedule import FolderRule
+from capsa.core.snapshots.rules import KeepRules
+from capsa.core.store.owner_limit import parse_limit
+from capsa.core.text.charsets import decode_text
+from capsa.core.text.quantities import (
     SIZE_MAX,
     check_rate_limit,
     parse_count,
@@ -32,8 +34,6 @@ from capsa.core.quantities import (
     parse_size,
     show_seconds,
 )
-from capsa.core.snapshots.rules import KeepRules
-from capsa.core.statements import check_name
 from capsa.errors import UsageError, from_os_error
 from capsa.net.tls import TlsFiles
 from capsa.stores.log import SEGMENT_SIZE

@@ -11,7 +11,7 @@ from capsa.api.snapshot_notes import snapshots_turn
 from capsa.api.snapshots import find_snapshots, make_desk
 from capsa.client.snapshots.reading import Snapshot, open_snapshot
 from capsa.core.catalog.pages import Page
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.ids import BlockId
 from capsa.core.snapshots.layers import ranges_of
 

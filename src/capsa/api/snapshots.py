@@ -19,15 +19,15 @@ from capsa.client.snapshots.forgetting import NOT_FORGOTTEN
 from capsa.client.snapshots.reading import Snapshot as Found
 from capsa.client.snapshots.reading import read_snapshots
 from capsa.client.snapshots.thinning import find_shown_only_by, remove_superseded
-from capsa.core.caps import format_cap
+from capsa.core.files.caps import format_cap
+from capsa.core.files.names import nothing_under
+from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import format_id
-from capsa.core.names import nothing_under
-from capsa.core.restore import Selection
+from capsa.core.members.statements import check_name
 from capsa.core.snapshots.record import SHARED
 from capsa.core.snapshots.rules import KeepRules, apply_rules
-from capsa.core.snapshots.when import check_snapshot_name, means_now, shows
-from capsa.core.snapshots.when import find_snapshots as snapshots_meant
-from capsa.core.statements import check_name
+from capsa.core.snapshots.selector import check_snapshot_name, means_now, shows
+from capsa.core.snapshots.selector import find_snapshots as snapshots_meant
 from capsa.errors import NotFoundError, UsageError
 
 

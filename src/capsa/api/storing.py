@@ -27,10 +27,10 @@ from capsa.client.puts.jobs import Job, PutOptions, Stored
 from capsa.client.puts.sources import StreamSource
 from capsa.client.puts.walk import Skipped
 from capsa.client.removal import Removed
-from capsa.core.mirroring import MirrorLimit, parse_mirror_limit
-from capsa.core.names import check_new_key, last_part
-from capsa.core.quantities import parse_retention
-from capsa.core.statements import COPIES_MAX
+from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
+from capsa.core.files.names import check_new_key, last_part
+from capsa.core.members.statements import COPIES_MAX
+from capsa.core.text.quantities import parse_retention
 from capsa.errors import CapsaError, ChangedError, SurpriseError, UsageError
 
 Progress: TypeAlias = Callable[[int], None]

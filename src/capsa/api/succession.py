@@ -12,13 +12,13 @@ from capsa.api.members import find_subjects
 from capsa.api.node_names import ID_SHOWN
 from capsa.api.node_status import ask_peers
 from capsa.client.statements import publish, read_roster
-from capsa.core.features import SUCCESSION, nodes_without, said_features
 from capsa.core.ids import OwnerId, format_id
-from capsa.core.member_list import list_members
-from capsa.core.signing import Signed
-from capsa.core.statements import KEEPS_MAX, name_follower, take_over
-from capsa.core.succession import choose_witnesses, witnesses_needed, witnesses_of
-from capsa.core.trust import Roster
+from capsa.core.members.features import SUCCESSION, nodes_without, said_features
+from capsa.core.members.member_list import list_members
+from capsa.core.members.roster import Roster
+from capsa.core.members.statements import KEEPS_MAX, name_follower, take_over
+from capsa.core.members.succession import choose_witnesses, witnesses_needed, witnesses_of
+from capsa.core.signatures import Signed
 from capsa.errors import NotFoundError, RefusedError, UsageError
 
 CONFIRM_SECONDS: Final = 10.0

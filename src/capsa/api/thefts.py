@@ -13,8 +13,8 @@ from capsa.api.members import Revocation
 from capsa.api.rotating import Rotation, rotate
 from capsa.client.statements import read_statements
 from capsa.core.ids import OwnerId, parse_id
-from capsa.core.secrets import read_change
-from capsa.core.trust import Roster
+from capsa.core.members.roster import Roster
+from capsa.core.members.secrets import read_change
 from capsa.errors import UsageError
 
 

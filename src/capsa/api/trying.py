@@ -14,8 +14,8 @@ from msgspec import Struct
 
 from capsa.api.making import check_invite
 from capsa.api.results import moment_if
-from capsa.core.cards import parse_invite
-from capsa.core.relaying import is_relayed
+from capsa.core.members.cards import parse_invite
+from capsa.core.peers.relays import is_relayed
 from capsa.errors import CapsaError, UnreachableError
 from capsa.net.dialling import connect, race
 from capsa.net.refusing import Refuser

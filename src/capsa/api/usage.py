@@ -13,12 +13,12 @@ from capsa.client.contents import Contents
 from capsa.client.finding.index import NameIndex
 from capsa.client.snapshots.reading import read_snapshots
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.reading import KeyRange
-from capsa.core.finding.lines import ID_PART
-from capsa.core.finding.reading import Unread
-from capsa.core.finding.usage import FolderUsage, Usage
-from capsa.core.names import nothing_under
-from capsa.core.restore import Selection
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.names import nothing_under
+from capsa.core.files.restore_paths import Selection
+from capsa.core.search.leaves import UnreadLeaves
+from capsa.core.search.lines import ID_PART
+from capsa.core.search.usage import FolderUsage, Usage
 from capsa.errors import UsageError
 from capsa.runtime import Lane
 
@@ -98,7 +98,7 @@ async def _add_snapshots(connection: HomeConnection, contents: Contents, usage: 
         return place < len(keys) and (high is None or keys[place] <= high)
 
     for snapshot in await read_snapshots(connection.link, contents, without_lost=True):
-        unread = Unread([snapshot.record.listing], known, wanted)
+        unread = UnreadLeaves([snapshot.record.listing], known, wanted)
         while (found := await contents.drive(unread.next_key())) is not None:
             key, entries = found
             removed = usage.removed.get(key, {})

@@ -11,14 +11,14 @@ from msgspec import Struct
 from capsa.client.current import CurrentContents
 from capsa.client.link import HomeLink
 from capsa.client.verifying import CopyVerifier, VerifiedVersion
-from capsa.core.caps import looks_like_cap
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
-from capsa.core.inquiries import AwayLine
-from capsa.core.names import as_key, nothing_under, prefix_spellings
-from capsa.core.pages import DEFAULT_SHAPE, Shape
-from capsa.core.restore import Selection
-from capsa.core.verifying import Repairs, RepairsReply
+from capsa.core.control.copies import Repairs, RepairsReply
+from capsa.core.control.status import AwayLine
+from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import as_key, nothing_under, prefix_spellings
+from capsa.core.files.pages import DEFAULT_SHAPE, Shape
+from capsa.core.files.restore_paths import Selection
 from capsa.errors import UsageError
 
 _LOOK_SECONDS: Final = 0.5

@@ -7,11 +7,11 @@ from collections.abc import AsyncGenerator, Awaitable, Callable
 from msgspec import Struct
 
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.encryption import sealed_size, unseal
+from capsa.core.files.pages import Shape, parse_root
+from capsa.core.files.tree import TreeWalk, WantedPage
 from capsa.core.ids import BlockId
 from capsa.core.keys import Label
-from capsa.core.pages import Shape, parse_root
-from capsa.core.sealing import sealed_size, unseal
-from capsa.core.tree import TreeWalk, WantedPage
 
 
 class BlockInfo(Struct, frozen=True):

@@ -17,14 +17,14 @@ from capsa.client.current import CurrentContents
 from capsa.client.proving import prove_each
 from capsa.client.recording import CatalogTransaction, Recorder, Replaced
 from capsa.client.versions import version_id
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
-from capsa.core.commands import PutsStale, StalePuts
+from capsa.core.control.catalog import FindReleased, ReleasedFound
+from capsa.core.control.commands import PutsStale, StalePuts
+from capsa.core.files.names import folders_of
+from capsa.core.files.pages import DEFAULT_SHAPE, Kind, Shape
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.core.names import folders_of
-from capsa.core.packing import batched
-from capsa.core.pages import DEFAULT_SHAPE, Kind, Shape
-from capsa.core.recovery import FindReleased, ReleasedFound
 from capsa.errors import (
     CapsaError,
     IntegrityError,

@@ -6,12 +6,12 @@ from collections.abc import AsyncIterator, Iterable, Mapping
 from typing import Final, TypeVar
 
 from capsa.client.link import HomeLink
+from capsa.core.catalog.lookup import KeyStatus, survey
 from capsa.core.catalog.pages import Inner, Page, PageRef, Steps, open_page
-from capsa.core.catalog.reading import KeyRange
-from capsa.core.catalog.survey import KeyStatus, survey
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, UnionCursor, look_up, look_up_all
+from capsa.core.files.names import SEPARATOR, Spellings, usual
 from capsa.core.ids import BlockId, NodeId
-from capsa.core.names import SEPARATOR, Spellings, usual
 from capsa.errors import NotFoundError, UnreachableError
 
 PAGES_CACHED_MAX: Final = 128

@@ -10,11 +10,11 @@ from msgspec import Struct
 
 from capsa.client.contents import Contents
 from capsa.client.link import HomeLink
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.commands import Copies, CopiesReply, CopiesWithout
+from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout
+from capsa.core.control.status import AwayLine, Holders, HoldersReply
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.inquiries import AwayLine, Holders, HoldersReply
-from capsa.core.packing import batched
 
 BATCH_MAX: Final = 1024
 """Claims or blocks in one request."""

@@ -16,16 +16,16 @@ from msgspec import Struct
 
 from capsa.client.contents import Contents
 from capsa.client.link import HomeLink
+from capsa.core.batches import batched
 from capsa.core.catalog.branches import lacks
 from capsa.core.catalog.gaps import Gap, incomplete, matters, prune
+from capsa.core.catalog.heads import Head, newest, open_root
 from capsa.core.catalog.pages import Inner, Page, PageRef
-from capsa.core.commands import Heads, HeadsReply
-from capsa.core.heads import Head, newest, open_root
+from capsa.core.control.catalog import DeviceReport, Gather, Gathered, TellDevice
+from capsa.core.control.commands import Heads, HeadsReply
 from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.messages import LIST_MAX
-from capsa.core.packing import batched
-from capsa.core.recovery import DeviceTold, Gather, Gathered, TellDevice
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
 
 _PATIENCE_SECONDS: Final = 3.0
@@ -106,7 +106,7 @@ class CurrentContents(Contents):
         return self
 
     async def do_without(self, device: NodeId, *, lost: bool) -> bool:
-        told = await self._link.ask(TellDevice(device), DeviceTold)
+        told = await self._link.ask(TellDevice(device), DeviceReport)
         if not told.own and not told.revoked:
             self._note(Gap(device, told.name))
         if not told.own and not lost:
@@ -136,7 +136,7 @@ class CurrentContents(Contents):
 
     async def _fall_back(self, head: Head, left: PageRef | None, missing: dict[BlockId, bool]) -> None:
         """Read what is `left` of a device's newest tree, and its earlier trees back to the first that is whole."""
-        told = await self._link.ask(TellDevice(head.device), DeviceTold)
+        told = await self._link.ask(TellDevice(head.device), DeviceReport)
         if told.own:
             return
         self.roots[head.device] = left
@@ -226,7 +226,7 @@ async def find_missing_roots(link: HomeLink, network: NetworkId, home: NodeId) -
     devices = {head.root_id: head.device for head in heads if head.root_id is not None and head.device != home}
     for some in batched(list(devices), LIST_MAX):
         for root in (await link.ask(Gather(tuple(some)), Gathered)).missing:
-            told = await link.ask(TellDevice(device := devices[BlockId(root)]), DeviceTold)
+            told = await link.ask(TellDevice(device := devices[BlockId(root)]), DeviceReport)
             if not told.own and not told.revoked:
                 link.gaps.note(Gap(device, told.name))
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import errno
 import os
 
-from capsa.core.filenames import spell, unspell
+from capsa.core.files.filenames import spell, unspell
 
 
 def part_of(name: str) -> str:

@@ -29,7 +29,7 @@ from capsa.client.recording import Recorder
 from capsa.client.removal import Remover
 from capsa.client.versions import version_id
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.pages import DEFAULT_SHAPE, MTIME_MAX_NS, MTIME_MIN_NS, Kind, Shape
+from capsa.core.files.pages import DEFAULT_SHAPE, MTIME_MAX_NS, MTIME_MIN_NS, Kind, Shape
 from capsa.errors import CapsaError, ChangedError, NoSpaceError, leading
 from capsa.runtime import Clock, Entropy, Workers
 

@@ -9,8 +9,8 @@ from typing import Final
 from capsa.client.contents import Contents
 from capsa.client.recording import CatalogTransaction
 from capsa.core.catalog.entries import REMOVES_MAX, RemovalEntry, VersionEntry
-from capsa.core.catalog.reading import KeyRange
-from capsa.core.names import SEPARATOR, folders_of
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.names import SEPARATOR, folders_of
 
 _FOLDERS_MAX: Final = 8192
 """Folders whose metadata is removed with one head; metadata that is left is never shown."""

@@ -1,4 +1,4 @@
-"""Merge the catalogs of silent devices into this one, a part with each head that is signed (`capsa.core.folding`)."""
+"""Merge the catalogs of silent devices into this one, a part with each head that is signed (`capsa.core.catalog.folds`)."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from msgspec import Struct
 
 from capsa.client.current import CurrentContents
 from capsa.core.catalog.entries import StoredEntry
-from capsa.core.catalog.taking import can_be_taken, next_share
-from capsa.core.commands import HeadLockTaken
-from capsa.core.folding import KEPT_APART, LEAVES_MAX, Fold, choose
+from capsa.core.catalog.entry_copy import can_be_taken, next_share
+from capsa.core.catalog.folds import KEPT_APART, LEAVES_MAX, Fold, choose
+from capsa.core.control.commands import HeadLockTaken
 from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 

@@ -7,10 +7,10 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
 from capsa.client.gaps import GapLog
-from capsa.core.commands import Fetch, FetchSeveral
+from capsa.core.batches import unpack
+from capsa.core.control.commands import Fetch, FetchSeveral
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.messages import Got, GotSeveral, Message
-from capsa.core.packing import unpack
 from capsa.errors import LostConnectionError, ProtocolError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Reply
 from capsa.net.session import Session

@@ -11,8 +11,8 @@ from pathlib import PurePath
 from typing import Final
 
 from capsa.client.diskpaths import name_of
-from capsa.core.names import last_part
-from capsa.core.pages import MEDIA_TYPE_SNAPSHOT, Root, check_media_type, name_on_page
+from capsa.core.files.names import last_part
+from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT, Root, check_media_type, name_on_page
 from capsa.errors import FormatError
 
 DEFAULT_MEDIA_TYPE: Final = "application/octet-stream"

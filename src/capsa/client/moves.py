@@ -26,22 +26,21 @@ from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import keep_small
 from capsa.client.recording import CatalogTransaction, Published, Recorder, Replaced
 from capsa.client.versions import version_id
-from capsa.core.bins import TAKEN_BACK_MAX, TakeBack, TakenBack
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import REMOVES_MAX, Entry, RemovalEntry, VersionEntry
-from capsa.core.catalog.reading import KeyRange
-from capsa.core.catalog.survey import KeyStatus
+from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.moves import Route, Step, copied_version, former_roots, note_of, plan_step, removals_of
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, UnionCursor
-from capsa.core.claiming import Adopt
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
-from capsa.core.commands import Committed, Offer, Wanted
+from capsa.core.control.claims import TAKEN_BACK_MAX, Adopt, TakeBack, TakenBack
+from capsa.core.control.commands import Committed, Offer, Wanted
+from capsa.core.files.names import SEPARATOR, folders_of, last_part, nothing_under
+from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, Root, Shape, name_on_page
+from capsa.core.files.tree import SealedPage
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.core.moves import Route, Step, copied_version, former_roots, note_of, plan_step, removals_of
-from capsa.core.names import SEPARATOR, folders_of, last_part, nothing_under
-from capsa.core.packing import batched
-from capsa.core.pages import INLINE_SIZE_MAX, Kind, Root, Shape, name_on_page
 from capsa.core.snapshots.layers import ranges_of
-from capsa.core.tree import SealedPage
 from capsa.errors import (
     CapsaError,
     ChangedError,

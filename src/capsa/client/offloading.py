@@ -13,15 +13,15 @@ from msgspec.structs import replace
 from capsa.client.contents import Contents
 from capsa.client.copies import ask_copies
 from capsa.client.link import HomeLink
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
-from capsa.core.claiming import ClaimsOfBatch, SnapshotClaims
+from capsa.core.control.claims import ClaimsOfBatch, SnapshotClaims
+from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX, Offload, OffloadReply, OffloadStep
+from capsa.core.files.names import SEPARATOR, nothing_under
+from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import ClaimId, NodeId
-from capsa.core.names import SEPARATOR, nothing_under
-from capsa.core.offloading import PAGE_BLOCK_SIZE_MAX, Offload, OffloadReply, OffloadStep
-from capsa.core.packing import batched
-from capsa.core.quantities import count_of
-from capsa.core.restore import Selection
+from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, NotFoundError, UnknownKindError, UnreachableError
 
 _TOGETHER: Final = 256

@@ -10,7 +10,7 @@ from typing import Final
 
 from mnemonic import Mnemonic
 
-from capsa.core.words import PHRASE_WORDS, Wordlist
+from capsa.core.keystore.recovery_phrase import PHRASE_WORDS, Wordlist
 from capsa.errors import UsageError
 
 _LANGUAGE: Final = "english"

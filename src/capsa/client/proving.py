@@ -11,14 +11,14 @@ from msgspec import Struct
 
 from capsa.client.copies import VersionCopies, ask_copies, ask_holders, count_proven
 from capsa.client.link import HomeLink
-from capsa.core.caps import Cap
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.encryption import unseal
+from capsa.core.files.caps import Cap
+from capsa.core.files.pages import DEFAULT_SHAPE, Shape, parse_root
+from capsa.core.files.tree import TreeWalk, WantedPage
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
-from capsa.core.pages import DEFAULT_SHAPE, Shape, parse_root
-from capsa.core.sealing import unseal
-from capsa.core.tree import TreeWalk, WantedPage
 from capsa.errors import FormatError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError, leading
 
 _PROVED_AT_ONCE: Final = 16

@@ -15,12 +15,12 @@ from capsa.client.contents import Contents
 from capsa.client.gets.reading import Reader
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.reading import LISTING
-from capsa.core.caps import Cap
 from capsa.core.catalog.entries import NewerEntry, StoredEntry
 from capsa.core.catalog.pages import Inner, Leaf, Page, PageRef
+from capsa.core.files.caps import Cap
+from capsa.core.files.names import SEPARATOR, is_sound, last_part
+from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT
 from capsa.core.ids import OwnerId, format_id
-from capsa.core.names import SEPARATOR, is_sound, last_part
-from capsa.core.pages import MEDIA_TYPE_SNAPSHOT
 from capsa.core.publications import Folder, Published
 from capsa.core.snapshots.record import SnapshotRecord
 from capsa.errors import FormatError, NotFoundError, RefusedError, UsageError

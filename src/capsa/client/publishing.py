@@ -24,9 +24,10 @@ from capsa.client.snapshots.reading import LISTING
 from capsa.client.snapshots.seen import Notes, find_changed
 from capsa.client.snapshots.spans import current_in, spans_of
 from capsa.core.catalog.pages import NewPage, PageRef, Place
-from capsa.core.claiming import BATCH_SIZE, BatchClaims, ClaimsOfBatch
 from capsa.core.claims import ClaimItem
+from capsa.core.control.claims import BATCH_SIZE, BatchClaims, ClaimsOfBatch
 from capsa.core.encoding import decode, encode
+from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NetworkId
 from capsa.core.messages import LIST_MAX
 from capsa.core.publications import (
@@ -41,7 +42,6 @@ from capsa.core.publications import (
     combine,
     sign_publication,
 )
-from capsa.core.restore import Selection
 from capsa.core.snapshots.listing import ListingWriter, pages_of
 from capsa.errors import ChangedError, FormatError, IntegrityError, NotFoundError, UnreachableError
 

@@ -14,11 +14,14 @@ from capsa.client.folding import TakenOver, fewer, take_over
 from capsa.client.link import HomeLink
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import Signer, keep_small
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
+from capsa.core.catalog.folds import FOLDS_MAX, Fold, seen_by
+from capsa.core.catalog.heads import Head, make_head
 from capsa.core.catalog.pages import NewPage, Page
 from capsa.core.catalog.update import Update, insert
 from capsa.core.claims import RELEASE_CLAIMS_MAX, ClaimItem, make_release, page_claim
-from capsa.core.commands import (
+from capsa.core.control.commands import (
     RELEASES_MAX,
     Done,
     EndClaims,
@@ -30,11 +33,8 @@ from capsa.core.commands import (
     Retire,
     TakeHeadLock,
 )
-from capsa.core.folding import FOLDS_MAX, Fold, seen_by
-from capsa.core.heads import Head, make_head
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId, NodeId
 from capsa.core.keys import ENTROPY_SIZE
-from capsa.core.packing import batched
 from capsa.errors import IntegrityError, LostConnectionError, NoSpaceError
 from capsa.net.session import Session
 from capsa.runtime import Clock, Entropy

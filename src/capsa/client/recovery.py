@@ -8,10 +8,10 @@ from msgspec import Struct
 
 from capsa.client.current import CurrentContents, Owner
 from capsa.client.link import HomeLink
+from capsa.core.catalog.heads import Head
 from capsa.core.catalog.pages import Page
-from capsa.core.heads import Head
+from capsa.core.control.catalog import HearAll, HeardAll
 from capsa.core.ids import BlockId, NodeId
-from capsa.core.recovery import HearAll, HeardAll
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 ANSWERS_WANTED: Final = 3

@@ -1,7 +1,7 @@
 """Join what two copies of a home added to one catalog: take a new chain, and bring both sides into it.
 
 Each step is durable before the next, so a command that is killed, or finds no space, leaves the rest to the next one.
-`capsa.core.chains` says why a new chain is needed.
+`capsa.core.catalog.chains` says why a new chain is needed.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Final
 from capsa.client.current import Branch, CurrentContents
 from capsa.client.folding import TakenOver
 from capsa.core.catalog.branches import reconcile
-from capsa.core.catalog.taking import next_share
-from capsa.core.chains import ChainTold, ChangeChain, TellChain, closing_heads, is_closed, new_chain
-from capsa.core.commands import Done, HeadLockTaken
-from capsa.core.folding import FOLDS_MAX, KEPT_APART, Fold
-from capsa.core.heads import Head
+from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, closing_heads, is_closed, new_chain
+from capsa.core.catalog.entry_copy import next_share
+from capsa.core.catalog.folds import FOLDS_MAX, KEPT_APART, Fold
+from capsa.core.catalog.heads import Head
+from capsa.core.control.commands import Done, HeadLockTaken
 from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError, NotFoundError, UnknownKindError, UnreachableError
 
@@ -31,12 +31,12 @@ _LEAVES_MAX: Final = 128
 _PATIENCE_SECONDS: Final = 10.0
 
 
-async def find_chain(recorder: Recorder) -> ChainTold:
+async def find_chain(recorder: Recorder) -> ChainReply:
     """Return which chain this home signs: its node's own, unless that has forked."""
     try:
-        return await recorder.link.ask(TellChain(), ChainTold)
+        return await recorder.link.ask(TellChain(), ChainReply)
     except UnknownKindError:  # a node of an older capsa still runs
-        return ChainTold(recorder.owner.device)
+        return ChainReply(recorder.owner.device)
 
 
 def has_forked(before: CurrentContents, device: NodeId) -> bool:

@@ -18,15 +18,15 @@ from capsa.client.folders import forget_folders
 from capsa.client.puts.journal import Journal
 from capsa.client.recording import CatalogTransaction, Recorder
 from capsa.client.versions import pick, version_id
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import REMOVES_MAX, Entry, RemovalEntry, VersionEntry
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
+from capsa.core.files.names import SEPARATOR, nothing_under
+from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.core.names import SEPARATOR, nothing_under
-from capsa.core.packing import batched
-from capsa.core.restore import Selection
-from capsa.core.times import rfc3339
+from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, NotFoundError, RefusedError, SurpriseError
 
 KEYS_MAX: Final = 4096

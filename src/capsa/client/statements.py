@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from capsa.client.link import HomeLink
+from capsa.core.control.members import ListStatements, PublishStatements, StatementList, StatementsPublished
 from capsa.core.ids import NetworkId
-from capsa.core.publishing import ListStatements, PublishStatements, StatementList, StatementsPublished
-from capsa.core.signing import Signed, decode_signed, encode_signed
-from capsa.core.trust import Roster
+from capsa.core.members.roster import Roster
+from capsa.core.signatures import Signed, decode_signed, encode_signed
 
 
 async def read_statements(link: HomeLink) -> list[Signed]:

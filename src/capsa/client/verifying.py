@@ -13,15 +13,15 @@ from capsa.client.copies import BATCH_MAX
 from capsa.client.current import CurrentContents
 from capsa.client.link import HomeLink
 from capsa.client.proving import block_ids
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import PageRef
+from capsa.core.control.copies import DEEP_MAX, Finding, Verified, Verify, VerifyBlocks
+from capsa.core.control.status import AwayLine
+from capsa.core.copies.repair import CopyStatus, worst
+from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.inquiries import AwayLine
 from capsa.core.messages import LIST_MAX
-from capsa.core.packing import batched
-from capsa.core.pages import DEFAULT_SHAPE, Shape
-from capsa.core.repair import CopyStatus, worst
-from capsa.core.verifying import DEEP_MAX, Finding, Verified, Verify, VerifyBlocks
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError, leading
 
 _WALKED_AT_ONCE: Final = 16

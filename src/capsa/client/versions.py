@@ -10,8 +10,8 @@ from msgspec import Struct
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.encoding import encode
+from capsa.core.files.names import nothing_under
 from capsa.core.ids import format_id
-from capsa.core.names import nothing_under
 from capsa.errors import NotFoundError, UsageError
 
 ID_LENGTH_MIN: Final = 10

@@ -17,10 +17,10 @@ from blake3 import blake3
 from msgspec import Meta, Struct
 
 from capsa.core.encoding import decode, encode
+from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.ids import CLAIM_ID_SIZE, ID_SIZE, BlockId, Buffer, ClaimId, NetworkId, NodeId, OwnerId
 from capsa.core.keys import SigningKey
-from capsa.core.sealing import BLOCK_SIZE_MAX
-from capsa.core.signing import SIGNED_SIZE_MAX, Signed, check, decode_signed, encode_signed, sign
+from capsa.core.signatures import SIGNED_SIZE_MAX, Signed, check, decode_signed, encode_signed, sign
 from capsa.errors import FormatError, SignatureError
 
 PART_BLOCKS_MAX: Final = 1024

@@ -1,7 +1,7 @@
 """Messages between nodes, and from a home's commands to its node: every request and its reply.
 
 A message travels as an envelope (request id, kind, body and payload length), a MessagePack body whose type
-the kind names, and a bulk payload behind it (`capsa.core.envelope`). Fields that a reader does not know are
+the kind names, and a bulk payload behind it (`capsa.core.wire.envelope`). Fields that a reader does not know are
 ignored; what it reads is bounded by `BODY_SIZE_MAX`, `LIST_MAX` and `PAYLOAD_SIZE_MAX`.
 """
 
@@ -101,7 +101,7 @@ class Sync(Message, frozen=True, array_like=True):
     that leave `shard` when divided by `shards`.
 
     `others` are values in forms that nodes of capsa 0.1.0 would refuse, along with all that comes beside them;
-    those leave the field out: None. `sums` tell whether two nodes keep the same (`capsa.core.listing`).
+    those leave the field out: None. `sums` tell whether two nodes keep the same (`capsa.core.gossip.digests`).
     """
 
     code = 14
@@ -134,7 +134,7 @@ class Admitted(Message, frozen=True, array_like=True):
 class Duplicate(Message, frozen=True, array_like=True):
     """Tell a process that another one with its device key, and this boot id, is connected and answers.
 
-    `proof` is the other one's proof of presence (`capsa.core.presence`), once there is one. The reply is `Present`.
+    `proof` is the other one's proof of presence (`capsa.core.peers.presence`), once there is one. The reply is `Present`.
     """
 
     code = 18
@@ -186,7 +186,7 @@ class PassedOn(Message, frozen=True, array_like=True):
 
 
 class Have(Message, frozen=True, array_like=True):
-    """Ask which of these blocks a node holds, with proofs under this nonce (`capsa.core.proofs`)."""
+    """Ask which of these blocks a node holds, with proofs under this nonce (`capsa.core.copies.proofs`)."""
 
     code = 22
     ids: Ids
@@ -326,7 +326,7 @@ class GivenUp(Message, frozen=True, array_like=True):
 
 
 class HaveWhole(Message, frozen=True, array_like=True):
-    """Read these blocks as a whole, and prove it, under this nonce (`capsa.core.proofs`)."""
+    """Read these blocks as a whole, and prove it, under this nonce (`capsa.core.copies.proofs`)."""
 
     code = 48
     ids: Ids
@@ -351,7 +351,7 @@ class RepairCopies(Message, frozen=True, array_like=True):
 
 
 class GetSums(Message, frozen=True, array_like=True):
-    """Ask for the sums of what a node holds for an owner (`capsa.core.inventories`), unless they have this root."""
+    """Ask for the sums of what a node holds for an owner (`capsa.core.copies.inventories`), unless they have this root."""
 
     code = 60
     owner: Id

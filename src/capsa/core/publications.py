@@ -18,10 +18,10 @@ from msgspec import Meta, Struct
 
 from capsa.core.catalog.pages import PageRef
 from capsa.core.encoding import decode, encode
+from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR, is_sound
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.keys import Label, SigningKey, length_prefixed, verify
 from capsa.core.messages import Count, Id, Ids, Message
-from capsa.core.names import KEY_SIZE_MAX, SEPARATOR, is_sound
 from capsa.errors import FormatError, UsageError
 
 VERSION: Final = 1

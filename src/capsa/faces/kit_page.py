@@ -5,9 +5,9 @@ from __future__ import annotations
 from html import escape
 from typing import TYPE_CHECKING, Final
 
-from capsa.core.cards import ContactCard, format_card
-from capsa.core.kit import AFTERWORD, LOST, Kit, shorten_card
-from capsa.core.text import SCHEME_CARD, SCHEME_INVITE
+from capsa.core.keystore.kit import AFTERWORD, LOST, Kit, shorten_card
+from capsa.core.members.cards import ContactCard, format_card
+from capsa.core.text.armour import SCHEME_CARD, SCHEME_INVITE
 
 if TYPE_CHECKING:
     import segno

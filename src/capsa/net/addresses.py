@@ -1,13 +1,13 @@
-"""Remember the addresses at which nodes answered while sessions are dialled (`capsa.core.addresses` has the rules)."""
+"""Remember the addresses at which nodes answered while sessions are dialled (`capsa.core.peers.addresses` has the rules)."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 
-from capsa.core.addresses import AddressBook
 from capsa.core.ids import NodeId
-from capsa.core.relaying import is_relayed
+from capsa.core.peers.addresses import AddressBook
+from capsa.core.peers.relays import is_relayed
 from capsa.errors import NotMemberError, RefusedError, UnreachableError
 
 

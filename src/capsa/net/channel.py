@@ -12,8 +12,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
-from capsa.core.frames import LARGE_FRAME_SIZE_MAX, FrameReader, FrameWriter, Outgoing
 from capsa.core.ids import Buffer
+from capsa.core.wire.frames import LARGE_FRAME_SIZE_MAX, FrameReader, FrameWriter, Outgoing
 from capsa.errors import CapsaError, LostConnectionError, ProtocolError
 from capsa.net.base import Connection
 from capsa.net.identity import LOCAL, Peer

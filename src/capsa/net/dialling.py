@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from typing import Final, TypeAlias, TypeVar
 
-from capsa.core.relaying import is_relayed
+from capsa.core.peers.relays import is_relayed
 from capsa.errors import CapsaError, UnreachableError
 from capsa.net.base import Receiver, Transport
 from capsa.net.transports.table import cost_of

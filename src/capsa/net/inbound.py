@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from capsa.core.frames import LARGE_FRAME_SIZE_MAX, FrameReader
-from capsa.core.records import LARGE_LENGTH_SIZE, LARGE_PLAINTEXT_SIZE_MAX, LENGTH_SIZE, TAG_SIZE, NoiseOpener
+from capsa.core.wire.frames import LARGE_FRAME_SIZE_MAX, FrameReader
+from capsa.core.wire.records import LARGE_LENGTH_SIZE, LARGE_PLAINTEXT_SIZE_MAX, LENGTH_SIZE, TAG_SIZE, NoiseOpener
 from capsa.errors import ProtocolError
 from capsa.net.memory import BulkMemory
 

@@ -1,7 +1,7 @@
 """Find nodes of one's own network in the local network, by multicast DNS.
 
 What is announced says that a capsa node listens at an address, and to members that it is one of theirs
-(`capsa.core.announcements`). The package `zeroconf` does the rest.
+(`capsa.core.peers.announcements`). The package `zeroconf` does the rest.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from ipaddress import IPv4Address, IPv4Interface, IPv6Address, ip_address
 from typing import TYPE_CHECKING, Any, Final, Protocol
 from urllib.parse import urlsplit
 
-from capsa.core.announcements import NONCE_SIZE, Announcer
+from capsa.core.peers.announcements import NONCE_SIZE, Announcer
 from capsa.errors import UsageError
 from capsa.installation import how_to_add
 from capsa.runtime import Clock, Entropy

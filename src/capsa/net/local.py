@@ -11,8 +11,8 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from capsa.core.envelope import Codec
 from capsa.core.messages import Message
+from capsa.core.wire.envelope import Codec
 from capsa.errors import DeadlineError, RefusedError
 from capsa.net.base import Listener, Server, Transport
 from capsa.net.channel import Channel, PlainChannel

@@ -1,6 +1,6 @@
 """The Noise handshake: the only module that uses the `noiseprotocol` library.
 
-The library runs only the handshake. Records after it are encrypted by `capsa.core.records`, under the keys of
+The library runs only the handshake. Records after it are encrypted by `capsa.core.wire.records`, under the keys of
 `Handshake.split`, since the library would copy every byte several times. All randomness is given.
 
 Noise and not TLS, because Python's `ssl` cannot accept an unknown self-signed certificate of a client.

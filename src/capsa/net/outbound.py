@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from capsa.core.frames import FrameWriter
-from capsa.core.rates import RecentRate
-from capsa.core.records import (
+from capsa.core.meters import RecentRate
+from capsa.core.wire.frames import FrameWriter
+from capsa.core.wire.records import (
     LARGE_PLAINTEXT_SIZE_MAX,
     LENGTH_SIZE,
     PLAINTEXT_SIZE_MAX,

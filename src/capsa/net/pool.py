@@ -13,10 +13,10 @@ from contextlib import asynccontextmanager
 from types import MappingProxyType
 from typing import Final, TypeAlias
 
-from capsa.core.envelope import Codec
-from capsa.core.features import LARGE_RECORDS
 from capsa.core.ids import NodeId
+from capsa.core.members.features import LARGE_RECORDS
 from capsa.core.messages import PEER_MESSAGES, Hello, Message
+from capsa.core.wire.envelope import Codec
 from capsa.errors import (
     BusyError,
     CapsaError,

@@ -12,8 +12,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from capsa.core.members.secrets import HAS_NEWER, GetSecrets, Secrets, TakeSecret
 from capsa.core.messages import Hello, Message
-from capsa.core.secrets import HAS_NEWER, GetSecrets, Secrets, TakeSecret
 from capsa.errors import LostConnectionError, NotMemberError, ProtocolError
 from capsa.net.base import Transport
 from capsa.net.dialling import connect

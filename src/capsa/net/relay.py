@@ -1,4 +1,4 @@
-"""Pass on connections between two members that cannot connect to each other (capsa.core.relaying).
+"""Pass on connections between two members that cannot connect to each other (capsa.core.peers.relays).
 
 The relay cannot read them. It keeps at most `PIECES_MAX` pieces for each direction; a piece is answered once the other
 end has read it, so that a slow reader slows down the sender, and fills no memory here.
@@ -12,10 +12,10 @@ from collections.abc import Callable, Mapping
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from capsa.core.features import RELAYED
 from capsa.core.ids import NodeId
+from capsa.core.members.features import RELAYED
 from capsa.core.messages import Pong
-from capsa.core.relaying import (
+from capsa.core.peers.relays import (
     PIECE_SIZE_MAX,
     PIECES_MAX,
     EndRelayed,

@@ -1,4 +1,4 @@
-"""Connections through a member that passes them on: `relay://RELAY/NODE` (capsa.core.relaying).
+"""Connections through a member that passes them on: `relay://RELAY/NODE` (capsa.core.peers.relays).
 
 A `Transport` over the messages of the sessions that this node has with others. What passes connections on is
 `capsa.net.relay`.
@@ -13,7 +13,7 @@ from typing import Any, Final, TypeAlias
 
 from capsa.core.ids import NodeId
 from capsa.core.messages import Pong
-from capsa.core.relaying import (
+from capsa.core.peers.relays import (
     NUMBER_SIZE,
     PIECE_SIZE_MAX,
     PIECES_MAX,

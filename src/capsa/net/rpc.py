@@ -12,9 +12,9 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from capsa.core.frames import SHORT_SIZE_MAX
 from capsa.core.ids import Buffer
 from capsa.core.messages import PAYLOAD_SIZE_MAX, Message
+from capsa.core.wire.frames import SHORT_SIZE_MAX
 from capsa.errors import CapsaError
 
 REQUESTS_MAX: Final = 256

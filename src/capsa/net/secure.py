@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final
 
 from capsa.core.keys import Label
-from capsa.core.records import LENGTH_SIZE, RECORDS_WORN, TAG_SIZE
+from capsa.core.wire.records import LENGTH_SIZE, RECORDS_WORN, TAG_SIZE
 from capsa.errors import ProtocolError
 from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.identity import PROOF_SIZE_MAX, Authenticator, Role

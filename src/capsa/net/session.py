@@ -8,10 +8,10 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, TypeAlias
 
-from capsa.core.envelope import Codec, Envelope, Type, parse_envelope
-from capsa.core.frames import Outgoing
 from capsa.core.ids import Buffer
 from capsa.core.messages import PAYLOAD_SIZE_MAX, Failure, Hello, Message
+from capsa.core.wire.envelope import Codec, Envelope, Type, parse_envelope
+from capsa.core.wire.frames import Outgoing
 from capsa.errors import (
     CapsaError,
     DeadlineError,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from capsa.core.absences import check_absence, is_back
+from capsa.core.peers.absences import check_absence, is_back
 from capsa.runtime import Clock
 
 

@@ -6,8 +6,8 @@ import asyncio
 import logging
 from typing import Final
 
-from capsa.core.addresses import AddressBook, Addresses
 from capsa.core.encoding import decode, encode
+from capsa.core.peers.addresses import AddressBook, Addresses
 from capsa.errors import DiskError, FormatError, NoSpaceError
 from capsa.net.addresses import AddressMemory
 from capsa.node.settings import Timing

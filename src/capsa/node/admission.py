@@ -6,12 +6,12 @@ import asyncio
 import logging
 from contextlib import suppress
 
-from capsa.core.gossip import Learned
+from capsa.core.gossip.sync import Learned
 from capsa.core.ids import NodeId
-from capsa.core.joining import check_joiner
+from capsa.core.members.admission import check_joiner
+from capsa.core.members.statements import Certificate, admit, read_statement
 from capsa.core.messages import Admit, Admitted, Sync
-from capsa.core.signing import decode_signed, encode_signed
-from capsa.core.statements import Certificate, admit, read_statement
+from capsa.core.signatures import decode_signed, encode_signed
 from capsa.errors import CapsaError, LostConnectionError, NotMemberError, ProtocolError, RefusedError
 from capsa.net.dialling import order_addresses, race
 from capsa.net.identity import Peer

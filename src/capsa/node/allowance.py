@@ -11,12 +11,12 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.core.batches import BlockBatch
 from capsa.core.catalog.pages import PAGE_SIZE_MAX
 from capsa.core.claims import ClaimPart, is_page_claim
 from capsa.core.encoding import decode, encode
+from capsa.core.encryption import sealed_size
 from capsa.core.ids import BlockId, ClaimId, OwnerId
-from capsa.core.packing import BlockBatch
-from capsa.core.sealing import sealed_size
 from capsa.errors import NoSpaceError
 from capsa.node.storage import Storage
 from capsa.runtime import Lane, Workers

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from capsa.core.absences import Absent, AbsentReply
 from capsa.core.messages import Message
+from capsa.core.peers.absences import Absent, AbsentReply
 from capsa.errors import RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session

@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from msgspec import Struct
 
 from capsa.core.claims import ClaimPart
+from capsa.core.copies.repair import bits_of
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.repair import bits_of
 from capsa.node.claims.copies import Confirmation
 
 

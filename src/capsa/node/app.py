@@ -12,10 +12,10 @@ from urllib.parse import urlsplit
 
 from msgspec import Struct
 
-from capsa.core.commands import COMMAND_MESSAGES
-from capsa.core.diary import Outlook
-from capsa.core.envelope import Codec
+from capsa.core.control.commands import COMMAND_MESSAGES
+from capsa.core.health.event_log import Observation
 from capsa.core.ids import NodeId
+from capsa.core.wire.envelope import Codec
 from capsa.errors import leading
 from capsa.net.base import Transport
 from capsa.net.channel import Channel, ChannelOwner
@@ -132,7 +132,7 @@ class Node:
                         await peers.listening.announced.wait()
             ready(Ready(config.node, peers.listening.addresses()))
 
-    async def look(self) -> Outlook | None:
+    async def look(self) -> Observation | None:
         """Return what this node sees, for its log; None before it has begun."""
         return None if self._lookout is None else await self._lookout.look()
 

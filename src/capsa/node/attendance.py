@@ -6,11 +6,11 @@ import asyncio
 from collections.abc import Iterable
 from typing import Final
 
-from capsa.core.cutoff import VANISHED_MIN, Vanished, assumed_for, find_vanished
+from capsa.core.control.status import AwayLine
+from capsa.core.copies.cutoff import VANISHED_MIN, Vanished, assumed_for, find_vanished
+from capsa.core.copies.repair import HolderStatus, status_of_holder
 from capsa.core.ids import NodeId
-from capsa.core.inquiries import AwayLine
-from capsa.core.membership import NodeState
-from capsa.core.repair import HolderStatus, status_of_holder
+from capsa.core.peers.failure_detector import NodeState
 from capsa.node.membership import Members
 from capsa.node.presence import Seen
 from capsa.node.settings import NodeConfig

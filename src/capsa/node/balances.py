@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from capsa.core.claims import ClaimPart
-from capsa.core.held_sizes import HeldSizes
+from capsa.core.copies.held_sizes import HeldSizes
+from capsa.core.copies.repair import HolderStatus
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.repair import HolderStatus
 from capsa.errors import IntegrityError, NotFoundError
 from capsa.node.peers import Peers
 from capsa.node.settings import NodeConfig

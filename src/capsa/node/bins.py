@@ -8,7 +8,7 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from capsa.core.bins import TakeBack, TakenBack, Whereabouts, WhereaboutsReply
+from capsa.core.control.claims import TakeBack, TakenBack, Whereabouts, WhereaboutsReply
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
 from capsa.core.messages import Find, Found, Message
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, UnreachableError, leading

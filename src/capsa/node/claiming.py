@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from capsa.core.claiming import (
+from capsa.core.claims import ClaimPart
+from capsa.core.control.claims import (
     BATCH_SIZE,
     Adopt,
     BatchClaims,
@@ -17,11 +18,10 @@ from capsa.core.claiming import (
     SnapshotClaims,
     TellBlocks,
 )
-from capsa.core.claims import ClaimPart
-from capsa.core.commands import Committed
+from capsa.core.control.commands import Committed
+from capsa.core.copies.offload import freed_blocks
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX, Message
-from capsa.core.offloading import freed_blocks
 from capsa.errors import IntegrityError, NotFoundError, ProtocolError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session

@@ -9,9 +9,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.collection import Allowance, Observation, compute_allowance
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.messages import Hello
+from capsa.core.store.collection import Allowance, Observation, compute_allowance
 from capsa.errors import CapsaError
 from capsa.net.session import Session
 from capsa.node.links import Links

@@ -1,6 +1,6 @@
 """Garbage collection: bin unclaimed blocks, delete them when their days there are over, and compact the store.
 
-When this is allowed is decided in `capsa.core.collection`; that nothing which is kept is touched, the store itself
+When this is allowed is decided in `capsa.core.store.collection`; that nothing which is kept is touched, the store itself
 sees to, at the moment of each step.
 """
 
@@ -14,13 +14,13 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.core import commands as c
-from capsa.core.collection import Allowance, Unconfirmed
-from capsa.core.cutoff import find_vanished
+from capsa.core.batches import batched
+from capsa.core.control import commands as c
+from capsa.core.copies.cutoff import find_vanished
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import Message
-from capsa.core.packing import batched
+from capsa.core.store.collection import Allowance, Unconfirmed
 from capsa.errors import CapsaError, FormatError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session

@@ -10,12 +10,12 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final, TypeAlias
 
+from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
-from capsa.core.features import SUMS
+from capsa.core.copies.inventories import changed_groups, group_of, root_of, sum_of, unpack_sums
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.inventories import changed_groups, group_of, root_of, sum_of, unpack_sums
+from capsa.core.members.features import SUMS
 from capsa.core.messages import SUMMED_MAX, GetPartSums, GetSums, PartSums, Sums
-from capsa.core.packing import batched
 from capsa.errors import IntegrityError, NotFoundError, ProtocolError
 from capsa.node.peers import Peers
 from capsa.node.settings import NodeConfig

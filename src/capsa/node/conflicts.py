@@ -5,9 +5,9 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Sequence
 
-from capsa.core.heads import Chain
+from capsa.core.catalog.heads import Chain
 from capsa.core.ids import OwnerId
-from capsa.core.trust import Alarm
+from capsa.core.members.roster import InviteConflict
 
 _log = logging.getLogger(__name__)
 
@@ -17,9 +17,9 @@ class ConflictLog:
 
     def __init__(self, called: Callable[[OwnerId], str]) -> None:
         self._called = called
-        self._told: set[Alarm | Chain] = set()
+        self._told: set[InviteConflict | Chain] = set()
 
-    def tell(self, alarms: Sequence[Alarm], forks: set[Chain]) -> None:
+    def tell(self, alarms: Sequence[InviteConflict], forks: set[Chain]) -> None:
         """Log those of these that are new."""
         for alarm in alarms:
             if alarm not in self._told:

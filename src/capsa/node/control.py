@@ -8,22 +8,21 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.core import commands as c
-from capsa.core import openkeys as keys
-from capsa.core import recovery as h
-from capsa.core.bins import TakeBack
-from capsa.core.chains import ChainTold, ChangeChain, TellChain, first_number
-from capsa.core.claiming import Adopt
-from capsa.core.ending import End
-from capsa.core.evicting import Evict
-from capsa.core.gossip import Learned
-from capsa.core.heads import Head
+from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, first_number
+from capsa.core.catalog.heads import Head
+from capsa.core.control import catalog as h
+from capsa.core.control import commands as c
+from capsa.core.control import commands as keys
+from capsa.core.control.claims import Adopt, TakeBack
+from capsa.core.control.commands import End
+from capsa.core.control.copies import Evict
+from capsa.core.copies.offload import Offload
+from capsa.core.gossip.sync import Learned
 from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.members.secrets import ChangeSecret
+from capsa.core.members.statements import CHAIN_NAME
 from capsa.core.messages import LIST_MAX, Got, Message
-from capsa.core.offloading import Offload
 from capsa.core.publications import Publish
-from capsa.core.secrets import ChangeSecret
-from capsa.core.statements import CHAIN_NAME
 from capsa.errors import DiskError, RefusedError, UnknownKindError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
@@ -237,7 +236,7 @@ class Control:
 
     async def _tell_chain(self, session: Session, message: TellChain, payload: memoryview) -> Answer:
         own = self._members.chain.own
-        return ChainTold(own.device, own.ended, own.joined), ()
+        return ChainReply(own.device, own.ended, own.joined), ()
 
     async def _change_chain(self, session: Session, message: ChangeChain, payload: memoryview) -> Answer:
         if not self._head_lock.held_by(session):
@@ -291,7 +290,7 @@ class Control:
         names = [*(name for name in names if name != CHAIN_NAME), record.name if record else ""]
         while sum(len(head.signed) for head in earlier) > _HEADS_SIZE_MAX:
             del earlier[-2]  # the last one is the complete one
-        return h.DeviceTold(
+        return h.DeviceReport(
             next(filter(None, names), ""),
             own=device in (self._config.node, chain.device, *chain.ended),
             revoked=self._members.roster.owner_of(device) != self._config.owner and self._members.admitted,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from capsa.core.uplink import Uplink
+from capsa.core.copies.uplink import Uplink
 from capsa.net.session import Session
 from capsa.node.allowance import PageAllowance
 from capsa.node.arrivals import Arrivals

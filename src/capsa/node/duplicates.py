@@ -12,7 +12,7 @@ from typing import Final
 
 from capsa.core.ids import NodeId
 from capsa.core.messages import Duplicate, Present
-from capsa.core.presence import prove_presence, verify_presence
+from capsa.core.peers.presence import prove_presence, verify_presence
 from capsa.errors import CapsaError, ProtocolError, RefusedError, SignatureError
 from capsa.net.session import Session
 from capsa.node.settings import NodeConfig

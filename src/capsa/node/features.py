@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from capsa.core.features import FEATURES, nodes_without, said_features
+from capsa.core.control.status import NamedNode
 from capsa.core.ids import NodeId
-from capsa.core.inquiries import NamedNode
-from capsa.core.signing import encode_signed
-from capsa.core.statements import say_features
+from capsa.core.members.features import FEATURES, nodes_without, said_features
+from capsa.core.members.statements import say_features
+from capsa.core.signatures import encode_signed
 from capsa.net.pool import Pool
 from capsa.net.session import Session
 from capsa.node.gossip import Gossiper

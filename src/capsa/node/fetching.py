@@ -13,9 +13,9 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from itertools import chain
 
+from capsa.core.batches import BlockBatch, batched, unpack
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId, block_id
 from capsa.core.messages import PAYLOAD_SIZE_MAX, Find, Found, Get, GetSeveral, Got, GotSeveral
-from capsa.core.packing import BlockBatch, batched, unpack
 from capsa.errors import (
     CapsaError,
     DeadlineError,

@@ -7,10 +7,10 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
+from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, Find, Found
-from capsa.core.packing import batched
 from capsa.errors import CapsaError
 from capsa.node.peers import Peers
 from capsa.node.placement import Placement

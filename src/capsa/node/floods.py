@@ -1,4 +1,4 @@
-"""Slow down members who ask too much of this node, and remember who they are (`capsa.core.floods` has the rates)."""
+"""Slow down members who ask too much of this node, and remember who they are (`capsa.core.peers.floods` has the rates)."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterable
 
-from capsa.core.floods import RATES, Floods, Work
-from capsa.core.heads import Head
+from capsa.core.catalog.heads import Head
+from capsa.core.gossip.values import Record
 from capsa.core.ids import OwnerId
-from capsa.core.values import Record
+from capsa.core.peers.floods import RATES, Floods, Work
 
 _log = logging.getLogger(__name__)
 

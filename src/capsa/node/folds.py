@@ -6,8 +6,8 @@ from typing import Final
 
 import msgspec
 
+from capsa.core.catalog.folds import Fold, Folds
 from capsa.core.encoding import decode, encode
-from capsa.core.folding import Fold, Folds
 from capsa.errors import FormatError
 from capsa.node.claims.lifecycle import NEWEST
 from capsa.node.state import State

@@ -1,4 +1,4 @@
-"""End the claims of owners who are no longer members, by `capsa.core.former_members`; refuse new blocks for them."""
+"""End the claims of owners who are no longer members, by `capsa.core.store.former_members`; refuse new blocks for them."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from capsa.core.collection import Allowance
 from capsa.core.encoding import decode, encode
-from capsa.core.former_members import FormerMember, FormerMembers, judge
 from capsa.core.ids import ClaimId, OwnerId
-from capsa.core.trust import Roster
+from capsa.core.members.roster import Roster
+from capsa.core.store.collection import Allowance
+from capsa.core.store.former_members import FormerMember, FormerMembers, judge
 from capsa.errors import FormatError, NotMemberError
 from capsa.node.membership import Members
 from capsa.node.settings import NodeConfig

@@ -13,12 +13,12 @@ from typing import Final
 
 from msgspec.structs import asdict, replace
 
-from capsa.core.gossip import Learned
+from capsa.core.gossip.sync import Learned
 from capsa.core.ids import NodeId
 from capsa.core.lots import Lots
+from capsa.core.members.statements import AwayRecord, NodeRecord, record
 from capsa.core.messages import LIST_MAX, Sync
-from capsa.core.signing import encode_signed
-from capsa.core.statements import AwayRecord, NodeRecord, record
+from capsa.core.signatures import encode_signed
 from capsa.errors import CapsaError, NotMemberError
 from capsa.net.pool import JOINER_SECONDS, Pool
 from capsa.net.session import Session

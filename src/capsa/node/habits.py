@@ -7,11 +7,11 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.core.copies.repair import HolderStatus
 from capsa.core.encoding import decode, encode
-from capsa.core.habits import Habit, is_back_late
 from capsa.core.ids import NodeId
-from capsa.core.membership import NodeState
-from capsa.core.repair import HolderStatus
+from capsa.core.peers.failure_detector import NodeState
+from capsa.core.peers.uptime import Uptime, is_back_late
 from capsa.errors import FormatError
 from capsa.node.peers import Peers
 from capsa.node.settings import NodeConfig
@@ -34,7 +34,7 @@ class _Kept(Struct, frozen=True, array_like=True):
     """What is kept over a restart, and when it was (Unix time)."""
 
     at: float = 0.0
-    habits: tuple[tuple[NodeId, Habit], ...] = ()
+    habits: tuple[tuple[NodeId, Uptime], ...] = ()
 
 
 class Habits:
@@ -49,7 +49,7 @@ class Habits:
         self.every_s = min(_LOOK_SECONDS_MAX, max(_LOOK_SECONDS_MIN, config.timing.repair_after / _LOOKS))
         """Between looks."""
         self._brief_s = _BRIEF_LOOKS * self.every_s
-        self._of: dict[NodeId, Habit] = {}
+        self._of: dict[NodeId, Uptime] = {}
         self._looked_at = self._now()
         self._clock_showed = clock.now()
 
@@ -101,8 +101,8 @@ class Habits:
         """Whether a node does not leave each night; one of which little is known does not."""
         return not self._habit(node).leaves_within(_LONG_LOOKS * self.every_s)
 
-    def _habit(self, node: NodeId) -> Habit:
-        return self._of.get(node, Habit())
+    def _habit(self, node: NodeId) -> Uptime:
+        return self._of.get(node, Uptime())
 
     def _note(self, node: NodeId, seconds: float, *, up: bool) -> None:
         self._of[node] = self._habit(node).after(seconds, up=up, brief_s=self._brief_s)

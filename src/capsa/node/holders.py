@@ -1,6 +1,6 @@
 """Watch the holders of this home's copies: find those that are away too long, or came back without the blocks.
 
-What a holder gave a receipt for counts until then. The facts are in `capsa.node.claims.copies`, `capsa.core.repair`
+What a holder gave a receipt for counts until then. The facts are in `capsa.node.claims.copies`, `capsa.core.copies.repair`
 decides what they mean, and `capsa.node.replication` makes the missing copies.
 """
 
@@ -15,11 +15,11 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
+from capsa.core.copies.repair import GONE, HolderStatus, bits_of, indexes_of
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.core.packing import batched
-from capsa.core.repair import GONE, HolderStatus, bits_of, indexes_of
 from capsa.errors import CapsaError, IntegrityError, NotFoundError
 from capsa.node.claims.copies import Confirmation, PartHeld
 from capsa.node.comparing import Comparing

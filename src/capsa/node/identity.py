@@ -9,13 +9,13 @@ import msgspec
 from msgspec import Meta
 
 from capsa.core.encoding import decode, encode
+from capsa.core.gossip.values import Statement, check_value
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.joining import check_joiner
 from capsa.core.keys import DeviceKey, verify
-from capsa.core.signing import Signed, encode_signed
-from capsa.core.statements import Certificate, Hash32, read_statement
-from capsa.core.trust import PROOF_STATEMENTS_MAX, Roster
-from capsa.core.values import Statement, check_value
+from capsa.core.members.admission import check_joiner
+from capsa.core.members.roster import PROOF_STATEMENTS_MAX, Roster
+from capsa.core.members.statements import Certificate, Hash32, read_statement
+from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import IntegrityError, NotMemberError
 from capsa.net.identity import PROOF_SIZE_MAX, Peer, Role, Standing, session_message
 from capsa.node.membership import Members

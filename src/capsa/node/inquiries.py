@@ -1,4 +1,4 @@
-"""Answer what commands ask about this node and its network: the messages of `capsa.core.inquiries`."""
+"""Answer what commands ask about this node and its network: the messages of `capsa.core.control.status`."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from typing import Final
 
 from msgspec.structs import astuple, replace
 
-from capsa.core import inquiries as q
+from capsa.core.control import status as q
+from capsa.core.copies.repair import SILENT, HolderStatus
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.messages import LIST_MAX, Message
-from capsa.core.owner_limit import is_reached
-from capsa.core.repair import SILENT, HolderStatus
+from capsa.core.store.owner_limit import is_reached
 from capsa.errors import CapsaError, DiskError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from capsa.core.ids import OwnerId
-from capsa.core.keystore import OpenKeystore
+from capsa.core.keystore.key_file import OpenKeystore
 from capsa.runtime import Clock
 
 

@@ -12,8 +12,8 @@ import logging
 from collections.abc import Sequence, Set
 
 from capsa.core.claims import ClaimPart
+from capsa.core.copies.repair import HolderStatus, bits_of, indexes_of
 from capsa.core.ids import NodeId
-from capsa.core.repair import HolderStatus, bits_of, indexes_of
 from capsa.errors import CapsaError, IntegrityError, NotFoundError
 from capsa.node.answers import Piece
 from capsa.node.claims.copies import Confirmation

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from capsa.core.gossip import Learned
+from capsa.core.copies.placement import Candidate
+from capsa.core.gossip.sync import Learned
+from capsa.core.gossip.values import Record, digest_of
 from capsa.core.ids import OwnerId
-from capsa.core.placement import Candidate
-from capsa.core.signing import encode_signed
-from capsa.core.values import Record, digest_of
+from capsa.core.signatures import encode_signed
 
 
 def together(many: Sequence[Learned]) -> Learned:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from capsa.core.leaving import Leave, LeaveReply, LeaveStep
+from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep
+from capsa.core.copies.repair import HolderStatus
 from capsa.core.messages import Message, Sync
-from capsa.core.repair import HolderStatus
 from capsa.errors import RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session

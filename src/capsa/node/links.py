@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Callable, Container, Sequence
 
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.membership import NodeState
-from capsa.core.relaying import is_relayed
+from capsa.core.peers.failure_detector import NodeState
+from capsa.core.peers.relays import is_relayed
 from capsa.errors import DeadlineError
 from capsa.net.pool import Pool
 from capsa.net.session import Session

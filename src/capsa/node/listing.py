@@ -8,11 +8,11 @@ from typing import Final
 
 import msgspec
 
+from capsa.core.control.status import ContactLine, NamedNode, PeerLine, PeersReply, SlowedOwner
+from capsa.core.gossip.values import Record
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.inquiries import ContactLine, NamedNode, PeerLine, PeersReply, SlowedOwner
-from capsa.core.membership import NodeState, NodeView
 from capsa.core.messages import BODY_SIZE_MAX, LIST_MAX
-from capsa.core.values import Record
+from capsa.core.peers.failure_detector import NodeState, NodeView
 from capsa.node.membership import Members
 
 _CONTACTS_MAX: Final = 16

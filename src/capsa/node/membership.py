@@ -11,21 +11,21 @@ from collections.abc import Mapping, Sequence
 
 from blake3 import blake3
 
-from capsa.core.absences import away_until
-from capsa.core.chains import leaves
+from capsa.core.catalog.chains import leaves
+from capsa.core.catalog.folds import Fold, Folds
+from capsa.core.catalog.heads import Chain, Floors, Head, forked, keep, newest
 from capsa.core.claims import ReleaseNote
-from capsa.core.folding import Fold, Folds
-from capsa.core.gossip import Gossip, Learned
-from capsa.core.heads import Chain, Floors, Head, forked, keep, newest
+from capsa.core.copies.placement import Orders
+from capsa.core.gossip.sync import Gossip, Learned
+from capsa.core.gossip.values import Record, Statement, Unread, Value, check_value, digest_of
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.membership import Membership, NodeView, Settings
+from capsa.core.members.roster import InviteConflict, Roster
+from capsa.core.members.statements import NodeRecord
 from capsa.core.messages import Sync
-from capsa.core.placement import Orders
-from capsa.core.rumours import sign_rumour
-from capsa.core.signing import KIND_FOUNDING, Signed, decode_signed
-from capsa.core.statements import NodeRecord
-from capsa.core.trust import Alarm, Roster
-from capsa.core.values import Record, Statement, Unread, Value, check_value, digest_of
+from capsa.core.peers.absences import away_until
+from capsa.core.peers.failure_detector import Membership, NodeView, Settings
+from capsa.core.peers.rumours import sign_rumour
+from capsa.core.signatures import KIND_FOUNDING, Signed, decode_signed
 from capsa.errors import DiskError, HomeError, IntegrityError, NoSpaceError
 from capsa.node.claims.lifecycle import PageChange
 from capsa.node.conflicts import ConflictLog
@@ -201,7 +201,7 @@ class Members:
             if owner == self._config.owner and best.get(device, 0) < floor
         }
 
-    def alarms(self) -> list[Alarm]:
+    def alarms(self) -> list[InviteConflict]:
         """Invites that let in several owners, of whom more than one is a member still."""
         return [
             alarm for alarm in self.roster.alarms if sum(self.roster.is_member(owner) for owner in alarm.owners) > 1

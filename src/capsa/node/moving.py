@@ -17,12 +17,12 @@ from typing import Final
 from msgspec import Struct, field
 
 from capsa.core.claims import ClaimPart
-from capsa.core.evicting import Evict, Evicted, EvictedOwner
-from capsa.core.features import REPAIR
+from capsa.core.control.copies import Evict, Evicted, EvictedOwner
+from capsa.core.copies.repair import HolderStatus
+from capsa.core.copies.replication import distinct_size
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
+from capsa.core.members.features import REPAIR
 from capsa.core.messages import LIST_MAX, GivenUp, Message
-from capsa.core.repair import HolderStatus
-from capsa.core.replication import distinct_size
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session

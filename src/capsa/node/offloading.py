@@ -14,12 +14,12 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
+from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
+from capsa.core.copies.offload import Offload, OffloadReply, OffloadStep, freed_blocks, nodes_wanted
+from capsa.core.copies.repair import SILENT, HolderStatus
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, Message
-from capsa.core.offloading import Offload, OffloadReply, OffloadStep, freed_blocks, nodes_wanted
-from capsa.core.packing import batched
-from capsa.core.repair import SILENT, HolderStatus
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session

@@ -7,8 +7,8 @@ import logging
 from collections.abc import Sequence
 
 from capsa.core.claims import ClaimPart
+from capsa.core.copies.repair import GONE, HolderStatus
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.repair import GONE, HolderStatus
 from capsa.errors import CapsaError
 from capsa.node.comparing import Comparing
 from capsa.node.orphans import OrphanRepair

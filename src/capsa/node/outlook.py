@@ -1,10 +1,10 @@
-"""What the node sees of itself and the others, for the log (`capsa.core.diary`)."""
+"""What the node sees of itself and the others, for the log (`capsa.core.health.event_log`)."""
 
 from __future__ import annotations
 
-from capsa.core.diary import OtherNode, Outlook
+from capsa.core.health.event_log import Observation, OtherNode
 from capsa.core.ids import NodeId
-from capsa.core.membership import NodeState
+from capsa.core.peers.failure_detector import NodeState
 from capsa.node.care import Care
 from capsa.node.copying import Copying
 from capsa.node.listing import peer_lines
@@ -25,12 +25,12 @@ class Lookout:
         self._copying = copying
         self._care = care
 
-    async def look(self) -> Outlook:
+    async def look(self) -> Observation:
         """Return how things are now."""
         scrub = await self._care.scrubber.progress()
         finished = 0 if scrub.under_way else scrub.finished
         failure, members = self._storage.segments.failure, self._peers.members
-        return Outlook(
+        return Observation(
             others=tuple(
                 OtherNode(NodeId(line.node), line.name, line.state == NodeState.ALIVE, line.seen_seconds_ago)
                 for line in peer_lines(members, self._config.node)

@@ -7,9 +7,9 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
-from capsa.core.chains import KeptChain, OwnChain
+from capsa.core.catalog.chains import KeptChain, OwnChain
+from capsa.core.catalog.heads import Head, forked
 from capsa.core.encoding import decode, encode
-from capsa.core.heads import Head, forked
 from capsa.core.ids import NodeId
 from capsa.errors import DiskError, IntegrityError, NoSpaceError
 from capsa.node.claims.lifecycle import NEWEST

@@ -1,4 +1,4 @@
-"""Refuse blocks of owners for whom this node keeps enough already, by `capsa.core.owner_limit`.
+"""Refuse blocks of owners for whom this node keeps enough already, by `capsa.core.store.owner_limit`.
 
 Signed claims say whose blocks are. Blocks come ahead of their claim, and other members may pass them on. Until the
 claim comes, they count for the owner whose node sent them, or whose claim it had shown.
@@ -13,11 +13,11 @@ from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager
 from typing import Final, TypeVar
 
+from capsa.core.batches import BlockBatch
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, OwnerId
 from capsa.core.messages import PAYLOAD_SIZE_MAX
-from capsa.core.owner_limit import fair_share, is_scarce
-from capsa.core.packing import BlockBatch
+from capsa.core.store.owner_limit import fair_share, is_scarce
 from capsa.errors import NoSpaceError
 from capsa.node.balances import Balances
 from capsa.node.settings import NodeConfig

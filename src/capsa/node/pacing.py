@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Final
 
-from capsa.core.frames import SHORT_SIZE_MAX
+from capsa.core.wire.frames import SHORT_SIZE_MAX
 
 AT_ONCE: Final = 6
 """Fewer make large files slower; more make small ones wait longer, and large ones no faster."""

@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping
 
-from capsa.core.features import ABILITIES, RELAY
 from capsa.core.ids import NodeId
+from capsa.core.members.features import ABILITIES, RELAY
+from capsa.core.members.secrets import SECRET_MESSAGES
 from capsa.core.messages import PEER_MESSAGES, Hello, Message
+from capsa.core.peers.relays import RELAY_MESSAGES
+from capsa.core.peers.rumours import PROBE_MESSAGES
 from capsa.core.publications import PUBLICATION_MESSAGES
-from capsa.core.relaying import RELAY_MESSAGES
-from capsa.core.rumours import PROBE_MESSAGES
-from capsa.core.secrets import SECRET_MESSAGES
 from capsa.net.base import Transport
 from capsa.net.lan import Discovery
 from capsa.net.pool import VERSION, Pool, SessionMaker

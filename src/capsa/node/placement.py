@@ -1,13 +1,13 @@
-"""Choose the nodes that should hold a block, and those to ask for it, by `capsa.core.placement`."""
+"""Choose the nodes that should hold a block, and those to ask for it, by `capsa.core.copies.placement`."""
 
 from __future__ import annotations
 
 from collections.abc import Container
 from typing import Protocol
 
+from capsa.core.copies.placement import picks
 from capsa.core.ids import BlockId, NodeId, OwnerId
-from capsa.core.owner_limit import is_scarce
-from capsa.core.placement import picks
+from capsa.core.store.owner_limit import is_scarce
 from capsa.node.links import Links
 from capsa.node.membership import Members
 

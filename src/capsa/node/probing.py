@@ -1,6 +1,6 @@
 """Carry out what the membership table asks for: ping, probe for others, and close sessions that are not needed.
 
-`capsa.core.membership` decides whom, and what follows from the answers.
+`capsa.core.peers.failure_detector` decides whom, and what follows from the answers.
 """
 
 from __future__ import annotations
@@ -10,13 +10,22 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from capsa.core.features import PROBES
 from capsa.core.ids import NodeId
-from capsa.core.membership import NodeState
+from capsa.core.members.features import PROBES
 from capsa.core.messages import Ping
-from capsa.core.relaying import is_relayed
-from capsa.core.rumours import ProbedFor, ProbeFor, ProbePing, ProbePong, Rumour, is_genuine, is_there, prove_there
-from capsa.core.suspicion import Ask
+from capsa.core.peers.failure_detector import NodeState
+from capsa.core.peers.relays import is_relayed
+from capsa.core.peers.rumours import (
+    ProbedFor,
+    ProbeFor,
+    ProbePing,
+    ProbePong,
+    Rumour,
+    is_genuine,
+    is_there,
+    prove_there,
+)
+from capsa.core.peers.suspicion import Ask
 from capsa.errors import BusyError, CapsaError, DeadlineError, NotFoundError
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer

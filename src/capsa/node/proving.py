@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from capsa.core.copies.proofs import SAMPLE_SIZE, proves, sample_offset
 from capsa.core.ids import BlockId, NodeId, block_id
 from capsa.core.messages import Get, Got, Have, HaveWhole, Held, HeldWhole
-from capsa.core.proofs import SAMPLE_SIZE, proves, sample_offset
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError
 from capsa.node.links import Links
 from capsa.node.settings import Timing

@@ -11,8 +11,9 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Final
 
-from capsa.core.features import PUBLICATIONS
+from capsa.core.gossip.values import digest_of
 from capsa.core.lots import Lots
+from capsa.core.members.features import PUBLICATIONS
 from capsa.core.messages import LIST_MAX, Message
 from capsa.core.publications import (
     KEPT_MAX,
@@ -29,7 +30,6 @@ from capsa.core.publications import (
     newest,
     sum_of,
 )
-from capsa.core.values import digest_of
 from capsa.errors import CapsaError, DiskError, FormatError, IntegrityError, NoSpaceError, RefusedError
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from capsa.core.gossip import BLOBS_SIZE_MAX
+from capsa.core.control.members import ListStatements, PublishStatements, StatementList, StatementsPublished
+from capsa.core.gossip.sync import BLOBS_SIZE_MAX
+from capsa.core.gossip.values import digest_of
 from capsa.core.messages import LIST_MAX, Message
-from capsa.core.publishing import ListStatements, PublishStatements, StatementList, StatementsPublished
-from capsa.core.values import digest_of
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
 from capsa.node.gossip import Gossiper

@@ -5,15 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
 
-from capsa.core import commands as c
-from capsa.core.batching import BATCH_MAX, MEASURED_SECONDS, batch_at
+from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, batch_at, unpack
 from capsa.core.claims import ClaimPart
-from capsa.core.fingerprints import ForgetFiles, Recall, Recalled, Remember
+from capsa.core.control import commands as c
+from capsa.core.control.commands import ForgetFiles, Recall, Recalled, Remember
+from capsa.core.copies.repair import CopyStatus, HolderStatus
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import Message
-from capsa.core.packing import unpack
-from capsa.core.rates import RecentRate
-from capsa.core.repair import CopyStatus, HolderStatus
+from capsa.core.meters import RecentRate
 from capsa.errors import ChangedError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session

@@ -6,10 +6,10 @@ import asyncio
 from contextlib import suppress
 from typing import Final
 
-from capsa.core.features import DIAL_BACK
 from capsa.core.ids import NodeId
+from capsa.core.members.features import DIAL_BACK
 from capsa.core.messages import DialBack, DialledBack
-from capsa.core.relaying import is_relayed
+from capsa.core.peers.relays import is_relayed
 from capsa.errors import CapsaError
 from capsa.net.dialling_back import addresses_back, is_outside, is_telling
 from capsa.net.pool import Pool

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 
+from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart, check_receipt
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Claim, Claimed
-from capsa.core.packing import batched
 from capsa.errors import CapsaError, NoSpaceError, ProtocolError
 from capsa.net.session import Session
 from capsa.node.answers import Piece

@@ -7,10 +7,18 @@ from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
-from capsa.core.features import RELAY
 from capsa.core.ids import NodeId
+from capsa.core.members.features import RELAY
 from capsa.core.messages import Message, Pong
-from capsa.core.relaying import EndRelayed, OfferRelayed, OpenRelayed, RelayAddress, Relayed, choose_relays, is_relayed
+from capsa.core.peers.relays import (
+    EndRelayed,
+    OfferRelayed,
+    OpenRelayed,
+    RelayAddress,
+    Relayed,
+    choose_relays,
+    is_relayed,
+)
 from capsa.errors import CapsaError
 from capsa.net.pool import Pool
 from capsa.net.relay import Relay

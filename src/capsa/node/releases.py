@@ -12,10 +12,10 @@ import logging
 import math
 
 from capsa.core.claims import ReleaseNote
-from capsa.core.gossip import Learned
+from capsa.core.copies.repair import SILENT
+from capsa.core.gossip.sync import Learned
 from capsa.core.ids import NodeId
 from capsa.core.messages import Release
-from capsa.core.repair import SILENT
 from capsa.errors import CapsaError, RefusedError
 from capsa.node.peers import Peers
 from capsa.node.sending import Sending

@@ -12,9 +12,9 @@ from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from typing import Final
 
 from capsa.core.claims import ClaimPart
+from capsa.core.copies.repair import CopyStatus, HolderStatus, counting_holders
+from capsa.core.copies.replication import holders_first, missing_size, plan, room_first
 from capsa.core.ids import ClaimId, NodeId
-from capsa.core.repair import CopyStatus, HolderStatus, counting_holders
-from capsa.core.replication import holders_first, missing_size, plan, room_first
 from capsa.errors import (
     CapsaError,
     IntegrityError,

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
+from capsa.core.control.status import ROADS_FOUND_MAX, MemberRoads, Road
 from capsa.core.ids import NodeId
-from capsa.core.inquiries import ROADS_FOUND_MAX, MemberRoads, Road
 from capsa.errors import CapsaError, LostConnectionError, UnreachableError
 from capsa.net.addresses import OwnAddressError
 from capsa.net.pool import Pool

@@ -6,10 +6,9 @@ import asyncio
 import logging
 from collections.abc import Sequence
 
-from capsa.core.features import SECRETS
 from capsa.core.ids import NodeId
-from capsa.core.messages import Pong
-from capsa.core.secrets import (
+from capsa.core.members.features import SECRETS
+from capsa.core.members.secrets import (
     ChangeSecret,
     GetSecrets,
     SecretChanged,
@@ -18,7 +17,8 @@ from capsa.core.secrets import (
     commit,
     read_change,
 )
-from capsa.core.signing import decode_signed
+from capsa.core.messages import Pong
+from capsa.core.signatures import decode_signed
 from capsa.errors import CapsaError, RefusedError
 from capsa.net.identity import Standing
 from capsa.net.pool import Pool

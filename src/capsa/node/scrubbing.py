@@ -1,6 +1,6 @@
 """Scrub the store: read it again, a little at a time, to find damage while other holders can repair it.
 
-How fast and when is decided in `capsa.core.scrub`.
+How fast and when is decided in `capsa.core.store.scrub`.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 from capsa.core.encoding import decode, encode
-from capsa.core.scrub import Progress
+from capsa.core.store.scrub import ScrubProgress
 from capsa.errors import CapsaError, FormatError
 from capsa.node.settings import NodeConfig
 from capsa.node.state import State
@@ -50,18 +50,18 @@ class Scrubber:
         self._workers = workers
         self._clock = clock
         self._found = found
-        self._progress: Progress | None = None
+        self._progress: ScrubProgress | None = None
         self._counted_until = 0.0
         self._noted_at = float("-inf")
 
-    async def progress(self) -> Progress:
+    async def progress(self) -> ScrubProgress:
         """How far it is."""
         if self._progress is None:
             kept = await self._workers.run(Lane.DISK, self._state.value, _PROGRESS)
             try:
-                before = decode(Progress, kept, size_max=_PROGRESS_SIZE_MAX) if kept else Progress()
+                before = decode(ScrubProgress, kept, size_max=_PROGRESS_SIZE_MAX) if kept else ScrubProgress()
             except FormatError:
-                before = Progress()
+                before = ScrubProgress()
             if self._progress is None:  # nobody else recalled it meanwhile
                 self._progress = before.resumed(self._clock.now(), self._config.timing.scrub)
                 self._counted_until = asyncio.get_running_loop().time()
@@ -98,13 +98,13 @@ class Scrubber:
             self._found()
         return max(STEP_SECONDS, looked.size_bytes / rate)
 
-    def _count_time(self, progress: Progress) -> Progress:
+    def _count_time(self, progress: ScrubProgress) -> ScrubProgress:
         passed = asyncio.get_running_loop().time()
         progress = progress.passed(passed - self._counted_until)
         self._counted_until = passed
         return progress
 
-    async def _note(self, progress: Progress, *, at_once: bool = True) -> None:
+    async def _note(self, progress: ScrubProgress, *, at_once: bool = True) -> None:
         """Let this be the progress, durably if that is due."""
         now = asyncio.get_running_loop().time()
         self._progress = progress

@@ -8,9 +8,9 @@ from collections.abc import Collection, Iterable, Sequence
 import msgspec
 
 from capsa.core.encoding import decode, encode
-from capsa.core.features import SECRETS
 from capsa.core.ids import OwnerId
-from capsa.core.secrets import ASKED_MAX, HELD_MAX, SECRET_SIZE, Rank, SecretOrder, commit, order_secrets
+from capsa.core.members.features import SECRETS
+from capsa.core.members.secrets import ASKED_MAX, HELD_MAX, SECRET_SIZE, Rank, SecretOrder, commit, order_secrets
 from capsa.net.identity import Peer, Standing
 from capsa.node.membership import Members
 from capsa.node.settings import NodeConfig

@@ -14,10 +14,10 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from capsa.core.batches import BlockBatch, pack
+from capsa.core.copies.uplink import Uplink
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
 from capsa.core.messages import PAYLOAD_SIZE_MAX, ROUTE_MAX, PassedOn, PassOn, Put
-from capsa.core.packing import BlockBatch, pack
-from capsa.core.uplink import Uplink
 from capsa.errors import CapsaError, DeadlineError, DiskError, NoSpaceError, ProtocolError, RefusedError
 from capsa.net.rpc import HANDLERS_MAX, REQUEST_BYTES_MAX, RequestLimiter
 from capsa.net.session import Session

@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Sequence
 
+from capsa.core.batches import pack, unpack
 from capsa.core.claims import ClaimPart, ReleaseNote, make_receipt
-from capsa.core.floods import Work
+from capsa.core.copies.proofs import SAMPLE_SIZE, proof, sample_offset
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId, OwnerId
+from capsa.core.members.secrets import GetSecrets, TakeSecret
 from capsa.core.messages import (
     LIST_MAX,
     PAYLOAD_SIZE_MAX,
@@ -49,12 +51,10 @@ from capsa.core.messages import (
     RepairCopies,
     Sync,
 )
-from capsa.core.packing import pack, unpack
-from capsa.core.proofs import SAMPLE_SIZE, proof, sample_offset
+from capsa.core.peers.floods import Work
+from capsa.core.peers.relays import RELAY_MESSAGES
+from capsa.core.peers.rumours import ProbeFor, ProbePing
 from capsa.core.publications import ComparePublications, TradePublications
-from capsa.core.relaying import RELAY_MESSAGES
-from capsa.core.rumours import ProbeFor, ProbePing
-from capsa.core.secrets import GetSecrets, TakeSecret
 from capsa.errors import (
     IntegrityError,
     NoSpaceError,

@@ -7,14 +7,14 @@ from dataclasses import dataclass, field
 
 from msgspec import Struct
 
-from capsa.core.batching import BATCH_RATE
-from capsa.core.bins import BIN_SECONDS
-from capsa.core.former_members import KEPT_SECONDS
+from capsa.core.batches import BATCH_RATE
+from capsa.core.control.claims import BIN_SECONDS
+from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX
+from capsa.core.copies.uplink import PERIOD_SIZE
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.keys import DeviceKey
-from capsa.core.offloading import PAGE_BLOCK_SIZE_MAX
-from capsa.core.scrub import PERIOD_SECONDS
-from capsa.core.uplink import PERIOD_SIZE
+from capsa.core.store.former_members import KEPT_SECONDS
+from capsa.core.store.scrub import PERIOD_SECONDS
 from capsa.stores.compaction import CARE_RATE
 from capsa.stores.log import SEGMENT_SIZE
 from capsa.stores.preallocation import PREALLOCATION
@@ -88,7 +88,7 @@ class NodeConfig:
     """Those of them that were given now: they are dialled even while others are connected."""
     capacity: int = 0
     owner_limit: int | None = None
-    """Most bytes kept for one other owner; None for a fair share (`capsa.core.owner_limit`)."""
+    """Most bytes kept for one other owner; None for a fair share (`capsa.core.store.owner_limit`)."""
     zone: str = ""
     relay: int = 0
     """Most connections between others that this node passes on at once."""

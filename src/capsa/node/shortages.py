@@ -14,11 +14,11 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.claims import ClaimItem, ClaimPart, ReleaseNote
-from capsa.core.features import GROWTH, REPAIR, RETENTION
+from capsa.core.copies.repair import GONE, HolderStatus, counting_holders, receivers
+from capsa.core.copies.replication import distinct_size
 from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
+from capsa.core.members.features import GROWTH, REPAIR, RETENTION
 from capsa.core.messages import RELEASES_MAX, GetReleases, Releases
-from capsa.core.repair import GONE, HolderStatus, counting_holders, receivers
-from capsa.core.replication import distinct_size
 from capsa.errors import CapsaError, NoSpaceError, ProtocolError
 from capsa.node.peers import Peers
 from capsa.node.placement import Placement

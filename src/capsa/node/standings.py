@@ -12,7 +12,7 @@ from msgspec import Struct
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX, Missed
-from capsa.core.standing import BROKEN_MAX, Standing
+from capsa.core.peers.reputation import BROKEN_MAX, Reputation
 from capsa.errors import CapsaError, FormatError
 from capsa.node.links import Links
 from capsa.node.settings import NodeConfig
@@ -31,7 +31,7 @@ _TOLD_SECONDS: Final = 24 * 3600.0
 class _Kept(Struct, frozen=True, array_like=True):
     """What is kept over a restart."""
 
-    standings: tuple[tuple[NodeId, Standing], ...] = ()
+    standings: tuple[tuple[NodeId, Reputation], ...] = ()
 
 
 class Standings:
@@ -41,7 +41,7 @@ class Standings:
         self._config = config
         self._state = state
         self._workers = workers
-        self._of: dict[NodeId, Standing] = {}
+        self._of: dict[NodeId, Reputation] = {}
         self._idle_since: dict[NodeId, float] = {}
         """Since when nodes that are not trusted have held nothing."""
         self._told: dict[NodeId, tuple[float, int]] = {}
@@ -62,7 +62,7 @@ class Standings:
 
     async def audited(self, node: NodeId, links: Links, *, missing: int) -> None:
         """Note that a node was asked for blocks that it had confirmed, and that so many were missing; tell it."""
-        before = self._of.get(node, Standing())
+        before = self._of.get(node, Reputation())
         after = before.audited(whole=not missing)
         if before.trusted and not after.trusted:
             _log.warning("node %s keeps losing blocks that it confirmed: its copies no longer count", node.hex()[:8])
@@ -83,11 +83,11 @@ class Standings:
             since = self._idle_since.setdefault(node, self._now())
             if self._now() - since >= _IDLE_AUDITS * self._config.timing.confirm:
                 del self._idle_since[node]
-                await self._keep(node, Standing(BROKEN_MAX - 1))
+                await self._keep(node, Reputation(BROKEN_MAX - 1))
 
-    async def _keep(self, node: NodeId, standing: Standing) -> None:
+    async def _keep(self, node: NodeId, standing: Reputation) -> None:
         self._of[node] = standing
-        self._of = {node: standing for node, standing in self._of.items() if standing != Standing()}
+        self._of = {node: standing for node, standing in self._of.items() if standing != Reputation()}
         await self._workers.run(Lane.DISK, self._state.set_value, _KEY, encode(_Kept(tuple(self._of.items()))))
 
     def told(self, node: NodeId, missing: int) -> None:

@@ -13,10 +13,10 @@ from types import MappingProxyType
 
 import apsw
 
+from capsa.core.batches import batched
+from capsa.core.catalog.heads import Chain
 from capsa.core.claims import ReleaseNote
-from capsa.core.heads import Chain
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.packing import batched
 from capsa.errors import DiskError, HomeError, NoSpaceError
 from capsa.node.claims.copies import COPIES, Copies
 from capsa.node.claims.lifecycle import CLAIMS, Claims, PageChange

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from capsa.core.features import SUCCESSION
-from capsa.core.signing import encode_signed
-from capsa.core.statements import confirm
-from capsa.core.succession import objection
+from capsa.core.members.features import SUCCESSION
+from capsa.core.members.statements import confirm
+from capsa.core.members.succession import objection
+from capsa.core.signatures import encode_signed
 from capsa.errors import CapsaError
 from capsa.node.features import NodeFeatures
 from capsa.node.gossip import Gossiper
@@ -19,7 +19,7 @@ _log = logging.getLogger(__name__)
 
 
 class Witness:
-    """Signs a takeover (`capsa.core.succession`) if this node's owner is a witness and there is no objection."""
+    """Signs a takeover (`capsa.core.members.succession`) if this node's owner is a witness and there is no objection."""
 
     def __init__(self, config: NodeConfig, *, members: Members, features: NodeFeatures, gossiper: Gossiper) -> None:
         self._config = config

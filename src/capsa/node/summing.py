@@ -8,8 +8,8 @@ from collections import defaultdict
 from collections.abc import Mapping
 from typing import Final
 
+from capsa.core.copies.inventories import GroupSums, pack_sums, root_of
 from capsa.core.ids import OwnerId
-from capsa.core.inventories import GroupSums, pack_sums, root_of
 from capsa.core.messages import GetPartSums, GetSums, PartSums, Sums
 from capsa.errors import CapsaError
 from capsa.net.rpc import Answer

@@ -10,14 +10,14 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
-from capsa.core.features import REPAIR
+from capsa.core.control.copies import DEEP_MAX, Finding, Repairs, RepairsReply, Verified, Verify, VerifyBlocks
+from capsa.core.copies.repair import SILENT, CopyStatus, HolderStatus, bits_of, worst
+from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.ids import BlockId, NodeId
+from capsa.core.members.features import REPAIR
 from capsa.core.messages import LIST_MAX, Message, RepairCopies
-from capsa.core.packing import batched
-from capsa.core.repair import SILENT, CopyStatus, HolderStatus, bits_of, worst
-from capsa.core.sealing import BLOCK_SIZE_MAX
-from capsa.core.verifying import DEEP_MAX, Finding, Repairs, RepairsReply, Verified, Verify, VerifyBlocks
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError, UnknownKindError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session

@@ -26,7 +26,7 @@ import apsw
 
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, Buffer, ClaimId
-from capsa.core.segments import NO_CLAIM, RecordHeader, RecordKind, record_size
+from capsa.core.store.segments import NO_CLAIM, RecordHeader, RecordKind, record_size
 from capsa.errors import IntegrityError, NoSpaceError
 from capsa.stores.commit import id_lists
 from capsa.stores.disk import Disk

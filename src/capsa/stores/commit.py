@@ -9,10 +9,10 @@ import apsw
 from blake3 import blake3
 from msgspec import Struct, field
 
+from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId, Buffer, ClaimId
-from capsa.core.packing import batched
-from capsa.core.segments import NO_CLAIM, PAYLOAD_SIZE_MAX, RecordHeader, RecordKind
+from capsa.core.store.segments import NO_CLAIM, PAYLOAD_SIZE_MAX, RecordHeader, RecordKind
 from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.runtime import Clock
 from capsa.stores.guard import FileGuard

@@ -18,9 +18,9 @@ from typing import Final
 from blake3 import blake3
 from msgspec import Struct, field
 
-from capsa.core.compaction import WORTH_SHARE, choose
 from capsa.core.ids import ID_SIZE, format_block_id
-from capsa.core.segments import (
+from capsa.core.store.compaction import WORTH_SHARE, choose
+from capsa.core.store.segments import (
     RECORD_HEADER_SIZE,
     SEGMENT_HEADER_SIZE,
     RecordHeader,

@@ -12,8 +12,8 @@ from collections.abc import Mapping
 
 import apsw
 
-from capsa.core.inquiries import MISPLACED
-from capsa.core.segments import SEGMENT_HEADER_SIZE
+from capsa.core.control.status import MISPLACED
+from capsa.core.store.segments import SEGMENT_HEADER_SIZE
 from capsa.errors import NoSpaceError, OverstrainedError
 from capsa.stores.disk import Disk, file_status
 from capsa.stores.index import Index, SegmentState

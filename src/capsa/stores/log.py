@@ -20,7 +20,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.ids import Buffer
-from capsa.core.segments import (
+from capsa.core.store.segments import (
     RECORD_HEADER_SIZE,
     SECRET_SIZE,
     SEGMENT_HEADER_SIZE,

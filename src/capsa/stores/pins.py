@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Final
 
-from capsa.core.inquiries import MISPLACED
+from capsa.core.control.status import MISPLACED
 from capsa.errors import DiskError
 from capsa.stores.disk import Disk, file_status
 

@@ -11,7 +11,7 @@ import apsw
 from msgspec import Struct
 
 from capsa.core.ids import BlockId, ClaimId, OwnerId
-from capsa.core.segments import RecordKind
+from capsa.core.store.segments import RecordKind
 from capsa.stores.base import PENDING_RENEWED_SECONDS, PENDING_SECONDS, StoreStats
 from capsa.stores.tables.id_map import NUMBER_MAX, IdMap, range_of
 from capsa.stores.tables.keeping import Keeping

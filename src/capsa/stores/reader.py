@@ -13,7 +13,7 @@ import apsw
 from blake3 import blake3
 
 from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId, format_block_id
-from capsa.core.segments import PAYLOAD_SIZE_MAX
+from capsa.core.store.segments import PAYLOAD_SIZE_MAX
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, OverstrainedError
 from capsa.stores.base import first_of
 from capsa.stores.disk import OVERSTRAINED, Disk, DiskFile, file_status, hint_of

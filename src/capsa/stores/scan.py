@@ -9,7 +9,7 @@ from typing import Final
 from blake3 import blake3
 from msgspec import Struct
 
-from capsa.core.segments import (
+from capsa.core.store.segments import (
     ALIGNMENT,
     PAYLOAD_SIZE_MAX,
     RECORD_HEADER_SIZE,

@@ -11,7 +11,7 @@ from blake3 import blake3
 from msgspec import Struct, field
 
 from capsa.core.ids import BlockId, format_block_id
-from capsa.core.segments import (
+from capsa.core.store.segments import (
     NO_CLAIM,
     RECORD_HEADER_SIZE,
     SEGMENT_HEADER_SIZE,

@@ -15,10 +15,10 @@ from typing import Final, ParamSpec, TypeVar
 
 import apsw
 
+from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId
-from capsa.core.packing import batched
-from capsa.core.segments import RecordKind
+from capsa.core.store.segments import RecordKind
 from capsa.errors import CapsaError, DiskError, NoSpaceError
 from capsa.runtime import Clock, Entropy, Lane, Workers, wait_uncancelled
 from capsa.stores.base import COLLECTED_MAX, Scrubbed, StoreStats

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, TypeAlias
 
-from capsa.core.segments import RECORD_HEADER_SIZE
+from capsa.core.store.segments import RECORD_HEADER_SIZE
 from capsa.stores.disk import OVERSTRAINED
 from capsa.stores.queries import Place
 from capsa.stores.reader import Reader, is_possible

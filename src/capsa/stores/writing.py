@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from capsa.core.batches import batched
 from capsa.core.ids import Buffer
-from capsa.core.packing import batched
 from capsa.stores import macos
 
 LARGE: Final = 256 * 1024

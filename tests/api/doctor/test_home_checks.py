@@ -11,7 +11,7 @@ import pytest
 
 import capsa
 from capsa.api.doctor.home_checks import check_databases, check_port
-from capsa.core.diagnosis.findings import Level
+from capsa.core.health.diagnosis.findings import Level
 from capsa.net.tls import TlsFiles
 
 

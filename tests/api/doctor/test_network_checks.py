@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from capsa.api.doctor.network_checks import check_network
-from capsa.core.diagnosis.findings import Finding, Level
-from capsa.core.diagnosis.machine import DiskFacts
+from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.health.diagnosis.machine import DiskFacts
 from tests.node.network import Network, live
 
 ROOMY = DiskFacts(free=10**15, total=10**15)

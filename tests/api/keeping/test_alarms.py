@@ -14,7 +14,7 @@ from threading import Event
 import pytest
 
 from capsa.api.keeping.alarms import Alarms
-from capsa.core.alarms import Problem
+from capsa.core.health.alarms import Problem
 from capsa.node.runtime import ThreadWorkers
 
 pytestmark = pytest.mark.steady

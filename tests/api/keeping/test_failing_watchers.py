@@ -17,7 +17,7 @@ from capsa.api.keeping.following import follow
 from capsa.api.keeping.keeper import Keeper
 from capsa.api.keeping.status import kept_folders
 from capsa.api.settings import read_settings
-from capsa.core.keeping import DAY, Round
+from capsa.core.schedule import DAY, Run
 from capsa.testing.world.loop import run
 from tests.api.keeping.test_keeper import HOUR, AtOnce, Folders, Wall
 
@@ -150,10 +150,10 @@ def test_a_watcher_that_died_is_replaced_and_a_folder_that_is_back_is_stored_at_
         await works(out)
 
     async def life():
-        processes.behave, folders = dies, Folders(wall := Wall(), lambda: Round(problem="it is not there"))
+        processes.behave, folders = dies, Folders(wall := Wall(), lambda: Run(problem="it is not there"))
         async with running(keeper_of(tmp_path, wall, folders.keep)):
             await asyncio.sleep(2 * HOUR)
-            processes.behave, folders.end = is_back, lambda: Round(1)
+            processes.behave, folders.end = is_back, lambda: Run(1)
             await back.wait()
             await asyncio.sleep(10)
             [kept], overdue = kept_folders(tmp_path, wall.now())
@@ -174,7 +174,7 @@ def test_a_watched_folder_that_fails_is_overdue_after_an_hour_and_tried_again(tm
             await asyncio.sleep(HOUR)
             [overdue] = kept_folders(tmp_path, wall.now())[1]
             assert "as the log of the node says" in overdue
-            folders.end = lambda: Round(1)
+            folders.end = lambda: Run(1)
             await asyncio.sleep(HOUR)
             assert not kept_folders(tmp_path, wall.now())[1]
 

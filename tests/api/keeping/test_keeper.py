@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from capsa.api.keeping.keeper import Keeper
 from capsa.api.keeping.records import RECORDS_FILE, read_records
-from capsa.core.keeping import DAY, FolderHistory, FolderRule, Round
+from capsa.core.schedule import DAY, FolderHistory, FolderRule, Run
 from capsa.runtime import Lane
 from capsa.testing.world.loop import run
 
@@ -43,12 +43,12 @@ class AtOnce:
 class Folders:
     """Tells when rounds began, by the wall clock, and how they end."""
 
-    def __init__(self, wall: Wall, end: Callable[[], Round] = lambda: Round(1)) -> None:
+    def __init__(self, wall: Wall, end: Callable[[], Run] = lambda: Run(1)) -> None:
         self.wall = wall
         self.end = end
         self.rounds: list[float] = []
 
-    async def keep(self, rule: FolderRule, history: FolderHistory, quiet_s: float) -> Round:
+    async def keep(self, rule: FolderRule, history: FolderHistory, quiet_s: float) -> Run:
         self.rounds.append(self.wall.now())
         await asyncio.sleep(1)
         return self.end()
@@ -110,7 +110,7 @@ def test_a_node_that_was_ended_in_the_middle_goes_on(tmp_path: Path) -> None:
 @pytest.mark.gate
 def test_locked_keys_are_waited_for_without_many_tries_and_used_within_a_minute(tmp_path: Path) -> None:
     async def life() -> None:
-        folders, open_now = Folders(Wall(), lambda: Round(problem="run 'capsa unlock'", locked=True)), asyncio.Event()
+        folders, open_now = Folders(Wall(), lambda: Run(problem="run 'capsa unlock'", locked=True)), asyncio.Event()
 
         async def unlocked() -> bool:
             return open_now.is_set()
@@ -120,7 +120,7 @@ def test_locked_keys_are_waited_for_without_many_tries_and_used_within_a_minute(
         await asyncio.sleep(DAY)
         assert len(folders.rounds) < 40
         assert read_records(tmp_path).folders["photos"].locked
-        folders.end, folders.rounds = lambda: Round(1), []
+        folders.end, folders.rounds = lambda: Run(1), []
         open_now.set()
         await asyncio.sleep(60)
         assert len(folders.rounds) == 1
@@ -136,7 +136,7 @@ def test_a_folder_whose_disk_hangs_holds_up_no_other_for_long(tmp_path: Path) ->
     async def life() -> None:
         letters = Folders(Wall())
 
-        async def keep(rule: FolderRule, history: FolderHistory, quiet_s: float) -> Round:
+        async def keep(rule: FolderRule, history: FolderHistory, quiet_s: float) -> Run:
             if rule is PHOTOS:
                 await asyncio.Event().wait()
             return await letters.keep(rule, history, quiet_s)

@@ -18,8 +18,8 @@ from capsa.api.keeping.rounds import keep_once
 from capsa.api.keys.unlocking import unlock_with
 from capsa.api.snapshots import find_snapshots, make_snapshot
 from capsa.client.puts.jobs import Stored
-from capsa.core.keeping import FolderHistory, FolderRule, Round, RoundOrder
-from capsa.core.mirroring import MirrorLimit
+from capsa.core.files.mirror import MirrorLimit
+from capsa.core.schedule import FolderHistory, FolderRule, Run, RunOrder
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import ChangedError, DiskError, NoSpaceError
 from capsa.faces.cli.demo.processes import NodeProcess, run
@@ -35,9 +35,9 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
         yield home
 
 
-def order_for(home: Path, folder: Path, **options: object) -> RoundOrder:
+def order_for(home: Path, folder: Path, **options: object) -> RunOrder:
     rule = FolderRule(str(folder), folder.name, exclude=("*.tmp",))
-    return RoundOrder(str(home), replace(rule, **options), FolderHistory(), 0.0)
+    return RunOrder(str(home), replace(rule, **options), FolderHistory(), 0.0)
 
 
 async def test_only_what_changed_becomes_a_version_and_what_is_removed_stays(
@@ -73,7 +73,7 @@ async def test_a_round_ends_with_a_snapshot_if_anything_changed_and_the_view_fol
     first = await keep_once(order)
     assert (first.files, first.snapshot, first.changed) == (8, True, False)
     order = replace(order, history=first.after(order.history, 1.0))
-    assert await keep_once(order) == Round(8)  # nothing to show
+    assert await keep_once(order) == Run(8)  # nothing to show
     (music / "1").rename(music / "one")
     waiting = await keep_once(replace(order, quiet_s=3600.0))  # what is renamed is not stored yet
     assert (waiting.busy, waiting.snapshot) == (8, False)
@@ -131,12 +131,12 @@ async def test_a_full_disk_is_a_problem_and_one_bad_file_is_none(
 
     monkeypatch.setattr("capsa.api.keeping.rounds.PutRun.put", put)
     order = order_for(home, tmp_path)
-    assert await keep_once(order) == Round(files=1, failed=1, failure="It cannot be read", changed=True)
+    assert await keep_once(order) == Run(files=1, failed=1, failure="It cannot be read", changed=True)
     outcomes[1] = Stored("b", error=DiskError("caf\udce9 cannot be read."))
     assert json.decode(json.encode(await keep_once(order)))["failure"] == "caf\\xe9 cannot be read"
     outcomes[1] = Stored("b", error=ChangedError("It changes."))
-    assert await keep_once(replace(order, quiet_s=5.0)) == Round(files=1, busy=1, changed=True)
-    assert await keep_once(order) == Round(files=1, failed=1, busy=1, failure="It changes", changed=True)
+    assert await keep_once(replace(order, quiet_s=5.0)) == Run(files=1, busy=1, changed=True)
+    assert await keep_once(order) == Run(files=1, failed=1, busy=1, failure="It changes", changed=True)
     outcomes.append(Stored("c", error=NoSpaceError("The disk is full.")))
     assert (await keep_once(order)).problem == "The disk is full"
 

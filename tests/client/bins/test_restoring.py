@@ -14,14 +14,14 @@ from capsa.client.bins.restoring import RestoreRequest
 from capsa.client.proving import block_ids
 from capsa.client.puts.jobs import PutOptions, Stored
 from capsa.client.versions import pick_removed
-from capsa.core import commands as c
-from capsa.core.bins import BIN_SECONDS
-from capsa.core.caps import Cap
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.claims import ClaimItem, make_part
+from capsa.core.control import commands as c
+from capsa.core.control.claims import BIN_SECONDS
+from capsa.core.control.status import Status, StatusReply
+from capsa.core.files.caps import Cap
 from capsa.core.ids import BlockId, ClaimId, format_block_id
-from capsa.core.inquiries import Status, StatusReply
 from capsa.errors import IntegrityError, NotFoundError, RefusedError, UnreachableError
 from capsa.testing.world.members import SHAPE, TIMING, Circle, Desk
 from capsa.testing.world.world import World, simulate

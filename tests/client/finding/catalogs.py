@@ -11,10 +11,10 @@ from capsa.client.finding.index import NameIndex
 from capsa.client.gaps import GapLog
 from capsa.core.catalog.entries import Entry
 from capsa.core.catalog.pages import PageRef
-from capsa.core.finding.lines import UNKNOWN, Part, Row
-from capsa.core.finding.selecting import Hit, Query, Selector
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.keys import OwnerKeys
+from capsa.core.search.lines import UNKNOWN, Part, Row
+from capsa.core.search.selection import Hit, Query, Selector
 from capsa.node.runtime import ThreadWorkers
 from tests.core.catalog.samples import Shelf
 

@@ -9,7 +9,7 @@ import pytest
 
 from capsa.client.gets.blocks import PAGES_KEPT_MAX, PageCache
 from capsa.client.gets.reading import Reader
-from capsa.core.caps import Cap
+from capsa.core.files.caps import Cap
 from capsa.errors import IntegrityError
 from capsa.node.runtime import ThreadWorkers
 from tests.client.vault import Vault

@@ -12,10 +12,10 @@ from capsa.client.gets.part_file import part_path
 from capsa.client.gets.reading import Reader
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.encoding import encode
+from capsa.core.encryption import seal, unseal
+from capsa.core.files.pages import BlockRef, parse_root
 from capsa.core.ids import block_id
 from capsa.core.keys import Label
-from capsa.core.pages import BlockRef, parse_root
-from capsa.core.sealing import seal, unseal
 from capsa.node.runtime import ThreadWorkers
 from tests.client.vault import SECRET, Vault
 from tests.node.network import SMALL, noise

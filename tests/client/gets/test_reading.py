@@ -13,7 +13,7 @@ import pytest
 
 from capsa.client.gets.part_file import part_path
 from capsa.client.puts.jobs import Stored
-from capsa.core.caps import Cap
+from capsa.core.files.caps import Cap
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError, UnreachableError
 from tests.node.network import SMALL, Client, Network, content_of, live, noise, until, write
 from tests.variants import few

@@ -15,8 +15,8 @@ import pytest
 from capsa.client.gets import committing
 from capsa.client.gets.part_file import part_path
 from capsa.client.gets.restore import BUDGET, WEIGHT_MIN, Restored
+from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, Buffer
-from capsa.core.pages import Kind
 from capsa.errors import (
     FormatError,
     IntegrityError,

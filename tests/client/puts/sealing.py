@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from capsa.client.puts.sealer import FileSealer
+from capsa.core.encryption import sealed_size
 from capsa.core.ids import BlockId
-from capsa.core.sealing import sealed_size
 
 
 def sealed_blocks(sealer: FileSealer, batch: int = 1) -> Iterator[tuple[BlockId, bytes]]:

@@ -11,7 +11,7 @@ import pytest
 
 from capsa.client.puts.jobs import Job
 from capsa.client.puts.walk import walk
-from capsa.core.filenames import unspell
+from capsa.core.files.filenames import unspell
 
 pytestmark = pytest.mark.full
 

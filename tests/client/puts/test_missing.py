@@ -14,7 +14,7 @@ from capsa.client.puts.ignore import NO_RULES, Rules
 from capsa.client.puts.jobs import Job
 from capsa.client.puts.missing import State, StoredFolder
 from capsa.client.puts.walk import folder_id, walk
-from capsa.core.filenames import spell_exactly
+from capsa.core.files.filenames import spell_exactly
 
 NFC = "caf\N{LATIN SMALL LETTER E WITH ACUTE}"
 NFD = "cafe\N{COMBINING ACUTE ACCENT}"

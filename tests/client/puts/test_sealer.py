@@ -8,10 +8,10 @@ import pytest
 
 from capsa.client.puts.sealer import FileSealer, SealedFile, SealOptions, seal_small
 from capsa.client.puts.sources import StreamSource
+from capsa.core.encryption import unseal
+from capsa.core.files.pages import Shape, parse_root
 from capsa.core.ids import BlockId, block_id
 from capsa.core.keys import Label
-from capsa.core.pages import Shape, parse_root
-from capsa.core.sealing import unseal
 from capsa.errors import ChangedError
 from tests.client.puts.sealing import sealed_blocks
 from tests.node.network import SMALL, noise

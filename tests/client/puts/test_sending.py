@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from capsa.client.puts.sending import FILES_TOGETHER, in_batches
-from capsa.core.pages import INLINE_SIZE_MAX
-from capsa.core.sealing import sealed_size
+from capsa.core.encryption import sealed_size
+from capsa.core.files.pages import INLINE_SIZE_MAX
 
 SIZE_MAX = 2 * 1024 * 1024
 ROOT_SIZE = 200

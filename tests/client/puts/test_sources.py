@@ -11,7 +11,7 @@ import pytest
 
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.sources import FileSource, FolderSource, LinkSource, Readable, StreamSource
-from capsa.core.pages import Kind
+from capsa.core.files.pages import Kind
 from capsa.errors import CapsaError, ChangedError, NotFoundError, RefusedError, UsageError
 
 

@@ -15,10 +15,10 @@ from capsa.client.puts.jobs import Stored
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import Upload
 from capsa.core.claims import ClaimPart, make_receipt
-from capsa.core.commands import Keep, Kept
+from capsa.core.control.commands import Keep, Kept
+from capsa.core.files.pages import Shape
 from capsa.core.ids import BlockId, Buffer, ClaimId, block_id
 from capsa.core.messages import Claim, Claimed, Message, Put, PutDone
-from capsa.core.pages import Shape
 from capsa.errors import NotFoundError
 from capsa.net.base import Transport
 from capsa.net.rpc import Answer, Reply

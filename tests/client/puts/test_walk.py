@@ -17,9 +17,9 @@ from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.ignore import NO_RULES, Rules
 from capsa.client.puts.jobs import Job, Stored
 from capsa.client.puts.walk import Found, Skipped, folder_id, walk
-from capsa.core.filenames import spell_exactly
-from capsa.core.names import folders_of
-from capsa.core.pages import Kind
+from capsa.core.files.filenames import spell_exactly
+from capsa.core.files.names import folders_of
+from capsa.core.files.pages import Kind
 from capsa.errors import CapsaError, ChangedError, NotFoundError, RefusedError, UsageError
 
 NFC = "caf\N{LATIN SMALL LETTER E WITH ACUTE}"

@@ -14,9 +14,9 @@ from capsa.client.puts.jobs import PutOptions
 from capsa.client.snapshots.claiming import Claimed, Claimer, Wish
 from capsa.client.snapshots.reading import Snapshot, open_snapshot, read_snapshots
 from capsa.client.snapshots.thinning import find_shown_only_by
-from capsa.core.catalog.reading import KeyRange
-from capsa.core.claiming import BatchClaims, ClaimBlocks, ClaimsOfBatch, TellBlocks
-from capsa.core.commands import PublishHead
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.control.claims import BatchClaims, ClaimBlocks, ClaimsOfBatch, TellBlocks
+from capsa.core.control.commands import PublishHead
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.snapshots.listing import UNCLAIMED
 from capsa.errors import LostConnectionError, NotFoundError, UnreachableError

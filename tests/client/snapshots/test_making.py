@@ -12,9 +12,9 @@ import pytest
 from capsa.client.snapshots.counting import recount
 from capsa.client.snapshots.desk import SnapshotDesk
 from capsa.client.snapshots.reading import Snapshot, open_snapshot, read_snapshots
-from capsa.core.caps import Cap
-from capsa.core.claiming import BatchClaims, ClaimsOfBatch
-from capsa.core.commands import Copies
+from capsa.core.control.claims import BatchClaims, ClaimsOfBatch
+from capsa.core.control.commands import Copies
+from capsa.core.files.caps import Cap
 from capsa.core.snapshots.record import SHARED
 from tests.node.network import SMALL, Client, Network, live, noise, until, write
 

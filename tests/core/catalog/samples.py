@@ -10,11 +10,11 @@ from blake3 import blake3
 
 from capsa.core.catalog.entries import Dot, Entry, NewerEntry, RemovalEntry, StoredEntry, VersionEntry, read_entry
 from capsa.core.catalog.pages import PageRef, Steps, open_page
-from capsa.core.catalog.reading import Cursor, KeyRange
+from capsa.core.catalog.scan import Cursor, KeyRange
 from capsa.core.catalog.update import Update, insert
 from capsa.core.encoding import encode
+from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.pages import Kind
 
 T = TypeVar("T")
 

@@ -12,16 +12,16 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from capsa.core.catalog.entries import NewerEntry, StoredEntry, VersionEntry, encode_entry, order_of, read_entry
+from capsa.core.catalog.lookup import survey
 from capsa.core.catalog.pages import PAGE_SIZE_MAX, Leaf, Page, PageRef, parse_page, seal_page
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.siblings import Siblings
-from capsa.core.catalog.survey import survey
 from capsa.core.catalog.view import UnionCursor, look_up
 from capsa.core.encoding import encode
+from capsa.core.encryption import SEAL_OVERHEAD, unseal
+from capsa.core.files.pages import Kind
 from capsa.core.ids import ClaimId
 from capsa.core.keys import Label
-from capsa.core.pages import Kind
-from capsa.core.sealing import SEAL_OVERHEAD, unseal
 from capsa.errors import FormatError, IntegrityError
 from tests.core.catalog.samples import DESKTOP, SECRET, Shelf, later, longer, removal, version
 from tests.variants import some

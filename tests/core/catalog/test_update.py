@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from capsa.core.catalog.entries import REMOVES_MAX, Dot, Entry, RemovalEntry, order_of
 from capsa.core.catalog.pages import PAGE_SIZE_MAX, Inner, PageRef, parse_page
 from capsa.core.catalog.update import Update
+from capsa.core.encryption import SEAL_OVERHEAD, unseal
+from capsa.core.files.names import KEY_SIZE_MAX
 from capsa.core.ids import block_id
 from capsa.core.keys import Label
-from capsa.core.names import KEY_SIZE_MAX
-from capsa.core.sealing import SEAL_OVERHEAD, unseal
 from capsa.errors import FormatError, IntegrityError
 from tests.core.catalog.samples import LAPTOP, Shelf, lookup, removal, version
 from tests.variants import some

@@ -10,10 +10,10 @@ import pytest
 
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.pages import Child, Inner, Leaf, Page, PageRef, parse_page, seal_page
+from capsa.core.encryption import unseal
+from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.keys import Label
-from capsa.core.pages import Kind
-from capsa.core.sealing import unseal
 from capsa.errors import FormatError
 from tests.core.catalog.samples import Shelf
 

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry
 from capsa.core.catalog.pages import PageRef
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, UnionCursor, look_up
 from tests.core.catalog.samples import DESKTOP, LAPTOP, Shelf, removal, version
 from tests.variants import some

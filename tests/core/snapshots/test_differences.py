@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import PageRef
-from capsa.core.catalog.reading import KeyRange
-from capsa.core.pages import MEDIA_TYPE_FOLDER_METADATA, Kind
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.pages import MEDIA_TYPE_FOLDER_METADATA, Kind
 from capsa.core.snapshots.differences import Differences
 from tests.core.catalog.samples import DESKTOP, Shelf, removal, version
 

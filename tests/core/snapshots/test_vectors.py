@@ -12,7 +12,7 @@ import pytest
 from capsa.core.catalog.pages import PageRef
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.snapshots.listing import pages_of
-from capsa.core.snapshots.record import SnapshotRecord, State
+from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
 from capsa.errors import FormatError
 from tests.core.catalog.samples import version
 from tests.core.snapshots.test_listing import Listings
@@ -22,7 +22,7 @@ VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[2] / "vectors" / "s
 
 def record() -> SnapshotRecord:
     listing = PageRef(BlockId(b"\x03" * 32), b"\x04" * 32, ClaimId(b"\x05" * 16))
-    facts = (1, State.WHOLE, NodeId(b"\x01" * 32), 7, 1_797_000_000, "before the move", "photos/2024")
+    facts = (1, SnapshotState.WHOLE, NodeId(b"\x01" * 32), 7, 1_797_000_000, "before the move", "photos/2024")
     return SnapshotRecord(*facts, b"\x02" * 8, listing, 1_000, 10**9, 1)
 
 

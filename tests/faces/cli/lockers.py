@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from capsa.core.keystore import Hardness, OpenKeystore, SealedKeystore
+from capsa.core.keystore.key_file import Hardness, OpenKeystore, SealedKeystore
 from capsa.faces.cli import main
 from capsa.node.home import Home
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from capsa.client.phrases import phrase_of
-from capsa.core.caps import Cap, format_cap
-from capsa.core.cards import Invite, format_card, format_invite, make_card
+from capsa.core.files.caps import Cap, format_cap
+from capsa.core.members.cards import Invite, format_card, format_invite, make_card
 from capsa.faces.cli.concealing import conceal
 from tests.core.cast import seed
 from tests.core.genuine import CARD, IDS, INVITE

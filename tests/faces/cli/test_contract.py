@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.caps import Cap, format_cap, parse_cap
+from capsa.core.files.caps import Cap, format_cap, parse_cap
 from capsa.core.ids import BlockId
 from capsa.faces.cli.demo.processes import NodeProcess, Outcome, command
 from tests.faces.cli.inprocess import run, run_well

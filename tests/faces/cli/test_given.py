@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.cards import format_card
+from capsa.core.members.cards import format_card
 from capsa.errors import CapsaError, NotFoundError, UsageError
 from capsa.faces.cli.given import read_pasted, read_text
 from tests.core.genuine import CARD

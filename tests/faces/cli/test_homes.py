@@ -9,9 +9,9 @@ import pytest
 from mnemonic import Mnemonic
 
 from capsa.api.homes import home_folder
-from capsa.core.cards import Invite, format_card, format_invite, make_card
 from capsa.core.keys import Ed25519Key, OwnerKeys
-from capsa.core.statements import found, invite, network_id
+from capsa.core.members.cards import Invite, format_card, format_invite, make_card
+from capsa.core.members.statements import found, invite, network_id
 from capsa.faces.cli import main
 from capsa.node.home import Home
 from tests.faces.cli.inprocess import Capsa

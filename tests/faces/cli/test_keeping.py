@@ -13,8 +13,8 @@ import pytest
 import capsa
 from capsa.api.keeping.records import KeptRecords, write_records, write_troubles
 from capsa.api.keeping.watches import announce_watch
-from capsa.core.alarms import Problem, Trouble
-from capsa.core.keeping import FolderHistory
+from capsa.core.health.alarms import Problem, Trouble
+from capsa.core.schedule import FolderHistory
 from capsa.faces.cli import main
 from capsa.faces.cli.demo.processes import NodeProcess, command
 from tests.faces.cli.inprocess import run_well

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.inquiries import AwayLine
+from capsa.core.control.status import AwayLine
 from capsa.faces.cli.showing import show_copies
 
 HOUR = 3600.0

@@ -16,7 +16,7 @@ from capsa.api import connection, running_node
 from capsa.api.connection import HomeConnection
 from capsa.api.settings import HomeSettings
 from capsa.client.puts.jobs import PutOptions, Stored
-from capsa.core.inquiries import Status, StatusReply
+from capsa.core.control.status import Status, StatusReply
 from capsa.errors import HomeError, HomeInUseError
 from capsa.faces.cli.start import at_home, run_node
 from capsa.node.app import Ready

@@ -11,13 +11,10 @@ import msgspec
 
 from capsa.core.catalog import pages as catalog
 from capsa.core.catalog.entries import NewerEntry, RemovalEntry, order_of
-from capsa.core.finding.lines import ROW_SIZE, Part
-from capsa.core.finding.sealed import PartRef, Table, open_part, open_table, seal_part, seal_table
-from capsa.core.keys import Label
-from capsa.core.names import is_sound
-from capsa.core.pages import BlockRef, Root, Shape, encode_page, parse_page, parse_root
-from capsa.core.sealing import pad, unseal
-from capsa.core.tree import (
+from capsa.core.encryption import pad, unseal
+from capsa.core.files.names import is_sound
+from capsa.core.files.pages import BlockRef, Root, Shape, encode_page, parse_page, parse_root
+from capsa.core.files.tree import (
     Metadata,
     SealedPage,
     TreeBuilder,
@@ -28,6 +25,9 @@ from capsa.core.tree import (
     inline_root,
     link_root,
 )
+from capsa.core.keys import Label
+from capsa.core.search.lines import ROW_SIZE, Part
+from capsa.core.search.sealed_index import PartRef, Table, open_part, open_table, seal_part, seal_table
 from capsa.errors import CapsaError
 from tests.core.cast import seed
 from tests.core.catalog.samples import SECRET, later, longer, removal, version

@@ -8,15 +8,15 @@ from typing import Final
 
 import msgspec
 
+from capsa.core.catalog.heads import Floors, Head, HeadRef, keep, make_head, newest, open_root
 from capsa.core.claims import ClaimPart, ReleaseNote, check_receipt, make_part, make_release
 from capsa.core.encoding import encode
-from capsa.core.heads import Floors, Head, HeadRef, keep, make_head, newest, open_root
+from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.ids import ID_SIZE, Buffer, NetworkId
 from capsa.core.keys import SigningKey
-from capsa.core.sealing import BLOCK_SIZE_MAX
-from capsa.core.signing import decode_signed, encode_signed, sign
-from capsa.core.statements import NodeRecord, read_statement, record, verify_record, verify_statement
-from capsa.core.trust import Roster
+from capsa.core.members.roster import Roster
+from capsa.core.members.statements import NodeRecord, read_statement, record, verify_record, verify_statement
+from capsa.core.signatures import decode_signed, encode_signed, sign
 from capsa.errors import CapsaError
 from tests.core.genuine import CAST, HEAD, IDS, KEYS, NETWORK, NONCE, PART, RECEIPT, RECORD, RELEASE
 from tests.fuzz.mutations import odd_fields

@@ -11,7 +11,7 @@ from typing import Final
 import apsw
 from blake3 import blake3
 
-from capsa.core.segments import (
+from capsa.core.store.segments import (
     PAYLOAD_SIZE_MAX,
     SEGMENT_HEADER_SIZE,
     RecordHeader,

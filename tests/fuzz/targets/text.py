@@ -12,17 +12,25 @@ from msgspec.structs import replace
 
 from capsa.client.phrases import phrase_of, read_phrase
 from capsa.client.puts.ignore import NO_RULES
-from capsa.core.caps import Cap, format_cap, parse_cap
-from capsa.core.cards import format_card, format_invite, parse_card, parse_invite
-from capsa.core.decoding import decode_text
-from capsa.core.filenames import has_spelling, spell, spell_exactly, unspell
+from capsa.core.files.caps import Cap, format_cap, parse_cap
+from capsa.core.files.filenames import has_spelling, spell, spell_exactly, unspell
+from capsa.core.files.names import (
+    KEY_SIZE_MAX,
+    check_key,
+    check_new_key,
+    check_prefix,
+    folders_of,
+    last_part,
+    spellings,
+)
 from capsa.core.ids import from_base32
-from capsa.core.keystore import Hardness, OpenKeystore, SealedKeystore, parse_keystore
-from capsa.core.kit import Kit, format_kit
-from capsa.core.names import KEY_SIZE_MAX, check_key, check_new_key, check_prefix, folders_of, last_part, spellings
-from capsa.core.passphrases import check_new_passphrase, passphrases_in
+from capsa.core.keystore.key_file import Hardness, OpenKeystore, SealedKeystore, parse_keystore
+from capsa.core.keystore.kit import Kit, format_kit
+from capsa.core.keystore.passphrases import check_new_passphrase, passphrases_in
+from capsa.core.members.cards import format_card, format_invite, parse_card, parse_invite
 from capsa.core.snapshots.moments import parse_moment, show_moment
-from capsa.core.text import CHECKSUM_SIZE, SCHEME_CAP, SCHEME_CARD, SCHEME_INVITE, armour
+from capsa.core.text.armour import CHECKSUM_SIZE, SCHEME_CAP, SCHEME_CARD, SCHEME_INVITE, armour
+from capsa.core.text.charsets import decode_text
 from capsa.errors import CapsaError
 from capsa.faces.cli.output import safe_line
 from capsa.faces.kit_page import kit_page

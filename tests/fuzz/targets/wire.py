@@ -9,19 +9,19 @@ from typing import Final
 
 import msgspec
 
-from capsa.core.announcements import Announcer
-from capsa.core.commands import COMMAND_MESSAGES
-from capsa.core.envelope import Codec, Type, parse_envelope
-from capsa.core.frames import FrameReader, FrameWriter, Outgoing
-from capsa.core.gossip import Gossip
+from capsa.core.control.commands import COMMAND_MESSAGES
+from capsa.core.gossip.sync import Gossip
+from capsa.core.members.roster import Roster
+from capsa.core.members.secrets import SECRET_MESSAGES
 from capsa.core.messages import PEER_MESSAGES, Message, Sync
+from capsa.core.peers.announcements import Announcer
+from capsa.core.peers.relays import RELAY_MESSAGES
+from capsa.core.peers.rumours import PROBE_MESSAGES
 from capsa.core.publications import PUBLICATION_MESSAGES
-from capsa.core.records import PLAINTEXT_SIZE_MAX, NoiseSealer
-from capsa.core.relaying import RELAY_MESSAGES
-from capsa.core.rumours import PROBE_MESSAGES
-from capsa.core.secrets import SECRET_MESSAGES
-from capsa.core.signing import encode_signed
-from capsa.core.trust import Roster
+from capsa.core.signatures import encode_signed
+from capsa.core.wire.envelope import Codec, Type, parse_envelope
+from capsa.core.wire.frames import FrameReader, FrameWriter, Outgoing
+from capsa.core.wire.records import PLAINTEXT_SIZE_MAX, NoiseSealer
 from capsa.errors import ProtocolError
 from capsa.net.identity import Role
 from capsa.net.inbound import Inbound

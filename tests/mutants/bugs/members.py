@@ -29,7 +29,7 @@ MEMBERS: Final[tuple[Mutant, ...]] = (
         "a revocation keeps everything",
         {Invariant.REVOKED_OUT},
         Edit(
-            "core/ledger.py",
+            "core/members/ledger.py",
             """
         bearing = self.revocations.get((self.leader, owner)) or self.revocations.get((inviter, owner))
         return None if bearing is None else frozenset(bearing.body.keeps)
@@ -44,7 +44,7 @@ MEMBERS: Final[tuple[Mutant, ...]] = (
         "a revocation takes along whom the revoked had invited",
         {Invariant.OTHERS_STAY},
         Edit(
-            "core/revoking.py",
+            "core/members/revocation.py",
             """
     works = set(roster.works_of(subject))
 """,
@@ -86,7 +86,7 @@ MEMBERS: Final[tuple[Mutant, ...]] = (
         "an invite admits any number of owners",
         {Invariant.NO_STRANGER},
         Edit(
-            "core/joining.py",
+            "core/members/admission.py",
             """
     if roster.users_of(invite.subject) - {owner}:
 """,
@@ -101,7 +101,7 @@ MEMBERS: Final[tuple[Mutant, ...]] = (
         "an older record replaces a newer one",
         {Invariant.NOTHING_OLD},
         Edit(
-            "core/gossip.py",
+            "core/gossip/sync.py",
             """
         if not self._lists(record) or (present and present.values.incarnation >= record.values.incarnation):
 """,

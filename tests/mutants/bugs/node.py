@@ -142,7 +142,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "the bin is emptied at once",
         {Invariant.NOTHING_DROPPED},
         Edit(
-            "core/collection.py",
+            "core/store/collection.py",
             """
         return min([now - bin_seconds, *(earliest - 1.0 for _, earliest in self.slots)])
 """,
@@ -202,7 +202,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "an older head counts for the newest",
         {Invariant.HEADS_GROW, Invariant.READS_BACK},
         Edit(
-            "core/heads.py",
+            "core/catalog/heads.py",
             """
         if (head.sequence, head.digest) > (present.sequence, present.digest):
 """,

@@ -12,7 +12,7 @@ SECRETS: Final[tuple[Mutant, ...]] = (
         "a block's key does not depend on what it seals",
         {Invariant.ONE_PLAINTEXT},
         Edit(
-            "core/sealing.py",
+            "core/encryption.py",
             """
     hasher.update(padded)
 """,
@@ -23,7 +23,7 @@ SECRETS: Final[tuple[Mutant, ...]] = (
         "all catalog roots are sealed with one key",
         {Invariant.ONE_PLAINTEXT},
         Edit(
-            "core/heads.py",
+            "core/catalog/heads.py",
             """
     return AESGCM(derive(keys.catalog, Label.CATALOG_ROOT, salt=root))
 """,
@@ -36,7 +36,7 @@ SECRETS: Final[tuple[Mutant, ...]] = (
         "all secrets of private puts are sealed with one key",
         {Invariant.ONE_PLAINTEXT},
         Edit(
-            "core/private.py",
+            "core/files/private.py",
             """
     return AESGCM(derive(keys.catalog, Label.PRIVATE_SECRET, salt=claim))
 """,
@@ -49,7 +49,7 @@ SECRETS: Final[tuple[Mutant, ...]] = (
         "a session uses a nonce twice",
         {Invariant.ONE_PLAINTEXT},
         Edit(
-            "core/records.py",
+            "core/wire/records.py",
             """
         self._seal(count.to_bytes(12, "big"), plaintext, None, out[start:end])
         self.count = count + 1
@@ -63,7 +63,7 @@ SECRETS: Final[tuple[Mutant, ...]] = (
         "blocks are sealed without their label",
         {Invariant.READS_BACK},
         Edit(
-            "core/sealing.py",
+            "core/encryption.py",
             """
     _AEADS[suite](key).encrypt_into(_NONCE, padded, _aad(label, suite), block[1:])
 """,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.commands import Keep
+from capsa.core.control.commands import Keep
+from capsa.core.encryption import sealed_size
 from capsa.core.messages import Message
-from capsa.core.sealing import sealed_size
 from capsa.testing.swarm.life import live
 from capsa.testing.swarm.plans import draw
 from capsa.testing.swarm.promises import Promises

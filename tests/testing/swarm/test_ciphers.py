@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.chunks import is_chunk
+from capsa.core.encryption import reseal_into, seal, sealed_size
+from capsa.core.files.chunks import is_chunk
+from capsa.core.files.pages import BlockRef
 from capsa.core.ids import block_id
 from capsa.core.keys import Label
-from capsa.core.pages import BlockRef
-from capsa.core.records import NoiseSealer
-from capsa.core.sealing import reseal_into, seal, sealed_size
+from capsa.core.wire.records import NoiseSealer
 from capsa.testing.swarm.ciphers import watched_ciphers
 from capsa.testing.swarm.violations import ViolationError
 

@@ -1,5 +1,5 @@
 """What `doctor` finds out about a home without a node: its files, its databases, the machine. Gathered here, judged in
-`capsa.core.diagnosis`.
+`capsa.core.health.diagnosis`.
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ import apsw
 
 from capsa.api.builds import this_build
 from capsa.api.settings import HomeSettings, read_settings
-from capsa.core.diagnosis import home as judge
-from capsa.core.diagnosis import machine, network
-from capsa.core.diagnosis.findings import Finding, Level
-from capsa.core.keystore import SealedKeystore
+from capsa.core.health.diagnosis import home as judge
+from capsa.core.health.diagnosis import machine, network
+from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.keystore.key_file import SealedKeystore
 from capsa.errors import CapsaError, HomeError, RefusedError, UsageError
 from capsa.net.tls import TlsFiles
 from capsa.net.transports.table import try_listening

@@ -1,5 +1,5 @@
 """What `doctor` finds out by the home's node: who is there, who answers where, what is short. Judged in
-`capsa.core.diagnosis.network`.
+`capsa.core.health.diagnosis.network`.
 """
 
 from __future__ import annotations
@@ -19,16 +19,16 @@ from capsa.api.node_status import ask_peers
 from capsa.api.running_node import link_to_node
 from capsa.client.link import HomeLink
 from capsa.client.statements import read_roster
-from capsa.core import commands as c
-from capsa.core import inquiries as q
-from capsa.core.diagnosis import machine
-from capsa.core.diagnosis import network as judge
-from capsa.core.diagnosis.findings import Finding
-from capsa.core.diagnosis.home import Process
-from capsa.core.diagnosis.roads import check_roads
+from capsa.core.control import commands as c
+from capsa.core.control import status as q
+from capsa.core.health.diagnosis import machine
+from capsa.core.health.diagnosis import network as judge
+from capsa.core.health.diagnosis.findings import Finding
+from capsa.core.health.diagnosis.home import Process
+from capsa.core.health.diagnosis.routes import check_roads
 from capsa.core.ids import format_id
-from capsa.core.secrets import ChangeSecret, SecretChanged
-from capsa.core.times import rfc3339
+from capsa.core.members.secrets import ChangeSecret, SecretChanged
+from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, HomeError, HomeInUseError, UnknownKindError
 from capsa.node.home import Home
 

@@ -19,9 +19,9 @@ from capsa.api.keeping.status import kept_folders
 from capsa.api.keys.unlocking import VARIABLE
 from capsa.api.node_status import NodeStatus, ask_status
 from capsa.api.running_node import link_to_node
-from capsa.core.alarms import Alarm, Problem, judge, unheard
-from capsa.core.quantities import count_of
-from capsa.core.times import rfc3339
+from capsa.core.health.alarms import Alarm, Problem, judge, unheard
+from capsa.core.text.quantities import count_of
+from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError
 from capsa.node.home import Home
 from capsa.node.runtime import SystemClock

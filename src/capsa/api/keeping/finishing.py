@@ -12,8 +12,8 @@ from capsa.api.connection import HomeConnection
 from capsa.api.put_snapshots import finish_put
 from capsa.api.snapshots import Snapshot
 from capsa.api.sources import PutSources
-from capsa.core.keeping import Round
-from capsa.core.mirroring import MirrorLimit
+from capsa.core.files.mirror import MirrorLimit
+from capsa.core.schedule import Run
 from capsa.errors import CapsaError
 
 _COPIES_S: Final = 120.0
@@ -26,8 +26,8 @@ async def finish_round(
     sources: PutSources,
     unstored: Collection[tuple[int, int]],
     mirror: MirrorLimit | None,
-    done: Round,
-) -> Round:
+    done: Run,
+) -> Run:
     """Make a snapshot if anything changed since the last one, and remove what is gone; return what became of it.
 
     A failure leaves it to a later round: all files are stored.

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
 
 from capsa.api.keeping.noticing import notice_changes
-from capsa.core.keeping import Pace
+from capsa.core.schedule import Pace
 from capsa.errors import CapsaError
 
 

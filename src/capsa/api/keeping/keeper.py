@@ -19,13 +19,13 @@ from capsa.api.keeping.processes import end_process, read_result, start_python
 from capsa.api.keeping.records import KeptRecords, read_records, write_records
 from capsa.api.keys.unlocking import ask_how_long
 from capsa.api.running_node import link_to_node
-from capsa.core.keeping import (
+from capsa.core.schedule import (
     LOOK_THROUGH_S,
     FolderHistory,
     FolderRule,
     Pace,
-    Round,
-    RoundOrder,
+    Run,
+    RunOrder,
     describe_slower,
     history_of,
     is_due,
@@ -49,7 +49,7 @@ _FAILED: Final = "storing it failed, as the log of the node says"
 _STALLED: Final = "storing it made no progress; check its disk"
 _log = logging.getLogger(__name__)
 
-KeepFolder: TypeAlias = Callable[[FolderRule, FolderHistory, float], Awaitable[Round]]
+KeepFolder: TypeAlias = Callable[[FolderRule, FolderHistory, float], Awaitable[Run]]
 """Stores what is new in a folder, but no file that changed within the last so many seconds."""
 
 
@@ -191,22 +191,22 @@ class Keeper:
         finally:
             link.close()
 
-    async def _keep_in_process(self, rule: FolderRule, history: FolderHistory, quiet_s: float) -> Round:
+    async def _keep_in_process(self, rule: FolderRule, history: FolderHistory, quiet_s: float) -> Run:
         if (before := self._processes.get(rule.key)) is not None and before.returncode is None:
-            return Round(problem=_STALLED)  # not even a signal ends it, and the next one would hang, too
+            return Run(problem=_STALLED)  # not even a signal ends it, and the next one would hang, too
         watched = sum(other.watch for other in self._rules.values())
         snapshot = may_snapshot(rule, history, self._clock.now(), watched=watched)
-        order = msgspec.json.encode(RoundOrder(str(self._root), rule, history, quiet_s, snapshot, self._forget))
+        order = msgspec.json.encode(RunOrder(str(self._root), rule, history, quiet_s, snapshot, self._forget))
         try:
             process = await start_python(order, "-m", "capsa.api.keeping.rounds")
         except CapsaError as error:
-            return Round(problem=error.message.rstrip("."))
+            return Run(problem=error.message.rstrip("."))
         self._processes[rule.key] = process
         try:
-            return msgspec.json.decode(await read_result(process, _STALLED_S), type=Round)
+            return msgspec.json.decode(await read_result(process, _STALLED_S), type=Run)
         except TimeoutError:
-            return Round(problem=_STALLED)
+            return Run(problem=_STALLED)
         except msgspec.DecodeError:
-            return Round(problem=_FAILED)
+            return Run(problem=_FAILED)
         finally:
             await end_process(process)

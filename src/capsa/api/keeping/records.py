@@ -10,8 +10,8 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from capsa.core.alarms import Problem, Trouble
-from capsa.core.keeping import FolderHistory
+from capsa.core.health.alarms import Problem, Trouble
+from capsa.core.schedule import FolderHistory
 from capsa.stores.ownership import write_file
 
 RECORDS_FILE: Final = "kept.json"

@@ -30,9 +30,9 @@ from capsa.client.puts.borders import Borders, made_up_devices
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import PutOptions, Stored, uncounted
 from capsa.client.removal import Removed
-from capsa.core.keeping import Round, RoundOrder
+from capsa.core.files.names import SEPARATOR
 from capsa.core.keys import OwnerKeys
-from capsa.core.names import SEPARATOR
+from capsa.core.schedule import Run, RunOrder
 from capsa.errors import CapsaError, ChangedError, LockedError, NoSpaceError, NotFoundError, UsageError
 
 _NICENESS: Final = 10
@@ -42,7 +42,7 @@ _WORK_S: Final = 0.25
 """CPU time that counts as progress: whatever a round does takes some, and a round that hangs takes next to none."""
 
 
-async def keep_once(order: RoundOrder) -> Round:
+async def keep_once(order: RunOrder) -> Run:
     """Store what is new in a folder; a file that fails does not stop the others."""
     try:
         check_folder(order.rule.folder, order.history.files)
@@ -54,9 +54,9 @@ async def keep_once(order: RoundOrder) -> Round:
                     await forget_by_rules(connection, order.forget, order.rule.key)
             return done
     except LockedError:
-        return Round(problem="run 'capsa unlock'", locked=True)
+        return Run(problem="run 'capsa unlock'", locked=True)
     except CapsaError as error:
-        return Round(problem=_as_text(f"{error.message} {error.hint}".strip()))
+        return Run(problem=_as_text(f"{error.message} {error.hint}".strip()))
 
 
 def _as_text(message: str) -> str:
@@ -75,7 +75,7 @@ async def _open_keys(connection: HomeConnection) -> OwnerKeys:
         return OwnerKeys.from_entropy(entropy)
 
 
-async def _keep(connection: HomeConnection, order: RoundOrder) -> Round:
+async def _keep(connection: HomeConnection, order: RunOrder) -> Run:
     rule = order.rule
     if not (order.history.kept or rule.named):
         await _check_own(connection, rule.key)
@@ -114,7 +114,7 @@ async def _keep(connection: HomeConnection, order: RoundOrder) -> Round:
         raise first
     failure = _as_text(first.message) if first else ""
     left = order.history.kept_back
-    done = Round(files, failed, len(settled.busy), failure=failure, changed=changed, kept_back=left)
+    done = Run(files, failed, len(settled.busy), failure=failure, changed=changed, kept_back=left)
     if not order.snapshot:
         return done
     return await finish_round(connection, settled, run.origins.unstored | settled.unsettled, rule.mirror, done)
@@ -135,8 +135,8 @@ async def _check_own(connection: HomeConnection, key: str) -> None:
 
 
 def main() -> None:
-    """Read a `RoundOrder` from stdin, and write its `Round` to stdout."""
-    order = msgspec.json.decode(sys.stdin.buffer.readline(), type=RoundOrder)
+    """Read a `RunOrder` from stdin, and write its `Run` to stdout."""
+    order = msgspec.json.decode(sys.stdin.buffer.readline(), type=RunOrder)
     threading.Thread(target=_end_with_node, daemon=True).start()
     os.nice(_NICENESS)
     done = asyncio.run(keep_once(order))

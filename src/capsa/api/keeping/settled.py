@@ -9,7 +9,7 @@ from typing import Self
 from capsa.api.sources import PutSources
 from capsa.client.puts.jobs import Job
 from capsa.client.puts.walk import Found
-from capsa.core.quantities import count_of
+from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError, from_os_error
 from capsa.runtime import Clock
 

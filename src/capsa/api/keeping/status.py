@@ -6,7 +6,7 @@ from pathlib import Path
 
 from capsa.api.keeping.records import read_records
 from capsa.api.results import KeptFolder, moment_if
-from capsa.core.keeping import describe_failures, describe_gap, history_of, is_overdue, next_time
+from capsa.core.schedule import describe_failures, describe_gap, history_of, is_overdue, next_time
 from capsa.errors import CapsaError
 
 

@@ -15,9 +15,9 @@ from capsa.api.connection import HomeConnection
 from capsa.api.network import make_contact_card
 from capsa.client.phrases import phrase_of
 from capsa.client.statements import read_roster
-from capsa.core.cards import ContactCard
-from capsa.core.kit import Kit
-from capsa.core.times import rfc3339
+from capsa.core.keystore.kit import Kit
+from capsa.core.members.cards import ContactCard
+from capsa.core.text.times import rfc3339
 from capsa.errors import UnknownKindError
 from capsa.runtime import Clock
 from capsa.stores.ownership import write_file

@@ -5,9 +5,9 @@ from __future__ import annotations
 from capsa.api.connection import HomeConnection
 from capsa.api.keys.unlocking import OPEN_SECONDS_MAX, ask_how_long, keep_open, open_sealed
 from capsa.api.results import KeysState, moment
-from capsa.core.keystore import OpenKeystore
-from capsa.core.passphrases import passphrases_in
-from capsa.core.quantities import parse_duration
+from capsa.core.keystore.key_file import OpenKeystore
+from capsa.core.keystore.passphrases import passphrases_in
+from capsa.core.text.quantities import parse_duration
 from capsa.errors import RefusedError, UsageError
 
 

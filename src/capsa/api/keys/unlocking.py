@@ -10,11 +10,19 @@ from typing import Final, TypeAlias
 
 from capsa.api.connection import Unlock
 from capsa.client.link import HomeLink
-from capsa.core.commands import Done
+from capsa.core.control.commands import (
+    KEYS_SECONDS_MAX,
+    AreKeysKept,
+    Done,
+    DropKeys,
+    KeepKeys,
+    KeysKept,
+    KeysTaken,
+    TakeKeys,
+)
 from capsa.core.keys import OwnerKeys
-from capsa.core.keystore import SALT_SIZE, Keystore, OpenKeystore, SealedKeystore
-from capsa.core.openkeys import KEYS_SECONDS_MAX, AreKeysKept, DropKeys, KeepKeys, KeysKept, KeysTaken, TakeKeys
-from capsa.core.passphrases import passphrases_in
+from capsa.core.keystore.key_file import SALT_SIZE, Keystore, OpenKeystore, SealedKeystore
+from capsa.core.keystore.passphrases import passphrases_in
 from capsa.errors import LockedError, UnknownKindError
 from capsa.node.home import Home
 from capsa.node.runtime import SystemEntropy, ThreadWorkers

@@ -13,12 +13,12 @@ from capsa.client.current import CurrentContents
 from capsa.client.link import HomeLink
 from capsa.client.proving import block_ids
 from capsa.client.versions import Numbered, number_removed
-from capsa.core.bins import BIN_SECONDS, Whereabouts, WhereaboutsReply
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
+from capsa.core.control.claims import BIN_SECONDS, Whereabouts, WhereaboutsReply
+from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId
 from capsa.core.messages import LIST_MAX
-from capsa.core.pages import DEFAULT_SHAPE, Shape
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError, leading
 
 _WALKED_AT_ONCE: Final = 8

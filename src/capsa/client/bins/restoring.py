@@ -22,13 +22,13 @@ from capsa.client.puts.jobs import Progress, Stored, uncounted
 from capsa.client.puts.journal import Journal
 from capsa.client.recording import Recorder
 from capsa.client.versions import version_id
-from capsa.core.bins import TAKEN_BACK_MAX, TakeBack, TakenBack
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.survey import KeyStatus
+from capsa.core.catalog.lookup import KeyStatus
 from capsa.core.claims import COPIES_MAX, PART_BLOCKS_MAX, ClaimItem
+from capsa.core.control.claims import TAKEN_BACK_MAX, TakeBack, TakenBack
+from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, format_block_id
-from capsa.core.packing import batched
-from capsa.core.pages import DEFAULT_SHAPE, Shape
 from capsa.errors import (
     CapsaError,
     ChangedError,

@@ -17,13 +17,13 @@ from typing import Final, TypeAlias
 
 from capsa.client.contents import Contents
 from capsa.core.catalog.entries import StoredEntry
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import UnionCursor
-from capsa.core.finding.lines import PART_KEYS, Lines, Part
-from capsa.core.finding.reading import Unread
-from capsa.core.finding.sealed import PartRef, Table, open_part, open_table, seal_part, seal_table
+from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.keys import OwnerKeys
-from capsa.core.sealing import BLOCK_SIZE_MAX
+from capsa.core.search.leaves import UnreadLeaves
+from capsa.core.search.lines import PART_KEYS, Lines, Part
+from capsa.core.search.sealed_index import PartRef, Table, open_part, open_table, seal_part, seal_table
 from capsa.errors import FormatError, IntegrityError
 from capsa.runtime import Lane, Workers
 from capsa.stores.ownership import make_folder, open_or_create
@@ -64,7 +64,7 @@ class NameIndex:
         """Yield the lines of all keys, or at least those of a range, in their order."""
         table = await self._up_to_date()
         if table is None:
-            unread, types = Unread(self._contents.roots.values(), ()), _Types(())
+            unread, types = UnreadLeaves(self._contents.roots.values(), ()), _Types(())
             async for made in self._merged(Table(), unread, types):
                 if isinstance(made, Part):
                     yield made, types.names
@@ -83,7 +83,7 @@ class NameIndex:
     async def _up_to_date(self) -> Table | None:
         """Return the table of what the catalog has now; None if it cannot be written."""
         table = await self._workers.run(Lane.READ, self._load_table)
-        unread, types = Unread(self._contents.roots.values(), table.leaves), _Types(table.types)
+        unread, types = UnreadLeaves(self._contents.roots.values(), table.leaves), _Types(table.types)
         first = await self._contents.drive(unread.next_key())
         if first is None and unread.leaves == table.leaves:
             return table
@@ -101,7 +101,7 @@ class NameIndex:
             return None
 
     async def _merged(
-        self, table: Table, unread: Unread, types: _Types, change: Change | None = None
+        self, table: Table, unread: UnreadLeaves, types: _Types, change: Change | None = None
     ) -> AsyncIterator[PartRef | Part]:
         """Yield all parts in order: as they are on the disk if nothing of theirs is new, else with what is."""
         refs = deque(table.parts)

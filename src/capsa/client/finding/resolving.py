@@ -12,14 +12,14 @@ from capsa.client.contents import Contents
 from capsa.client.copies import VersionCopies, ask_copies
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.reading import Snapshot, open_snapshot, read_snapshots
-from capsa.core.bins import BIN_SECONDS
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.view import KeyView
-from capsa.core.finding.selecting import Hit
+from capsa.core.control.claims import BIN_SECONDS
+from capsa.core.files.names import SEPARATOR
 from capsa.core.ids import BlockId, NodeId
-from capsa.core.names import SEPARATOR
-from capsa.core.times import rfc3339
+from capsa.core.search.selection import Hit
+from capsa.core.text.times import rfc3339
 
 
 class Standing(StrEnum):

@@ -7,9 +7,9 @@ from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from typing import Final, Protocol
 
+from capsa.core.encryption import unseal
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.keys import Label
-from capsa.core.sealing import unseal
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 PATIENCE_SECONDS: Final = 10.0

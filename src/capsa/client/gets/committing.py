@@ -17,9 +17,9 @@ from capsa.client.gets.finishing import SYNCS_AT_ONCE, Unfinished, finish_all
 from capsa.client.gets.part_file import PartFile, part_name
 from capsa.client.gets.target_tree import TargetTree
 from capsa.client.gets.unnamed import UnnamedFile, may_be_unnamed
+from capsa.core.files.pages import Root
+from capsa.core.files.restore_paths import RestorePath
 from capsa.core.ids import BlockId
-from capsa.core.pages import Root
-from capsa.core.restore import Place
 from capsa.errors import CapsaError
 from capsa.runtime import Lane, Workers, wait_uncancelled
 
@@ -30,7 +30,7 @@ _BATCH_MAX: Final = 64
 class SmallFile(Struct, frozen=True):
     """A file whose content is in its root page, not yet written."""
 
-    place: Place
+    place: RestorePath
     path: Path
     root: Root
     block: BlockId
@@ -40,14 +40,14 @@ class SmallFile(Struct, frozen=True):
 class WholePart(Struct, frozen=True):
     """A complete part file, with its time and permissions."""
 
-    place: Place
+    place: RestorePath
     part: PartFile
 
 
 class Leaf(Struct, frozen=True):
     """A link, whose target was checked, or an empty folder."""
 
-    place: Place
+    place: RestorePath
     root: Root
     overwrite: bool
 
@@ -55,7 +55,7 @@ class Leaf(Struct, frozen=True):
 class Kept(Struct, frozen=True):
     """A file that existed already, with the right bytes."""
 
-    place: Place
+    place: RestorePath
     block: BlockId
 
 

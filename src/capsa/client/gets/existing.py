@@ -13,7 +13,7 @@ from blake3 import blake3
 
 from capsa.client.gets.target_tree import TargetTree, taken
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.restore import Place
+from capsa.core.files.restore_paths import RestorePath
 from capsa.errors import from_os_error
 
 _AT_ONCE_SIZE: Final = 1024 * 1024
@@ -33,7 +33,7 @@ class Presence(Enum):
 class ExistingFile:
     """Compares a file of the right length with the stored version, slice by slice."""
 
-    def __init__(self, tree: TargetTree, place: Place, version: VersionEntry, *, overwrite: bool) -> None:
+    def __init__(self, tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwrite: bool) -> None:
         self._tree = tree
         self._place = place
         self._path = tree.path_of(place)
@@ -80,7 +80,7 @@ class ExistingFile:
 Look: TypeAlias = Presence | ExistingFile
 
 
-def look(tree: TargetTree, place: Place, version: VersionEntry, *, overwrite: bool) -> Look:
+def look(tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwrite: bool) -> Look:
     """Find out what exists at a place. A long file is returned for the caller to compare and close.
 
     Raises `RefusedError` if something else is there and may not be replaced.

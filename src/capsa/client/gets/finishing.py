@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from capsa.client.diskpaths import hint_on_name
+from capsa.core.files.pages import MODE_MAX
 from capsa.core.ids import Buffer
-from capsa.core.pages import MODE_MAX
 from capsa.errors import CapsaError, NotFoundError, RefusedError, from_os_error
 from capsa.stores.writing import sync_whole, write_at
 

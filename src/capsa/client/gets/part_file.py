@@ -16,8 +16,8 @@ from types import TracebackType
 from typing import Final, Self
 
 from capsa.client.gets.finishing import Unfinished
+from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.ids import BlockId, to_base32
-from capsa.core.restore import PART_SUFFIX
 from capsa.errors import NoSpaceError, RefusedError
 
 _NAME_SIZE_MAX: Final = 255

@@ -14,13 +14,13 @@ from blake3 import blake3
 
 from capsa.client.gets.blocks import Blocks, PageCache
 from capsa.client.gets.part_file import PartFile
-from capsa.core.caps import Cap
-from capsa.core.chunks import is_chunk, open_chunk
+from capsa.core.encryption import padme, unseal
+from capsa.core.files.caps import Cap
+from capsa.core.files.chunks import is_chunk, open_chunk
+from capsa.core.files.pages import DEFAULT_SHAPE, BlockRef, Kind, Root, Shape, parse_root
+from capsa.core.files.tree import TreeWalk, WantedPage
 from capsa.core.ids import Buffer
 from capsa.core.keys import Label
-from capsa.core.pages import DEFAULT_SHAPE, BlockRef, Kind, Root, Shape, parse_root
-from capsa.core.sealing import padme, unseal
-from capsa.core.tree import TreeWalk, WantedPage
 from capsa.errors import IntegrityError, RefusedError, leading
 from capsa.runtime import Lane, Workers, wait_uncancelled
 

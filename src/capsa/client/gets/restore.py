@@ -26,9 +26,9 @@ from capsa.client.gets.target_tree import TargetTree, on_disk
 from capsa.client.puts.jobs import Progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
-from capsa.core.names import SEPARATOR
-from capsa.core.pages import DEFAULT_SHAPE, Kind, Root, Shape
-from capsa.core.restore import Place, Selection, check_link
+from capsa.core.files.names import SEPARATOR
+from capsa.core.files.pages import DEFAULT_SHAPE, Kind, Root, Shape
+from capsa.core.files.restore_paths import RestorePath, Selection, check_link
 from capsa.errors import (
     CapsaError,
     IntegrityError,
@@ -187,7 +187,7 @@ class _Run:
         if has_metadata:  # last, since new files change a folder's time
             await self._finish_folders(versions)
 
-    def _place(self, version: VersionEntry) -> Place:
+    def _place(self, version: VersionEntry) -> RestorePath:
         return on_disk(self._order.selection.place(version.key))
 
     async def _begin_folder(self, folder: VersionEntry, kind: Kind) -> None:
@@ -241,8 +241,8 @@ class _Run:
                 await self._room.take(weight)
                 files.create_task(self._restore(version, place, there, weight, roots.get(version.cap.root)))
 
-    def _look_all(self, versions: Sequence[VersionEntry]) -> list[tuple[Place, Look] | CapsaError]:
-        found: list[tuple[Place, Look] | CapsaError] = []
+    def _look_all(self, versions: Sequence[VersionEntry]) -> list[tuple[RestorePath, Look] | CapsaError]:
+        found: list[tuple[RestorePath, Look] | CapsaError] = []
         for version in versions:
             try:
                 place = self._place(version)
@@ -255,7 +255,7 @@ class _Run:
         return found
 
     async def _restore(
-        self, version: VersionEntry, place: Place, there: Look, weight: int, block: memoryview | None
+        self, version: VersionEntry, place: RestorePath, there: Look, weight: int, block: memoryview | None
     ) -> None:
         loop = asyncio.get_running_loop()
         began = loop.time()
@@ -272,7 +272,7 @@ class _Run:
             self._room.give(weight)
 
     async def _bring(
-        self, version: VersionEntry, place: Place, path: Path, there: Look, block: memoryview | None
+        self, version: VersionEntry, place: RestorePath, path: Path, there: Look, block: memoryview | None
     ) -> bool:
         """Restore a version to its place; return whether it is new. `block` has its root, if that is there already."""
         if isinstance(there, ExistingFile):
@@ -309,7 +309,7 @@ class _Run:
         finally:
             await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.SEAL, existing.close)))
 
-    def _open_part(self, place: Place, version: VersionEntry, overwrite: bool) -> PartFile:
+    def _open_part(self, place: RestorePath, version: VersionEntry, overwrite: bool) -> PartFile:
         tree = self._committer.tree
         folder = tree.open(place.folders, make=True)
         return PartFile(tree.path_of(place), version.cap.root, overwrite=overwrite, folder=folder)

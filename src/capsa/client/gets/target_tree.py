@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Final
 
 from capsa.client.diskpaths import hint_on_name, name_of
-from capsa.core.pages import MODE_MAX
-from capsa.core.restore import Place
+from capsa.core.files.pages import MODE_MAX
+from capsa.core.files.restore_paths import RestorePath
 from capsa.errors import CapsaError, NotFoundError, RefusedError, from_os_error
 from capsa.stores.writing import sync_whole
 
@@ -29,9 +29,9 @@ _UNFINISHED: Final = 0o1700
 _OTHER_PLACE: Final = "Use --force to replace it, or -o for another place."
 
 
-def on_disk(place: Place) -> Place:
+def on_disk(place: RestorePath) -> RestorePath:
     """Return the place with the names that files have on the disk, which keys may spell differently."""
-    return Place(tuple(name_of(name) for name in place.folders), name_of(place.name), place.inside)
+    return RestorePath(tuple(name_of(name) for name in place.folders), name_of(place.name), place.inside)
 
 
 class TargetTree:
@@ -42,7 +42,7 @@ class TargetTree:
         self._folders: OrderedDict[tuple[str, ...], int] = OrderedDict()
         self._unsynced: dict[tuple[str, ...], int] = {}
 
-    def path_of(self, place: Place) -> Path:
+    def path_of(self, place: RestorePath) -> Path:
         """Return the path of a place, for messages only."""
         return self.root.joinpath(*place.folders, place.name)
 
@@ -64,7 +64,7 @@ class TargetTree:
             os.close(self._folders.popitem(last=False)[1])
         return descriptor
 
-    def find(self, place: Place) -> os.stat_result | None:
+    def find(self, place: RestorePath) -> os.stat_result | None:
         """Return the status of a place, of a link itself; None if nothing is there. Raises `RefusedError` as `open`."""
         try:
             folder = self.open(place.folders)
@@ -79,7 +79,7 @@ class TargetTree:
             raise from_os_error(error, f"{self.path_of(place)} cannot be accessed") from error
         return found
 
-    def open_file(self, place: Place) -> int:
+    def open_file(self, place: RestorePath) -> int:
         """Return a descriptor of the file at a place, for reading; the caller closes it."""
         flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
         try:
@@ -87,7 +87,7 @@ class TargetTree:
         except OSError as error:
             raise from_os_error(error, f"{self.path_of(place)} cannot be read") from error
 
-    def make_link(self, place: Place, target: str, mtime_ns: int, *, overwrite: bool = False) -> bool:
+    def make_link(self, place: RestorePath, target: str, mtime_ns: int, *, overwrite: bool = False) -> bool:
         """Make a symbolic link at a place; return False if the very same exists already.
 
         The caller has checked its target. Raises `RefusedError` if something else is there; with `overwrite`, only if
@@ -114,7 +114,7 @@ class TargetTree:
         self.touch(place)
         return True
 
-    def make_folder(self, place: Place, mode: int, mtime_ns: int) -> bool:
+    def make_folder(self, place: RestorePath, mode: int, mtime_ns: int) -> bool:
         """Make a folder, and set mode and time if it is empty; return False if it existed already."""
         before = self.find(place)
         folder = self.open((*place.folders, place.name), make=True)
@@ -131,7 +131,7 @@ class TargetTree:
         self.touch(place)
         return before is None
 
-    def begin_folder(self, place: Place) -> None:
+    def begin_folder(self, place: RestorePath) -> None:
         """Make a folder, if there is none, that only its owner can use until `finish_folder`, even after a crash."""
         parent = self.open(place.folders, make=True)
         try:
@@ -144,7 +144,7 @@ class TargetTree:
         with contextlib.suppress(PermissionError):  # some file systems have no permission bits
             os.fchmod(self.open((*place.folders, place.name)), _UNFINISHED)
 
-    def finish_folder(self, place: Place, mode: int, mtime_ns: int, *, overwrite: bool = False) -> None:
+    def finish_folder(self, place: RestorePath, mode: int, mtime_ns: int, *, overwrite: bool = False) -> None:
         """Set a folder's time and, if it was begun here or with `overwrite`, its permission bits."""
         folder = self.open((*place.folders, place.name))
         try:
@@ -155,7 +155,7 @@ class TargetTree:
         except OSError as error:
             raise _cannot(error, self.path_of(place)) from error
 
-    def drop_twin(self, place: Place, name: str) -> None:
+    def drop_twin(self, place: RestorePath, name: str) -> None:
         """Remove a second name of a file, left by a crash between linking the new name and removing the old one."""
         folder = self.open(place.folders)
         with contextlib.suppress(OSError):  # a second name does no harm
@@ -164,7 +164,7 @@ class TargetTree:
             if (one.st_dev, one.st_ino) == (other.st_dev, other.st_ino):
                 os.unlink(name, dir_fd=folder)
 
-    def touch(self, place: Place) -> None:
+    def touch(self, place: RestorePath) -> None:
         """Note that the folder of a place has a new name, to be made durable by `sync`."""
         self._note(place.folders, self.open(place.folders))
 

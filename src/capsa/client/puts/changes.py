@@ -19,11 +19,11 @@ from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job, check_put_key
 from capsa.client.puts.journal import Journal, SeenFile
 from capsa.client.puts.metadata import RootReader
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.survey import KeyStatus
+from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.files.pages import MODE_MAX, Kind, Root
 from capsa.core.ids import ClaimId
-from capsa.core.packing import batched
-from capsa.core.pages import MODE_MAX, Kind, Root
 from capsa.errors import CapsaError, RefusedError, UsageError
 from capsa.runtime import Clock, Lane, Workers
 

@@ -10,7 +10,7 @@ from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job
 from capsa.client.puts.sources import Source
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.pages import Kind
+from capsa.core.files.pages import Kind
 from capsa.errors import ChangedError
 
 STEP_SIZE: Final = 16 * 1024 * 1024

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.pages import nearest_mtime
+from capsa.core.files.pages import nearest_mtime
 
 _SECOND_NS: Final = 1_000_000_000
 RACY_NS: Final = 60 * _SECOND_NS

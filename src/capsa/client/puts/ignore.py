@@ -15,8 +15,8 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.core.decoding import decode_text
-from capsa.core.gitignore import IgnorePattern, MalformedPatternError, parse_line
+from capsa.core.files.gitignore import IgnorePattern, MalformedPatternError, parse_line
+from capsa.core.text.charsets import decode_text
 from capsa.errors import UsageError
 
 IGNORE_FILE: Final = ".capsaignore"

@@ -12,11 +12,11 @@ from msgspec.structs import replace
 
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.sources import Source
-from capsa.core.caps import Cap
-from capsa.core.filenames import unspell
-from capsa.core.inquiries import AwayLine
-from capsa.core.names import check_new_key, last_part
-from capsa.core.pages import NAME_SIZE_MAX, check_name, name_on_page
+from capsa.core.control.status import AwayLine
+from capsa.core.files.caps import Cap
+from capsa.core.files.filenames import unspell
+from capsa.core.files.names import check_new_key, last_part
+from capsa.core.files.pages import NAME_SIZE_MAX, check_name, name_on_page
 from capsa.errors import CapsaError, FormatError, UsageError
 
 BATCH_FILES: Final = 1000

@@ -15,14 +15,13 @@ from msgspec import Struct
 from capsa.client.link import HomeLink
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.commands import Done, ForgetPuts, OpenPuts, PutsOpened
-from capsa.core.fingerprints import ForgetFiles, Recall, Recalled, Remember
+from capsa.core.control.commands import Done, ForgetFiles, ForgetPuts, OpenPuts, PutsOpened, Recall, Recalled, Remember
+from capsa.core.files.private import SECRET_SIZE, open_secret, seal_secret
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 from capsa.core.keys import Label, OwnerKeys, derive, length_prefixed
 from capsa.core.messages import LIST_MAX
-from capsa.core.packing import batched
-from capsa.core.private import SECRET_SIZE, open_secret, seal_secret
 from capsa.errors import ProtocolError
 from capsa.runtime import Entropy
 

@@ -17,13 +17,11 @@ from capsa.client.puts.jobs import Keeping, Stored
 from capsa.client.puts.journal import Journal, SeenFile
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import keep_small
-from capsa.core.caps import Cap
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.ids import BlockId
-from capsa.core.keys import Label
-from capsa.core.messages import LIST_MAX
-from capsa.core.packing import batched
-from capsa.core.pages import (
+from capsa.core.encryption import unseal
+from capsa.core.files.caps import Cap
+from capsa.core.files.pages import (
     INLINE_SIZE_MAX,
     MODE_MAX,
     MTIME_MAX_NS,
@@ -32,9 +30,11 @@ from capsa.core.pages import (
     Shape,
     parse_root,
 )
-from capsa.core.private import SECRET_SIZE
-from capsa.core.sealing import unseal
-from capsa.core.tree import SealedPage, seal_page
+from capsa.core.files.private import SECRET_SIZE
+from capsa.core.files.tree import SealedPage, seal_page
+from capsa.core.ids import BlockId
+from capsa.core.keys import Label
+from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, FormatError, IntegrityError
 from capsa.runtime import Clock, Entropy, Lane, Workers
 

@@ -18,7 +18,7 @@ from capsa.client.versions import version_id
 from capsa.core.catalog.view import KeyView
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.core.times import rfc3339
+from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError
 from capsa.runtime import Lane
 

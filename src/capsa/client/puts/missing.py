@@ -18,8 +18,8 @@ from capsa.client.puts.borders import Borders
 from capsa.client.puts.ignore import IGNORE_FILE, NO_RULES, Rules
 from capsa.client.puts.mounts import Mounts, Place
 from capsa.client.puts.walk import rules_within
-from capsa.core.filenames import plain, spell_exactly
-from capsa.core.names import SEPARATOR
+from capsa.core.files.filenames import plain, spell_exactly
+from capsa.core.files.names import SEPARATOR
 from capsa.errors import CapsaError
 
 _LISTING: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC

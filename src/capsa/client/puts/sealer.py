@@ -13,10 +13,9 @@ from capsa.client.media import HEAD_SIZE, media_type_of
 from capsa.client.puts.comparing import SecondReading, digest_without_content
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.sources import Source
-from capsa.core.caps import Cap
-from capsa.core.ids import BlockId, block_id
-from capsa.core.keys import Label
-from capsa.core.pages import (
+from capsa.core.encryption import padme, seal_into, sealed_size
+from capsa.core.files.caps import Cap
+from capsa.core.files.pages import (
     MEDIA_TYPE_FOLDER,
     MEDIA_TYPE_FOLDER_METADATA,
     MEDIA_TYPE_LINK,
@@ -26,8 +25,7 @@ from capsa.core.pages import (
     Shape,
     name_on_page,
 )
-from capsa.core.sealing import padme, seal_into, sealed_size
-from capsa.core.tree import (
+from capsa.core.files.tree import (
     Metadata,
     SealedPage,
     TreeBuilder,
@@ -36,6 +34,8 @@ from capsa.core.tree import (
     link_root,
     seal_page,
 )
+from capsa.core.ids import BlockId, block_id
+from capsa.core.keys import Label
 from capsa.errors import ChangedError
 
 

@@ -17,13 +17,13 @@ from capsa.client.puts.journal import Journal, Opening
 from capsa.client.puts.sealer import Block, Chunk, FileSealer, SealedFile, SealOptions, seal_small
 from capsa.client.puts.sources import Source
 from capsa.client.puts.upload import BUFFERS, Buffers, Signer, Upload, keep_small
-from capsa.core.batching import MEASURED_SECONDS, batch_at
+from capsa.core.batches import MEASURED_SECONDS, batch_at
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import ClaimItem
-from capsa.core.names import last_part
-from capsa.core.pages import Shape
-from capsa.core.rates import RecentRate
-from capsa.core.sealing import sealed_size
+from capsa.core.encryption import sealed_size
+from capsa.core.files.names import last_part
+from capsa.core.files.pages import Shape
+from capsa.core.meters import RecentRate
 from capsa.errors import CapsaError, NoSpaceError, leading
 from capsa.runtime import Clock, Lane, Workers
 

@@ -11,8 +11,8 @@ from types import TracebackType
 from typing import Final, Protocol, Self
 
 from capsa.client.puts.fingerprints import Fingerprint, permissions_of
-from capsa.core.filenames import spell_target
-from capsa.core.pages import LINK_TARGET_SIZE_MAX, Kind, nearest_mtime
+from capsa.core.files.filenames import spell_target
+from capsa.core.files.pages import LINK_TARGET_SIZE_MAX, Kind, nearest_mtime
 from capsa.errors import ChangedError, RefusedError, UsageError, from_os_error
 
 STREAM_MODE: Final = 0o644

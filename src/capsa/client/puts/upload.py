@@ -12,14 +12,24 @@ from types import TracebackType
 
 from capsa.client.link import HomeLink
 from capsa.client.puts.sealer import Block
-from capsa.core.batching import BATCH_MAX
+from capsa.core.batches import BATCH_MAX, BlockBatch, batched, pack
 from capsa.core.claims import PART_BLOCKS_MAX, RELEASE_CLAIMS_MAX, ClaimItem, make_part, make_release
-from capsa.core.commands import Commit, Committed, Done, EndClaims, Keep, Kept, Offer, PutsStale, StalePuts, Wanted
+from capsa.core.control.commands import (
+    Commit,
+    Committed,
+    Done,
+    EndClaims,
+    Keep,
+    Kept,
+    Offer,
+    PutsStale,
+    StalePuts,
+    Wanted,
+)
+from capsa.core.files.tree import SealedPage
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.keys import SigningKey
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
-from capsa.core.packing import BlockBatch, batched, pack
-from capsa.core.tree import SealedPage
 from capsa.errors import CapsaError, leading
 from capsa.net.rpc import RequestLimiter
 

@@ -21,10 +21,10 @@ from capsa.client.puts.ignore import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rul
 from capsa.client.puts.jobs import Job, Stored, check_put_key
 from capsa.client.puts.mounts import Mounts, Place
 from capsa.client.puts.sources import FileSource, FolderSource, LinkSource
-from capsa.core.filenames import plain, spell_exactly
-from capsa.core.names import KEY_SIZE_MAX, SEPARATOR
-from capsa.core.pages import NAME_SIZE_MAX
-from capsa.core.restore import PART_SUFFIX
+from capsa.core.files.filenames import plain, spell_exactly
+from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR
+from capsa.core.files.pages import NAME_SIZE_MAX
+from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.errors import CapsaError, UsageError, from_os_error
 
 _SPECIAL: Final = {

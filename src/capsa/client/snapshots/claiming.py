@@ -12,13 +12,12 @@ from msgspec import Struct
 from capsa.client.blocks import blocks_of
 from capsa.client.link import HomeLink
 from capsa.client.recording import Recorder
-from capsa.core.bins import TakeBack, TakenBack
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.claiming import Adopt, ClaimBlocks, TellBlocks
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
-from capsa.core.commands import Committed
+from capsa.core.control.claims import Adopt, ClaimBlocks, TakeBack, TakenBack, TellBlocks
+from capsa.core.control.commands import Committed
+from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId
-from capsa.core.pages import DEFAULT_SHAPE, Shape
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 TOGETHER: Final = 1024

@@ -11,7 +11,7 @@ from capsa.client.snapshots.reading import LISTING, Snapshot, open_snapshot
 from capsa.client.snapshots.spans import spans_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Leaf, Page, Place, fetch
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.ids import BlockId
 from capsa.core.snapshots.layers import layers
 from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, pages_of

@@ -14,7 +14,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Leaf, Page, fetch
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.snapshots.listing import pages_of
-from capsa.core.snapshots.record import State
+from capsa.core.snapshots.record import SnapshotState
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 
@@ -23,7 +23,7 @@ async def recount(link: HomeLink, snapshots: Sequence[Snapshot], home: NodeId) -
     found, counter = [], _Counter(link, home)
     for one in snapshots:
         lacking = one.record.lacking
-        if one.record.lacking and one.record.state is State.WHOLE and one.device == home:
+        if one.record.lacking and one.record.state is SnapshotState.WHOLE and one.device == home:
             with suppress(IntegrityError, NotFoundError, UnreachableError):  # some of its own pages are not there
                 lacking = await counter.count(one)
         found.append(replace(one, record=replace(one.record, lacking=lacking)))

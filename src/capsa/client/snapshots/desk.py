@@ -11,9 +11,9 @@ from capsa.client.snapshots.making import SnapshotMaker
 from capsa.client.snapshots.reading import Snapshot
 from capsa.client.snapshots.recording import SnapshotFiles
 from capsa.client.snapshots.seen import Notes
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import NodeId
-from capsa.core.pages import DEFAULT_SHAPE, Shape
 
 
 class SnapshotDesk:

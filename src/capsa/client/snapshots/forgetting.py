@@ -16,14 +16,14 @@ from capsa.client.contents import Contents
 from capsa.client.recording import CatalogTransaction, Recorder
 from capsa.client.snapshots.reading import Snapshot, open_snapshot, read_snapshots
 from capsa.client.snapshots.recording import SnapshotFiles
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Leaf, PageRef, Place, fetch
-from capsa.core.claiming import BatchClaims, ClaimsOfBatch
+from capsa.core.control.claims import BatchClaims, ClaimsOfBatch
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.core.packing import batched
 from capsa.core.snapshots.listing import UNCLAIMED, pages_of
-from capsa.core.snapshots.record import BATCH_SIZE, VERSION, SnapshotRecord, State
+from capsa.core.snapshots.record import BATCH_SIZE, VERSION, SnapshotRecord, SnapshotState
 from capsa.errors import IncompleteError, IntegrityError, NotFoundError
 
 TOGETHER: Final = 256
@@ -46,7 +46,7 @@ class Forgetter:
         """Forget these snapshots: they are hidden from now on, and what only they show goes as soon as may be."""
         await self.check_whole()
         for some in batched(snapshots, TOGETHER):
-            await self._files.write_all([(replace(one.record, state=State.ENDING), one) for one in some])
+            await self._files.write_all([(replace(one.record, state=SnapshotState.ENDING), one) for one in some])
         await self.tidy()
 
     async def check_whole(self) -> None:
@@ -68,17 +68,17 @@ class Forgetter:
             # Once more: what is released must not be in the newest head that others know.
             marks = self._marks(some, found)
             written, withheld = await self._files.write_all([*((one.record, one) for one in some), *marks])
-            if withheld or sum(one.record.state is State.RELEASED for one in written) < len(marks):
+            if withheld or sum(one.record.state is SnapshotState.RELEASED for one in written) < len(marks):
                 return
             # And others may have told a home that was restored what it had made of them.
             found = await self._read()
             ending = {one.entry.key for one in written} & {one.entry.key for one in found if _is_pending(one)}
-            left = [one for one in found if one.record.state in (State.WHOLE, State.ENDING)]
+            left = [one for one in found if one.record.state in (SnapshotState.WHOLE, SnapshotState.ENDING)]
             await self._files.remove([one for one in found if one.entry.key in ending and await self._end(one, left)])
 
     async def _read(self) -> list[Snapshot]:
         contents = await self._recorder.contents()
-        found = await read_snapshots(self._recorder.link, contents, *State)
+        found = await read_snapshots(self._recorder.link, contents, *SnapshotState)
         contents.check_whole(NOT_FORGOTTEN)
         # A hidden snapshot of a revoked device shares claims with those before it: they wait for its holders.
         waiting = contents.awaited - {self._recorder.owner.device}
@@ -99,12 +99,12 @@ class Forgetter:
         It takes the place of an earlier mark, which such a device may be removing just now.
         """
         devices = dict.fromkeys(one.device for one in some if one.device != self._recorder.owner.device)
-        marks = {one.device: one for one in found if one.record.state is State.RELEASED}
+        marks = {one.device: one for one in found if one.record.state is SnapshotState.RELEASED}
         return [
             (
                 SnapshotRecord(
                     version=VERSION,
-                    state=State.RELEASED,
+                    state=SnapshotState.RELEASED,
                     device=device,
                     number=0,
                     created=int(self._recorder.clock.now()),
@@ -119,7 +119,7 @@ class Forgetter:
 
     async def _end(self, snapshot: Snapshot, left: list[Snapshot]) -> bool:
         """Release what nothing else shows; whether that could be found out."""
-        if snapshot.record.state is State.BEGUN:
+        if snapshot.record.state is SnapshotState.BEGUN:
             await self._release_batch(snapshot)
             return True
         left.remove(snapshot)
@@ -147,7 +147,7 @@ class Forgetter:
             try:
                 shared |= {page.claim for page in (await _pages(contents))[1].values()}
             except (IntegrityError, NotFoundError):
-                if other.record.state is State.WHOLE:
+                if other.record.state is SnapshotState.WHOLE:
                     return False  # what it shows is unknown
             else:
                 beside.append(contents)
@@ -199,13 +199,13 @@ async def _revoked(transaction: CatalogTransaction) -> Collection[bytes]:
 
 def _is_pending(one: Snapshot) -> bool:
     """Whether what a snapshot showed is to be released, or what its maker has left."""
-    return one.record.state in (State.BEGUN, State.ENDING)
+    return one.record.state in (SnapshotState.BEGUN, SnapshotState.ENDING)
 
 
 def _nearest(snapshot: Snapshot, left: Sequence[Snapshot]) -> list[Snapshot]:
     """Return the snapshots before and behind one: of those that are whole, and of those that are being forgotten."""
     found = []
-    for state in (State.WHOLE, State.ENDING):
+    for state in (SnapshotState.WHOLE, SnapshotState.ENDING):
         some = [one for one in left if one.record.state is state]
         found.append(max((one for one in some if one.is_before(snapshot)), key=_number, default=None))
         found.append(min((one for one in some if snapshot.is_before(one)), key=_number, default=None))

@@ -25,12 +25,12 @@ from capsa.client.snapshots.seen import ChangedKeys, Notes, find_changed
 from capsa.client.snapshots.spans import current_in, spans_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Child, Leaf, NewPage, PageRef, Place, fetch
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.claims import ClaimItem
+from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
-from capsa.core.restore import Selection
 from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, ends_leaf, pages_of
-from capsa.core.snapshots.record import BATCH_SIZE, SHARED, VERSION, SnapshotRecord, State
+from capsa.core.snapshots.record import BATCH_SIZE, SHARED, VERSION, SnapshotRecord, SnapshotState
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 _PAGES_TOGETHER: Final = 32
@@ -69,7 +69,7 @@ class SnapshotMaker:
         contents: Contents = await self._recorder.contents()
         found = await self._find_own(contents)
         # Another device took this one for gone, and released claims.
-        if marks := [one for one in found if one.record.state is State.RELEASED]:
+        if marks := [one for one in found if one.record.state is SnapshotState.RELEASED]:
             await self._claim_anew(found)
             await self._files.remove(marks)
             await self._forgetter.tidy()
@@ -128,7 +128,7 @@ class SnapshotMaker:
                 await making.write(span, leaf)
             else:
                 await making.keep(leaf)
-        return replace(await making.finish(), state=State.WHOLE)
+        return replace(await making.finish(), state=SnapshotState.WHOLE)
 
     async def _claim_anew(self, ours: Sequence[Snapshot], without: Sequence[KeyRange] = ()) -> None:
         """Claim what these snapshots of this device show once more, `without` some keys.
@@ -138,7 +138,7 @@ class SnapshotMaker:
         last: dict[str, Snapshot] = {}
         numbered = list(ours)  # two of one number would not be next to each other when one is forgotten
         for old in sorted(ours, key=lambda one: one.record.number):
-            if old.record.state is not State.WHOLE:
+            if old.record.state is not SnapshotState.WHOLE:
                 continue
             prefix = old.prefix
             record = replace(self._begin(prefix, old.name, numbered), created=old.created)
@@ -151,11 +151,13 @@ class SnapshotMaker:
                 lost = replace(old.record, lacking=max(1, old.record.files))
                 await self._files.write_all([(lost, old)])
                 continue
-            written, _ = await self._files.write_all([(whole, begun), (replace(old.record, state=State.ENDING), old)])
+            written, _ = await self._files.write_all(
+                [(whole, begun), (replace(old.record, state=SnapshotState.ENDING), old)]
+            )
             if len(written) == 2:
                 last[prefix] = written[0]
             else:  # another device has forgotten it meanwhile
-                await self._files.write_all([(replace(one.record, state=State.ENDING), one) for one in written])
+                await self._files.write_all([(replace(one.record, state=SnapshotState.ENDING), one) for one in written])
 
     async def _recount(self, found: list[Snapshot]) -> list[Snapshot]:
         """Record of earlier snapshots, but for shared ones, that they have their copies now; return all as they are."""
@@ -168,14 +170,14 @@ class SnapshotMaker:
         return await self._find_own(await self._recorder.contents())
 
     async def _find_own(self, contents: Contents) -> list[Snapshot]:
-        found = await read_snapshots(self._recorder.link, contents, *State)
+        found = await read_snapshots(self._recorder.link, contents, *SnapshotState)
         return [one for one in found if one.device == self._recorder.owner.device]
 
     def _begin(self, prefix: str, name: str, found: Sequence[Snapshot]) -> SnapshotRecord:
         """Return the record of a new snapshot, which counts on from all that were `found`."""
         return SnapshotRecord(
             version=VERSION,
-            state=State.BEGUN,
+            state=SnapshotState.BEGUN,
             device=self._recorder.owner.device,
             number=1 + max((one.record.number for one in found if one.prefix == prefix), default=0),
             created=int(self._recorder.clock.now()),
@@ -317,5 +319,5 @@ class _Making:
 
 def _last_of(found: Sequence[Snapshot], prefix: str) -> Snapshot | None:
     """Return the newest whole snapshot of a folder."""
-    whole = [one for one in found if one.prefix == prefix and one.record.state is State.WHOLE]
+    whole = [one for one in found if one.prefix == prefix and one.record.state is SnapshotState.WHOLE]
     return max(whole, key=lambda one: one.record.number, default=None)

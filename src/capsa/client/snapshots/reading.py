@@ -9,16 +9,16 @@ from msgspec import Struct
 
 from capsa.client.contents import Contents
 from capsa.client.link import HomeLink
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.pages import Page
+from capsa.core.encryption import unseal
+from capsa.core.files.names import SEPARATOR
+from capsa.core.files.pages import parse_root
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
-from capsa.core.names import SEPARATOR
-from capsa.core.packing import batched
-from capsa.core.pages import parse_root
-from capsa.core.sealing import unseal
-from capsa.core.snapshots.record import SnapshotRecord, State
+from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
 from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
 
 FOLDER: Final = ".capsa-snapshots"
@@ -73,7 +73,7 @@ def open_snapshot(link: HomeLink, snapshot: Snapshot, pages: dict[BlockId, Page]
 
 
 async def read_snapshots(
-    link: HomeLink, contents: Contents, *states: State, without_lost: bool = False
+    link: HomeLink, contents: Contents, *states: SnapshotState, without_lost: bool = False
 ) -> list[Snapshot]:
     """Return the snapshots in these states, by default the whole ones, the oldest first.
 
@@ -97,7 +97,7 @@ async def read_snapshots(
             continue
         entry, *others = sorted(known, key=lambda one: records[one.root].state, reverse=True)
         found.append(Snapshot(entry, records[entry.root], tuple(others)))
-    wanted = states or (State.WHOLE,)
+    wanted = states or (SnapshotState.WHOLE,)
     return sorted(
         (one for one in found if one.record.state in wanted), key=lambda one: (one.created, one.record.number)
     )

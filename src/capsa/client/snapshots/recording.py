@@ -18,12 +18,12 @@ from capsa.client.recording import CatalogTransaction, Recorder
 from capsa.client.snapshots.reading import FOLDER, Snapshot
 from capsa.core.catalog.entries import Entry, RemovalEntry, VersionEntry
 from capsa.core.claims import ClaimItem
+from capsa.core.files.names import last_part
+from capsa.core.files.pages import DEFAULT_SHAPE, MEDIA_TYPE_SNAPSHOT, ROOT_VERSION, Kind, Root
+from capsa.core.files.tree import seal_page
 from capsa.core.ids import format_id
-from capsa.core.names import last_part
-from capsa.core.pages import DEFAULT_SHAPE, MEDIA_TYPE_SNAPSHOT, ROOT_VERSION, Kind, Root
 from capsa.core.snapshots.record import SnapshotRecord
-from capsa.core.times import rfc3339
-from capsa.core.tree import seal_page
+from capsa.core.text.times import rfc3339
 from capsa.errors import ChangedError
 
 _MODE: Final = 0o600

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import Final, Protocol
 
 from capsa.client.contents import Contents
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.snapshots.listing import pages_of
 
 _NAME_SIZE: Final = 8

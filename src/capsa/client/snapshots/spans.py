@@ -8,9 +8,9 @@ from typing import Final
 from capsa.client.contents import Contents
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Place
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, UnionCursor
-from capsa.core.restore import Selection
+from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.layers import ranges_of
 
 TOGETHER: Final = 1024

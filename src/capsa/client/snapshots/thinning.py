@@ -12,14 +12,14 @@ from capsa.client.link import HomeLink
 from capsa.client.recording import CatalogTransaction, Recorder
 from capsa.client.removal import VERSIONS_MAX
 from capsa.client.snapshots.reading import LISTING, Snapshot
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import REMOVES_MAX, Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.pages import Page
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
 from capsa.core.ids import BlockId, ClaimId
-from capsa.core.packing import batched
 from capsa.core.snapshots.differences import Differences
-from capsa.core.snapshots.when import shows
+from capsa.core.snapshots.selector import shows
 from capsa.errors import IntegrityError, NotFoundError
 
 

@@ -22,7 +22,7 @@ from capsa.core.catalog.entries import (
     order_of,
 )
 from capsa.core.catalog.pages import Inner, Leaf, Page, PageRef, Place, Steps, fetch, fetch_root, places_in
-from capsa.core.catalog.reading import Cursor, KeyRange
+from capsa.core.catalog.scan import Cursor, KeyRange
 from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError
 

@@ -11,11 +11,19 @@ from typing import Annotated, Any, Final, TypeAlias, TypeVar
 import msgspec
 from msgspec import Meta
 
-from capsa.core.caps import Cap
 from capsa.core.encoding import decode, encode
+from capsa.core.files.caps import Cap
+from capsa.core.files.names import KEY_SIZE_MAX, is_sound
+from capsa.core.files.pages import (
+    MEDIA_TYPE_FOLDER_METADATA,
+    MEDIA_TYPE_SNAPSHOT,
+    Id,
+    Key,
+    Kind,
+    Size,
+    check_media_type,
+)
 from capsa.core.ids import CLAIM_ID_SIZE, ID_SIZE, ClaimId, NodeId
-from capsa.core.names import KEY_SIZE_MAX, is_sound
-from capsa.core.pages import MEDIA_TYPE_FOLDER_METADATA, MEDIA_TYPE_SNAPSHOT, Id, Key, Kind, Size, check_media_type
 from capsa.errors import FormatError
 
 REMOVES_MAX: Final = 256

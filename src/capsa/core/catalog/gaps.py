@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.catalog.pages import Child, Inner, Page, PageRef, Steps, fetch_root
-from capsa.core.health import join
+from capsa.core.health.verdict import join
 from capsa.core.ids import BlockId, NodeId, format_id
 from capsa.errors import IncompleteError
 

@@ -1,6 +1,6 @@
 """The nodes of a catalog's tree, and their one encoding.
 
-Pages are framed, padded and sealed as a file's pages are (`capsa.core.pages`), under a label of their own. A leaf
+Pages are framed, padded and sealed as a file's pages are (`capsa.core.files.pages`), under a label of their own. A leaf
 holds entries; an inner page holds children, each with its first entry's place in the order, where it is and how to
 open it, its claim, and how many entries lie below.
 """
@@ -27,10 +27,10 @@ from capsa.core.catalog.entries import (
     order_of,
     read_entry,
 )
+from capsa.core.encryption import seal, unseal
+from capsa.core.files.pages import Id, Key, decode_page, encode_page
 from capsa.core.ids import BlockId, Buffer, ClaimId, block_id
 from capsa.core.keys import Label
-from capsa.core.pages import Id, Key, decode_page, encode_page
-from capsa.core.sealing import seal, unseal
 from capsa.errors import FormatError
 
 VERSION: Final = 1

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from capsa.core.catalog.pages import PageRef, Steps
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import UnionCursor
-from capsa.core.names import SEPARATOR
+from capsa.core.files.names import SEPARATOR
 
 
 class Siblings:

@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from capsa.core.catalog.entries import MOVED, Dot, Entry, NewerEntry, RemovalEntry, StoredEntry, VersionEntry
 from capsa.core.catalog.pages import PageRef, Steps
-from capsa.core.catalog.reading import Cursor, KeyRange
+from capsa.core.catalog.scan import Cursor, KeyRange
 from capsa.core.encoding import encode
 
 

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from capsa.core.catalog.entries import Order, StoredEntry, VersionEntry, order_of
 from capsa.core.catalog.pages import Inner, Page, PageRef, Place, Steps, fetch, fetch_root, places_in
-from capsa.core.catalog.reading import KeyRange
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, UnionCursor
 
 

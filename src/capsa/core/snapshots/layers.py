@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from capsa.core.catalog.reading import KeyRange
-from capsa.core.restore import Selection
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.restore_paths import Selection
 
 
 def ranges_of(prefix: str) -> list[KeyRange]:

@@ -27,8 +27,8 @@ from capsa.core.catalog.pages import (
     seal_page,
 )
 from capsa.core.encoding import encode
+from capsa.core.files.names import KEY_SIZE_MAX
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
-from capsa.core.names import KEY_SIZE_MAX
 
 _CUTS: Final = 128
 """One item in so many ends a page."""

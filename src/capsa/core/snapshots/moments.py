@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from typing import Final
 
-from capsa.core.quantities import parse_duration
-from capsa.core.times import parse_day
+from capsa.core.text.quantities import parse_duration
+from capsa.core.text.times import parse_day
 from capsa.errors import UsageError
 
 EXAMPLES: Final = "2026-12-15, '15 Dec 2026 03:00', yesterday or '3 days ago'"

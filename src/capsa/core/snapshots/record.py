@@ -11,10 +11,10 @@ from msgspec import Meta
 from capsa.core.catalog.entries import Count, Device
 from capsa.core.catalog.pages import PageRef
 from capsa.core.encoding import decode, encode
+from capsa.core.files.names import KEY_SIZE_MAX
+from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.ids import Buffer
-from capsa.core.names import KEY_SIZE_MAX
-from capsa.core.pages import INLINE_SIZE_MAX
-from capsa.core.statements import NAME_LENGTH_MAX
+from capsa.core.members.statements import NAME_LENGTH_MAX
 
 VERSION: Final = 1
 BATCH_SIZE: Final = 8
@@ -22,7 +22,7 @@ SHARED: Final = "shared"
 """The name of a snapshot that is made to share a folder. The cap ends when its file is written anew."""
 
 
-class State(IntEnum):
+class SnapshotState(IntEnum):
     """How far a snapshot has come."""
 
     BEGUN = 1
@@ -43,7 +43,7 @@ class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
     """
 
     version: Annotated[int, Meta(ge=VERSION, le=VERSION)]
-    state: State
+    state: SnapshotState
     device: Device
     number: Count
     created: Count

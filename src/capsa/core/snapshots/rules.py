@@ -23,9 +23,9 @@ from typing import Final, Generic, TypeVar
 from msgspec import Struct
 from msgspec.structs import asdict
 
-from capsa.core.quantities import means_minutes, parse_count, parse_duration, show_seconds
 from capsa.core.snapshots.record import SHARED
-from capsa.core.snapshots.when import Dated
+from capsa.core.snapshots.selector import Dated
+from capsa.core.text.quantities import means_minutes, parse_count, parse_duration, show_seconds
 from capsa.errors import UsageError
 
 KEEP_ALL: Final = 1_000_000
@@ -50,7 +50,7 @@ class KeepRules(Struct, frozen=True):
         return any(asdict(self).values())
 
 
-class Kept(Struct, Generic[S], frozen=True):
+class KeptSnapshot(Struct, Generic[S], frozen=True):
     """A snapshot, and the rules that keep it, such as `daily` or `within 30 days`; none if it is to be forgotten."""
 
     snapshot: S
@@ -88,7 +88,7 @@ def parse_keep_within(text: str) -> int:
 
 def apply_rules(
     rules: KeepRules, snapshots: Sequence[S], now: float, zone: tzinfo | None = None
-) -> tuple[Kept[S], ...]:
+) -> tuple[KeptSnapshot[S], ...]:
     """Return all snapshots in their order, each with the rules that keep it; `UsageError` without a sound rule."""
     if not rules:
         raise UsageError("No rule says which snapshots to keep.", "Give one, such as --keep-daily 30.")
@@ -106,7 +106,7 @@ def apply_rules(
         newest_first = [snapshots[index] for index in past]
         for place, reason in [*_kept_by_count(rules, newest_first, zone), *_kept_within(rules.within, newest_first)]:
             reasons[past[place]].append(reason)
-    return tuple(Kept(snapshot, tuple(reasons[index])) for index, snapshot in enumerate(snapshots))
+    return tuple(KeptSnapshot(snapshot, tuple(reasons[index])) for index, snapshot in enumerate(snapshots))
 
 
 def _spared(snapshot: Dated, now: float) -> list[str]:

@@ -67,7 +67,7 @@ def read_pasted(given: str, what: str) -> str:
     Raises `NotFoundError`, which does not repeat what may be a secret, if there is no such file either; `what` was
     asked for. Else as `read_text`.
     """
-    from capsa.core.text import SCHEMES, has_scheme  # here, since this module is loaded with every command
+    from capsa.core.text.armour import SCHEMES, has_scheme  # here, since this module is loaded with every command
 
     if any(has_scheme(scheme, given) for scheme in SCHEMES):
         return given
@@ -82,7 +82,7 @@ def read_text(source: str) -> str:
     Raises `UsageError` if it is no text or longer than `TEXT_SIZE_MAX`, `NotFoundError` and the like if it cannot be
     read.
     """
-    from capsa.core.decoding import decode_text, with_mail_parts
+    from capsa.core.text.charsets import decode_text, with_mail_parts
 
     where = "The input on stdin" if source == STDIN else source
     try:

@@ -6,7 +6,7 @@ import os
 from argparse import Namespace
 from pathlib import Path
 
-from capsa.core.typedpaths import with_tilde
+from capsa.core.text.typed_paths import with_tilde
 from capsa.errors import HomeError, UsageError
 from capsa.faces.cli.options import expanded
 

@@ -7,8 +7,8 @@ from argparse import ArgumentParser, Namespace
 from capsa.api.connection import HomeConnection
 from capsa.api.finding import contents_now
 from capsa.client.contents import Contents
-from capsa.core.names import Spellings, usual
-from capsa.core.snapshots.when import means_now
+from capsa.core.files.names import Spellings, usual
+from capsa.core.snapshots.selector import means_now
 from capsa.errors import UsageError
 from capsa.faces.cli.output import Screen, one_line
 

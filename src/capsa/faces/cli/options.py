@@ -6,7 +6,7 @@ import argparse
 import os
 from typing import Any, Final
 
-from capsa.core.typedpaths import with_tilde
+from capsa.core.text.typed_paths import with_tilde
 from capsa.errors import UsageError
 from capsa.faces.cli.arranging import SHIELD
 

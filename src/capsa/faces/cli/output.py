@@ -9,7 +9,7 @@ import unicodedata
 from collections.abc import Mapping
 from typing import Final, TextIO, TypeAlias
 
-from capsa.core.filenames import show_spelt
+from capsa.core.files.filenames import show_spelt
 from capsa.errors import CapsaError
 from capsa.faces.cli.concealing import conceal
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from capsa.api.connection import HomeConnection
 from capsa.api.publications import PublishedFolder, list_folders, means_published
 from capsa.client.published import SIGN
-from capsa.core.names import SEPARATOR, Spellings, usual
-from capsa.core.times import rfc3339
+from capsa.core.files.names import SEPARATOR, Spellings, usual
+from capsa.core.text.times import rfc3339
 from capsa.faces.cli.output import Json, Screen, one_line
 
 

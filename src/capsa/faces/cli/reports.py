@@ -7,9 +7,9 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Final
 
-from capsa.core.caps import format_cap
-from capsa.core.quantities import count_of, show_size
-from capsa.core.times import rfc3339
+from capsa.core.files.caps import format_cap
+from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, RefusedError
 from capsa.faces.cli.exits import Exit, exit_of
 from capsa.faces.cli.output import Json, Screen, about, describe, is_terminal, one_line

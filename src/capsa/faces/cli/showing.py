@@ -7,13 +7,13 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from capsa.api.node_status import AwayLine
-from capsa.core.caps import format_cap
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.caps import format_cap
+from capsa.core.files.names import SEPARATOR
+from capsa.core.files.pages import Kind
 from capsa.core.ids import format_id
-from capsa.core.names import SEPARATOR
-from capsa.core.pages import Kind
-from capsa.core.quantities import count_of, show_age, show_size
-from capsa.core.times import rfc3339
+from capsa.core.text.quantities import count_of, show_age, show_size
+from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError
 from capsa.faces.cli.output import Json, one_line, safe_line
 

@@ -26,9 +26,9 @@ from capsa.api.gaps import warn
 from capsa.api.keywords import check_keywords
 from capsa.api.looking_back import When
 from capsa.api.storing import PutArguments
-from capsa.core.caps import looks_like_cap
-from capsa.core.names import SEPARATOR, folders_of, last_part, spellings
-from capsa.core.restore import Place, check_link
+from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import SEPARATOR, folders_of, last_part, spellings
+from capsa.core.files.restore_paths import RestorePath, check_link
 from capsa.errors import IncompleteError, NotFoundError, RefusedError, UsageError
 from capsa.faces.fsspec import paths
 from capsa.faces.fsspec.clients import SharedClient
@@ -390,7 +390,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         folders = folder.relative_to(Path(top or "").resolve()).parts if inside else ()
         with _errors_of_python():
             leads_to = self._home.details(key, at=self.at).link_target
-            check_link(Place(folders, last_part(key), 0), leads_to)
+            check_link(RestorePath(folders, last_part(key), 0), leads_to)
         if not (target.is_symlink() and os.readlink(target) == leads_to):  # noqa: PTH115 - a Path would tidy it
             target.parent.mkdir(parents=True, exist_ok=True)
             target.symlink_to(leads_to)

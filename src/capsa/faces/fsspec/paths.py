@@ -15,7 +15,7 @@ from fsspec.implementations.dirfs import DirFileSystem
 from fsspec.spec import AbstractFileSystem
 from fsspec.utils import other_paths
 
-from capsa.core.names import SEPARATOR, folders_of, last_part
+from capsa.core.files.names import SEPARATOR, folders_of, last_part
 from capsa.errors import UsageError
 
 

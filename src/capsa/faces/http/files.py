@@ -18,7 +18,7 @@ from starlette.responses import Response, StreamingResponse
 
 from capsa.api import AsyncStoredFile, PutArguments
 from capsa.api.results import File, Listing, RemovedFile, StoredFile
-from capsa.core.names import as_key
+from capsa.core.files.names import as_key
 from capsa.errors import ChangedError, NotFoundError, SurpriseError, UsageError
 from capsa.faces.http.conditions import Conditions, conditions_of, etag
 from capsa.faces.http.operations import Call, Operation, as_json

@@ -18,7 +18,7 @@ from capsa.api.browsers.listening import new_code
 from capsa.api.making import Newcomer, check_invite, found_network, join_network
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.trying import InviteFacts, try_invite
-from capsa.core.cards import parse_invite
+from capsa.core.members.cards import parse_invite
 from capsa.errors import UsageError
 from capsa.faces.http import entering
 from capsa.faces.http.access import Access

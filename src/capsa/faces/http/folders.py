@@ -10,7 +10,7 @@ from msgspec import Meta, Struct
 
 from capsa.api import DiskUsage, FindArguments, FoundFile
 from capsa.api.results import FailedFile, Listing, StoredFile
-from capsa.core.names import check_new_key
+from capsa.core.files.names import check_new_key
 from capsa.errors import RefusedError
 from capsa.faces.http.operations import Call, Operation
 

@@ -21,7 +21,7 @@ from capsa.api.nodes import own_hosts
 from capsa.api.results import moment
 from capsa.api.runtime import SystemClock
 from capsa.core.ids import format_id
-from capsa.core.quantities import parse_duration
+from capsa.core.text.quantities import parse_duration
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.http.operations import Call, Operation
 from capsa.faces.http.server import make_context

@@ -11,8 +11,8 @@ from msgspec import Struct
 from starlette.responses import Response
 
 from capsa.api.results import StoredFile
-from capsa.core.caps import looks_like_cap
-from capsa.core.names import check_new_key
+from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import check_new_key
 from capsa.errors import NotFoundError, SurpriseError, UsageError
 from capsa.faces.http.files import content_headers, send_content
 from capsa.faces.http.operations import Call, Operation

@@ -25,7 +25,7 @@ from msgspec.structs import replace
 from starlette.responses import Response
 
 from capsa.api.results import StoredFile
-from capsa.core.names import check_new_key
+from capsa.core.files.names import check_new_key
 from capsa.errors import CapsaError, ChangedError, UsageError
 from capsa.faces.http.conditions import conditions_of
 from capsa.faces.http.files import Keep, check_conditions, content_of

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Final, NamedTuple
 
-from capsa.core.relaying import is_relayed
+from capsa.core.peers.relays import is_relayed
 from capsa.errors import UsageError
 from capsa.net.base import Transport
 from capsa.net.refusing import Refuser

@@ -1,6 +1,6 @@
 """Record in `state.db` which nodes confirmed copies of this home's claims, and when.
 
-`capsa.core.repair` decides how many copies that makes, by which nodes are present at that moment. Every part that this
+`capsa.core.copies.repair` decides how many copies that makes, by which nodes are present at that moment. Every part that this
 home signed stays known here, with its holders, until all its claims are released. Those under-replicated when last
 counted are listed besides (`short`): the node's work, and what `status` counts.
 """
@@ -16,8 +16,8 @@ import apsw
 from msgspec import Struct
 
 from capsa.core.claims import PAGE_MARK, ClaimPart
+from capsa.core.copies.repair import SILENT, ClaimRange, CopyStatus, HolderStatus, count_copies, worst
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
-from capsa.core.repair import SILENT, ClaimRange, CopyStatus, HolderStatus, count_copies, worst
 from capsa.node.database import Database, durably
 
 COPIES: Final = """

@@ -30,7 +30,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.claims import ReleaseNote
-from capsa.core.commands import PAGES_MAX
+from capsa.core.control.commands import PAGES_MAX
 from capsa.core.ids import ClaimId, NodeId
 from capsa.errors import ChangedError
 from capsa.node.claims.copies import Copies

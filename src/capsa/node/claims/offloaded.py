@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Collection, Container, Mapping, Sequence
 from typing import Final
 
-from capsa.core.claiming import BATCH_SIZE
 from capsa.core.claims import ClaimPart
+from capsa.core.control.claims import BATCH_SIZE
+from capsa.core.copies.repair import HolderStatus
 from capsa.core.ids import ClaimId, NodeId
-from capsa.core.repair import HolderStatus
 from capsa.node.claims.copies import Copies
 from capsa.node.database import Database, durably
 

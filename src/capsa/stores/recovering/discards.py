@@ -14,7 +14,7 @@ from blake3 import blake3
 from msgspec import Struct, field
 
 from capsa.core.ids import BlockId
-from capsa.core.segments import RECORD_HEADER_SIZE, RecordKind, SegmentHeader, decode_record_header
+from capsa.core.store.segments import RECORD_HEADER_SIZE, RecordKind, SegmentHeader, decode_record_header
 from capsa.errors import IntegrityError
 from capsa.stores.disk import Disk, DiskFile
 from capsa.stores.index import Applied, Index, SegmentState, value_of

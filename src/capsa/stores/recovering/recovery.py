@@ -52,7 +52,7 @@ from typing import Final, TypeAlias
 import apsw
 
 from capsa.core.ids import BlockId
-from capsa.core.segments import (
+from capsa.core.store.segments import (
     SEGMENT_HEADER_SIZE,
     RecordKind,
     SegmentHeader,

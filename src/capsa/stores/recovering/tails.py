@@ -11,7 +11,7 @@ from typing import Final
 from msgspec import Struct, field
 
 from capsa.core.ids import BlockId
-from capsa.core.segments import RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE, RecordKind, SegmentHeader
+from capsa.core.store.segments import RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE, RecordKind, SegmentHeader
 from capsa.errors import IntegrityError
 from capsa.stores.disk import DiskFile
 from capsa.stores.index import Applied, Index, SegmentState, value_of

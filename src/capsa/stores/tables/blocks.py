@@ -14,7 +14,7 @@ from typing import Final
 import apsw
 
 from capsa.core.ids import BlockId, ClaimId, OwnerId
-from capsa.core.segments import NO_CLAIM
+from capsa.core.store.segments import NO_CLAIM
 from capsa.stores.base import PENDING_SECONDS
 from capsa.stores.queries import Place
 from capsa.stores.tables.candidates import Candidates

@@ -17,7 +17,7 @@ import apsw
 
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import ClaimId, OwnerId
-from capsa.core.segments import RecordKind
+from capsa.core.store.segments import RecordKind
 from capsa.stores.queries import Place
 from capsa.stores.tables.blocks import Blocks
 from capsa.stores.tables.candidates import Candidates

@@ -8,8 +8,8 @@ from typing import TypeAlias
 
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import ID_SIZE, BlockId, NetworkId
-from capsa.core.segments import RecordHeader, RecordKind
-from capsa.core.signing import decode_signed
+from capsa.core.signatures import decode_signed
+from capsa.core.store.segments import RecordHeader, RecordKind
 from capsa.errors import FormatError
 from capsa.stores.queries import Place
 

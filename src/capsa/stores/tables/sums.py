@@ -1,4 +1,4 @@
-"""Add up the ids of the blocks that each claim part has here, as `capsa.core.inventories` says."""
+"""Add up the ids of the blocks that each claim part has here, as `capsa.core.copies.inventories` says."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from typing import Final
 import apsw
 from msgspec import Struct
 
+from capsa.core.copies.inventories import ADDED_SIZE, sum_of
 from capsa.core.ids import OwnerId
-from capsa.core.inventories import ADDED_SIZE, sum_of
 
 _PARTS_MAX: Final = 64
 _BLOCKS_MAX: Final = 4096

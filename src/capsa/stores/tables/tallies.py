@@ -11,7 +11,7 @@ from typing import Final
 import apsw
 from msgspec import Struct
 
-from capsa.core.segments import record_size
+from capsa.core.store.segments import record_size
 from capsa.stores.queries import Place
 
 _TOTALS: Final = """

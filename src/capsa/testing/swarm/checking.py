@@ -10,9 +10,9 @@ from typing import Final
 
 from capsa.client.current import Owner
 from capsa.client.recovery import recover
-from capsa.core.commands import Copies, CopiesReply
+from capsa.core.control.commands import Copies, CopiesReply
+from capsa.core.control.status import Care, CareReply, Holders, HoldersReply, Status, StatusReply
 from capsa.core.ids import BlockId
-from capsa.core.inquiries import Care, CareReply, Holders, HoldersReply, Status, StatusReply
 from capsa.errors import CapsaError
 from capsa.testing.swarm.cluster import HEALED, TROUBLED, Cluster
 from capsa.testing.swarm.contents import CANARY

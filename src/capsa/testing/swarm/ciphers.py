@@ -16,8 +16,11 @@ from blake3 import blake3
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
 
-from capsa.core import chunks, heads, keys, private, records, sealing
+from capsa.core import encryption, keys
+from capsa.core.catalog import heads
+from capsa.core.files import chunks, private
 from capsa.core.ids import Buffer
+from capsa.core.wire import records
 from capsa.testing.swarm.violations import Invariant, violated
 
 Aead: TypeAlias = AESGCM | ChaCha20Poly1305
@@ -97,13 +100,13 @@ def watched_ciphers() -> Iterator[None]:
     def compare(*args: Any) -> None:
         watch.trying = True
         try:
-            sealing.reseal_into(*args)
+            encryption.reseal_into(*args)
         finally:
             watch.trying = False
 
     with ExitStack() as patches:
-        aeads = {suite: watching(make) for suite, make in sealing._AEADS.items()}
-        patches.enter_context(mock.patch.dict(sealing._AEADS, aeads))
+        aeads = {suite: watching(make) for suite, make in encryption._AEADS.items()}
+        patches.enter_context(mock.patch.dict(encryption._AEADS, aeads))
         patches.enter_context(mock.patch.object(chunks, "reseal_into", compare))
         patches.enter_context(mock.patch.object(keys, "Ed25519PublicKey", _Signatures()))
         for module in _NAMED_IN:

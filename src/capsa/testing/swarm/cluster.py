@@ -12,7 +12,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from capsa.core.ids import BlockId
-from capsa.core.segments import RECORD_HEADER_SIZE, RecordKind
+from capsa.core.store.segments import RECORD_HEADER_SIZE, RecordKind
 from capsa.errors import DiskError, HomeError, NoSpaceError
 from capsa.net.base import Transport
 from capsa.node.app import Node

@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
+from capsa.core.copies.placement import Candidate, Orders, picks
 from capsa.core.ids import BlockId
-from capsa.core.placement import Candidate, Orders, picks
 from capsa.testing.swarm.promises import Promise
 from capsa.testing.world.members import Circle
 

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final, TypeVar
 
 from capsa.client.puts.jobs import PutOptions, Stored
-from capsa.core.caps import Cap
+from capsa.core.files.caps import Cap
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError, RefusedError
 from capsa.testing.swarm.cluster import Cluster
 from capsa.testing.swarm.contents import content

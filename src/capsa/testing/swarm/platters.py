@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from capsa.core.segments import SEGMENT_HEADER_SIZE, RecordKind, decode_segment_header
+from capsa.core.store.segments import SEGMENT_HEADER_SIZE, RecordKind, decode_segment_header
 from capsa.errors import CapsaError
 from capsa.stores.scan import FoundRecord, scan
 from capsa.testing.world.changes import Content

@@ -11,9 +11,10 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from capsa.core.claiming import BATCH_SIZE, Adopt
+from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote
-from capsa.core.commands import (
+from capsa.core.control.claims import BATCH_SIZE, Adopt
+from capsa.core.control.commands import (
     Commit,
     Committed,
     Done,
@@ -24,7 +25,6 @@ from capsa.core.commands import (
     HeadsReply,
     PublishHead,
 )
-from capsa.core.heads import Head
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.messages import Message
 from capsa.testing.swarm.platters import Platters

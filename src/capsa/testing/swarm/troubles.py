@@ -10,7 +10,7 @@ import random
 from collections.abc import Awaitable, Callable, Collection
 from typing import Final, TypeAlias
 
-from capsa.core.collection import SKEW_SECONDS_MAX
+from capsa.core.store.collection import SKEW_SECONDS_MAX
 from capsa.testing.swarm.cluster import Cluster
 from capsa.testing.swarm.plans import Befalls, Trouble
 from capsa.testing.world.faults import Operation

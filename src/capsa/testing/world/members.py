@@ -19,15 +19,15 @@ from capsa.client.gets.reading import Reader
 from capsa.client.link import HomeLink
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job, PutOptions, Stored
-from capsa.core.caps import Cap
-from capsa.core.commands import COMMAND_MESSAGES, Greet, Greeted
+from capsa.core.control.commands import COMMAND_MESSAGES, Greet, Greeted
+from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
+from capsa.core.files.caps import Cap
+from capsa.core.files.pages import Kind, Shape
 from capsa.core.ids import Buffer, NetworkId
-from capsa.core.inquiries import Peers, PeersReply, Status, StatusReply
 from capsa.core.keys import DeviceKey, Ed25519Key, OwnerKeys
+from capsa.core.members.statements import certify, found, invite, join, network_id
 from capsa.core.messages import Message
-from capsa.core.pages import Kind, Shape
-from capsa.core.signing import encode_signed
-from capsa.core.statements import certify, found, invite, join, network_id
+from capsa.core.signatures import encode_signed
 from capsa.errors import CapsaError
 from capsa.net.local import connect
 from capsa.net.rpc import Reply

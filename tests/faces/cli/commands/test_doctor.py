@@ -16,7 +16,7 @@ import pytest
 from msgspec import structs
 
 from capsa.api.doctor import home_checks
-from capsa.core.diagnosis.findings import Finding, Level
+from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.faces.cli import main
 from capsa.faces.cli.commands.doctor import show
 from capsa.faces.cli.drawing.style import Style, plain

@@ -6,7 +6,7 @@ from datetime import datetime
 
 import pytest
 
-from capsa.core.cards import parse_invite
+from capsa.core.members.cards import parse_invite
 from tests.faces.cli.inprocess import Capsa
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.cards import parse_card
+from capsa.core.members.cards import parse_card
 from capsa.faces.cli.demo.processes import run_well
 from tests.faces.cli.codes import dots_of_page, dots_of_text, read_code
 from tests.faces.cli.inprocess import Capsa

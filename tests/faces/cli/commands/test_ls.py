@@ -28,7 +28,7 @@ NOT_NEEDED = {
         "capsa.client.gets.part_file",
         "capsa.client.gets.reading",
         "capsa.client.gets.restore",
-        "capsa.core.tree",
+        "capsa.core.files.tree",
     },
     "a node": {"capsa.node.app", "capsa.net.noise", "capsa.net.transports.tcp", "capsa.stores"},
     "other commands": {

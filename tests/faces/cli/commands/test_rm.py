@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from capsa.core.times import parse_time
+from capsa.core.text.times import parse_time
 from capsa.faces.cli.demo.processes import command
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network

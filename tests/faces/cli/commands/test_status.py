@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from capsa.api.node_status import ask_peers, judge_health
 from capsa.client.link import HomeLink
-from capsa.core.inquiries import (
+from capsa.core.control.status import (
     MISPLACED,
     AwayLine,
     CareReply,

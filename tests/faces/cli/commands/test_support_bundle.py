@@ -13,7 +13,7 @@ import pytest
 from capsa.api.browsers.listening import read_token
 from capsa.api.homes import Home
 from capsa.core.ids import from_base32
-from capsa.core.keystore import OpenKeystore
+from capsa.core.keystore.key_file import OpenKeystore
 from capsa.faces.cli.support.secrets import has_secret, secrets_of
 from tests.faces.cli.inprocess import Capsa
 

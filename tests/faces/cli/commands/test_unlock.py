@@ -14,7 +14,7 @@ import pytest
 from mnemonic import Mnemonic
 
 from capsa.core.ids import to_base32
-from capsa.core.keystore import SealedKeystore
+from capsa.core.keystore.key_file import SealedKeystore
 from capsa.faces.cli.demo.processes import NodeProcess, Outcome
 from tests.faces.cli.inprocess import run
 from tests.faces.cli.lockers import make_locked

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from capsa.core.control.status import PeerLine, ShortLine, StatusReply
 from capsa.core.ids import NodeId
-from capsa.core.inquiries import PeerLine, ShortLine, StatusReply
 from capsa.faces.cli.drawing.cells import cells
 from capsa.faces.cli.drawing.dashboard import Window, dashboard
 from capsa.faces.cli.drawing.snapshots import Snapshot, Traffic, snapshot_as_json

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from capsa.client.phrases import phrase_of
-from capsa.core.cards import CONTACTS_MAX, Contact, format_card, make_card
+from capsa.core.members.cards import CONTACTS_MAX, Contact, format_card, make_card
 from capsa.node.home import Home
 from tests.core.cast import seed
 from tests.core.genuine import CARD

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from capsa.core.keystore import STANDARD, SealedKeystore
+from capsa.core.keystore.key_file import STANDARD, SealedKeystore
 from capsa.errors import HomeError
 from capsa.faces.cli import main
 from capsa.node.home import Home

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.diary import Diary, OtherNode, Outlook
+from capsa.core.health.event_log import EventLog, Observation, OtherNode
 from capsa.core.ids import NodeId, format_id
 from capsa.faces.cli.support.masking import Masker
 from capsa.faces.cli.support.vocabulary import vocabulary
@@ -58,16 +58,16 @@ def test_what_nobody_foresaw_is_hidden(masker: Masker, private: str) -> None:
 
 
 def test_a_member_who_is_not_known_and_has_a_common_word_for_a_name_is_hidden(masker: Masker) -> None:
-    will, node = OtherNode(NODE, "Will Grant", False, 60.0), Outlook()
+    will, node = OtherNode(NODE, "Will Grant", False, 60.0), Observation()
     seen = [
         node,
-        Outlook(others=[will]),
-        Outlook(others=[will], copied={"Will": 10**9}),
-        Outlook(copied={"Will": 10**9}),
+        Observation(others=[will]),
+        Observation(others=[will], copied={"Will": 10**9}),
+        Observation(copied={"Will": 10**9}),
     ]
-    diary = Diary()
+    diary = EventLog()
     entries = [entry for look in seen for entry in diary.read(look, 0.0)]
-    entries += Diary().read(Outlook(others=[will]), 0.0)
+    entries += EventLog().read(Observation(others=[will]), 0.0)
     assert len(entries) == 4
     for entry in entries:
         told = masker.text(f"2026-12-20 18:27:31,800 INFO capsa: {entry.text}"), masker.text(entry.text)

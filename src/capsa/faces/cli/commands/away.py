@@ -6,8 +6,8 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.absence import announce
-from capsa.core.quantities import count_of
-from capsa.core.times import rfc3339
+from capsa.core.text.quantities import count_of
+from capsa.core.text.times import rfc3339
 from capsa.errors import UsageError
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home

@@ -7,7 +7,7 @@ from typing import Final
 
 from capsa.api.network import ask_balance
 from capsa.api.results import Balance, OwnerBalance
-from capsa.core.quantities import show_size
+from capsa.core.text.quantities import show_size
 from capsa.faces.cli.drawing.cells import cells, left
 from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home

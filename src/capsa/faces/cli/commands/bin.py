@@ -8,9 +8,9 @@ from typing import Final
 from capsa.api.node_status import EmptiedTrash, empty_trash
 from capsa.client.bins.listing import State, TrashedVersion, list_trashed
 from capsa.client.versions import version_id
-from capsa.core.names import prefix_spellings
-from capsa.core.quantities import count_of, show_seconds, show_size
-from capsa.core.times import rfc3339
+from capsa.core.files.names import prefix_spellings
+from capsa.core.text.quantities import count_of, show_seconds, show_size
+from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError
 from capsa.faces.cli.commands.bin_restore import restore
 from capsa.faces.cli.exits import Exit

@@ -16,10 +16,10 @@ from capsa.client.bins.restoring import RESTORED_MAX, RestoreRequest
 from capsa.client.current import CurrentContents
 from capsa.client.puts.jobs import Stored
 from capsa.client.versions import pick_removed
-from capsa.core.caps import looks_like_cap
-from capsa.core.names import Spellings, check_key, spellings, typed_new_key
-from capsa.core.quantities import count_of
-from capsa.core.restore import Selection
+from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import Spellings, check_key, spellings, typed_new_key
+from capsa.core.files.restore_paths import Selection
+from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, NotFoundError, UsageError
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit

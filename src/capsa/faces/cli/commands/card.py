@@ -7,7 +7,7 @@ from typing import Final
 
 from capsa.api.connection import HomeConnection
 from capsa.api.network import make_contact_card
-from capsa.core.cards import ContactCard, format_card
+from capsa.core.members.cards import ContactCard, format_card
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
 

@@ -11,7 +11,7 @@ from capsa.api.homes import Home
 from capsa.api.running_node import link_to_node
 from capsa.client.current import CurrentContents, Owner, ask_heads
 from capsa.core.catalog.siblings import Siblings
-from capsa.core.names import check_prefix
+from capsa.core.files.names import check_prefix
 from capsa.errors import CapsaError
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.keys.passphrases import unlock_of

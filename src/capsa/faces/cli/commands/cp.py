@@ -7,9 +7,9 @@ from typing import Final
 
 from capsa.api.moves import carry, find_route
 from capsa.client.moves import Moved
-from capsa.core.caps import format_cap
-from capsa.core.names import SEPARATOR, as_key
-from capsa.core.quantities import count_of, show_size
+from capsa.core.files.caps import format_cap
+from capsa.core.files.names import SEPARATOR, as_key
+from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import IntegrityError, NotFoundError, RefusedError, UsageError
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.gathering import gathering

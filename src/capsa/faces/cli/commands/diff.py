@@ -8,9 +8,9 @@ from typing import Final
 
 from capsa.api.comparing import compare
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.names import prefix_spellings
-from capsa.core.quantities import show_size
+from capsa.core.files.names import prefix_spellings
 from capsa.core.snapshots.differences import Difference
+from capsa.core.text.quantities import show_size
 from capsa.faces.cli.gathering import gathering
 from capsa.faces.cli.looking_back import contents_then
 from capsa.faces.cli.options import add_keys

@@ -13,8 +13,8 @@ from typing import Final
 
 from capsa.api.doctor.checks import check_is_home, examine
 from capsa.api.doctor.rebuilding import rebuilding
-from capsa.core.diagnosis.findings import Finding, Level, worst
-from capsa.core.quantities import count_of
+from capsa.core.health.diagnosis.findings import Finding, Level, worst
+from capsa.core.text.quantities import count_of
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.drawing.style import Paint, Style
 from capsa.faces.cli.drawing.terminal import columns_of

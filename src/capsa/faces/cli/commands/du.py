@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.usage import DiskUsage, UsedFolder, measure
-from capsa.core.quantities import parse_count, show_size
+from capsa.core.text.quantities import parse_count, show_size
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen
 from capsa.faces.cli.start import at_home

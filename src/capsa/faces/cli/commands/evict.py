@@ -7,7 +7,7 @@ from typing import Final
 
 from capsa.api.evicting import evict
 from capsa.api.results import EvictedOwner
-from capsa.core.quantities import show_size
+from capsa.core.text.quantities import show_size
 from capsa.errors import UsageError
 from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home

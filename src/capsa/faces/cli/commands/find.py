@@ -8,10 +8,10 @@ from typing import Final
 from capsa.api.searching import FindArguments, find
 from capsa.client.finding.resolving import Found, Standing
 from capsa.client.versions import version_id
-from capsa.core.names import SEPARATOR
-from capsa.core.pages import Kind
-from capsa.core.quantities import show_size
-from capsa.core.times import rfc3339
+from capsa.core.files.names import SEPARATOR
+from capsa.core.files.pages import Kind
+from capsa.core.text.quantities import show_size
+from capsa.core.text.times import rfc3339
 from capsa.faces.cli.gathering import gathering
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen

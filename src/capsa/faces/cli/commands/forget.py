@@ -9,10 +9,10 @@ from typing import Final
 from capsa.api.forgetting import size_to_free
 from capsa.api.snapshots import Snapshot, find_snapshots, forget_snapshots
 from capsa.client.snapshots.reading import Snapshot as Found
-from capsa.core.names import spellings
-from capsa.core.quantities import count_of, show_size
-from capsa.core.snapshots.rules import KeepRules, Kept, apply_rules, parse_keep_count, parse_keep_within
-from capsa.core.snapshots.when import find_exactly
+from capsa.core.files.names import spellings
+from capsa.core.snapshots.rules import KeepRules, KeptSnapshot, apply_rules, parse_keep_count, parse_keep_within
+from capsa.core.snapshots.selector import find_exactly
+from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import UsageError
 from capsa.faces.cli.commands.snapshots import names_of_devices, snapshot_as_json, snapshot_as_text
 from capsa.faces.cli.options import add_keys
@@ -94,8 +94,8 @@ def _rules_of(options: Namespace) -> KeepRules:
     return rules
 
 
-def _judge(typed: Sequence[str], rules: KeepRules, found: Sequence[Found], now: float) -> Sequence[Kept[Found]]:
+def _judge(typed: Sequence[str], rules: KeepRules, found: Sequence[Found], now: float) -> Sequence[KeptSnapshot[Found]]:
     if not typed:
         return apply_rules(rules, found, now)
     named = {one.entry.key: one for one in (find_exactly(text, found, now) for text in typed)}
-    return [Kept(one, ()) for one in named.values()]
+    return [KeptSnapshot(one, ()) for one in named.values()]

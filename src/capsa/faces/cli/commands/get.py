@@ -19,13 +19,13 @@ from capsa.client.diskpaths import text_of
 from capsa.client.gets.reading import Reader
 from capsa.client.media import own_name
 from capsa.client.puts.jobs import Progress as Advance
-from capsa.core.caps import Cap, looks_like_cap, parse_cap
-from capsa.core.names import Spellings, spellings
-from capsa.core.pages import MEDIA_TYPE_SNAPSHOT, Kind, Root
-from capsa.core.quantities import show_size
-from capsa.core.ranges import ByteRange, parse_range
-from capsa.core.restore import Selection
-from capsa.core.text import SCHEME_CARD, SCHEME_INVITE, has_scheme
+from capsa.core.files.caps import Cap, looks_like_cap, parse_cap
+from capsa.core.files.names import Spellings, spellings
+from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT, Kind, Root
+from capsa.core.files.restore_paths import Selection
+from capsa.core.text.armour import SCHEME_CARD, SCHEME_INVITE, has_scheme
+from capsa.core.text.quantities import show_size
+from capsa.core.text.ranges import ByteRange, parse_range
 from capsa.errors import NotFoundError, RefusedError, UsageError
 from capsa.faces.cli.commands.get_folder import get_folder
 from capsa.faces.cli.drawing.progress import Progress

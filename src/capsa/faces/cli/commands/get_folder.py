@@ -10,10 +10,10 @@ from capsa.client.contents import Contents
 from capsa.client.diskpaths import text_of
 from capsa.client.gets.restore import Order, Restored, Restorer, selected
 from capsa.client.published import OthersContents, open_shared
-from capsa.core.caps import Cap
-from capsa.core.names import Spellings, nothing_under
-from capsa.core.quantities import show_size
-from capsa.core.restore import Selection
+from capsa.core.files.caps import Cap
+from capsa.core.files.names import Spellings, nothing_under
+from capsa.core.files.restore_paths import Selection
+from capsa.core.text.quantities import show_size
 from capsa.errors import RefusedError
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit

@@ -9,10 +9,10 @@ from capsa.api.finding import find_view
 from capsa.client.copies import VersionCopies
 from capsa.client.proving import find_copies
 from capsa.client.versions import Numbered, number_versions, version_id
-from capsa.core.caps import format_cap
+from capsa.core.files.caps import format_cap
+from capsa.core.files.names import spellings
 from capsa.core.ids import format_id
-from capsa.core.names import spellings
-from capsa.core.quantities import show_size
+from capsa.core.text.quantities import show_size
 from capsa.faces.cli.options import add_key
 from capsa.faces.cli.output import Json, Screen
 from capsa.faces.cli.showing import ID_SHOWN, copies_as_json, show_mtime, show_offline, show_retention

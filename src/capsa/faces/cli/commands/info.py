@@ -9,10 +9,10 @@ from capsa.api.finding import find_version
 from capsa.api.node_status import ask_peers
 from capsa.client.copies import ask_copies
 from capsa.client.proving import count_holdings, find_holdings
+from capsa.core.files.names import spellings
+from capsa.core.files.pages import Kind
 from capsa.core.ids import format_id
-from capsa.core.names import spellings
-from capsa.core.pages import Kind
-from capsa.core.quantities import count_of, show_size
+from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.looking_back import add_at, contents_of
 from capsa.faces.cli.options import add_key
 from capsa.faces.cli.output import Screen

@@ -9,7 +9,7 @@ from typing import Final
 from capsa.api.homes import Home
 from capsa.api.making import Newcomer, check_is_free, found_network
 from capsa.core.ids import format_id
-from capsa.core.statements import check_name
+from capsa.core.members.statements import check_name
 from capsa.faces.cli.given import whole_number
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.keys.passphrases import new_passphrase

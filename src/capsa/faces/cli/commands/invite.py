@@ -6,8 +6,8 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.network import make_invite
-from capsa.core.quantities import parse_duration, show_seconds
-from capsa.core.times import rfc3339
+from capsa.core.text.quantities import parse_duration, show_seconds
+from capsa.core.text.times import rfc3339
 from capsa.faces.cli.commands.card import note_loneliness
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen

@@ -12,9 +12,9 @@ from typing import Final
 
 from capsa.api.keys.kits import make_kit
 from capsa.api.new_files import check_new, write_new_file
-from capsa.core.cards import format_card
 from capsa.core.ids import format_id
-from capsa.core.kit import Kit, format_kit
+from capsa.core.keystore.kit import Kit, format_kit
+from capsa.core.members.cards import format_card
 from capsa.faces.cli.commands.card import contact_card
 from capsa.faces.cli.drawing.codes import code_rows
 from capsa.faces.cli.keys.passphrases import reveal_of

@@ -8,7 +8,7 @@ from typing import Final
 
 from capsa.api.keys.keychain import forget_keys
 from capsa.api.keys.unlocking import stop_keeping
-from capsa.core.keystore import OpenKeystore
+from capsa.core.keystore.key_file import OpenKeystore
 from capsa.faces.cli.keys.passphrases import NO_PASSPHRASE
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home

@@ -9,10 +9,10 @@ from capsa.api.connection import HomeConnection
 from capsa.api.node_status import AwayLine
 from capsa.client.contents import Contents
 from capsa.client.copies import each_copies
-from capsa.core.caps import looks_like_cap, parse_cap
-from capsa.core.names import Spellings, nothing_under, prefix_spellings
-from capsa.core.pages import Kind
-from capsa.core.quantities import count_of
+from capsa.core.files.caps import looks_like_cap, parse_cap
+from capsa.core.files.names import Spellings, nothing_under, prefix_spellings
+from capsa.core.files.pages import Kind
+from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError
 from capsa.faces.cli.gathering import gathering
 from capsa.faces.cli.given import read_text

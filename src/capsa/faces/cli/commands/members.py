@@ -11,8 +11,8 @@ from typing import Final
 from capsa.api.members import Member, MemberDevice, ask_members
 from capsa.api.node_names import ID_SHOWN
 from capsa.core.ids import format_id
-from capsa.core.quantities import show_age
-from capsa.core.times import rfc3339
+from capsa.core.text.quantities import show_age
+from capsa.core.text.times import rfc3339
 from capsa.faces.cli.drawing.cells import cells, left
 from capsa.faces.cli.drawing.terminal import columns_of
 from capsa.faces.cli.output import Json, Screen, safe_line

@@ -7,7 +7,7 @@ from argparse import ArgumentParser, Namespace
 from typing import TYPE_CHECKING, Final
 
 from capsa.api.offloading import offload_each
-from capsa.core.quantities import count_of, show_size
+from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.options import add_keys

@@ -9,8 +9,8 @@ from typing import Final
 
 from capsa.api.node_status import PeerLine, ask_peers
 from capsa.core.ids import format_id
-from capsa.core.quantities import show_age, show_size
-from capsa.core.times import rfc3339
+from capsa.core.text.quantities import show_age, show_size
+from capsa.core.text.times import rfc3339
 from capsa.faces.cli.drawing.cells import cells, cut, left
 from capsa.faces.cli.drawing.terminal import columns_of
 from capsa.faces.cli.output import Screen, safe_line

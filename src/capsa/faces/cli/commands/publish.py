@@ -8,7 +8,7 @@ from typing import Final
 from capsa.api.connection import HomeConnection
 from capsa.api.members import ask_members
 from capsa.api.publications import list_published, publish
-from capsa.core.quantities import count_of
+from capsa.core.text.quantities import count_of
 from capsa.errors import RefusedError
 from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there
 from capsa.faces.cli.options import add_keys

@@ -28,11 +28,11 @@ from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import Job, Preview, PutOptions, Stored
 from capsa.client.puts.walk import Skipped
 from capsa.client.removal import Removed
-from capsa.core.keeping import describe_slower
-from capsa.core.mirroring import MirrorLimit, parse_mirror_limit
-from capsa.core.names import typed_new_key
-from capsa.core.quantities import means_minutes, parse_retention
-from capsa.core.statements import COPIES_MAX
+from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
+from capsa.core.files.names import typed_new_key
+from capsa.core.members.statements import COPIES_MAX
+from capsa.core.schedule import describe_slower
+from capsa.core.text.quantities import means_minutes, parse_retention
 from capsa.errors import CapsaError, UsageError
 from capsa.faces.cli.commands.put_clashes import check_apart
 from capsa.faces.cli.commands.put_streams import CommandSource, StdinSource

@@ -11,12 +11,12 @@ from capsa.api.making import Newcomer, is_home_of, recover_home
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.phrases import read_phrase, wordlist
 from capsa.client.recovery import ANSWERS_WANTED, Recovered
-from capsa.core.cards import ContactCard, parse_card_or_invite
 from capsa.core.ids import format_id
 from capsa.core.keys import OwnerKeys
-from capsa.core.quantities import count_of
-from capsa.core.text import SCHEME_CARD, has_scheme
-from capsa.core.words import PHRASE_WORDS
+from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
+from capsa.core.members.cards import ContactCard, parse_card_or_invite
+from capsa.core.text.armour import SCHEME_CARD, has_scheme
+from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError
 from capsa.faces.cli.commands.init import ids_of, show_ids
 from capsa.faces.cli.given import STDIN, read_pasted, read_text

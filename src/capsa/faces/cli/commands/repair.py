@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.core.quantities import count_of
+from capsa.core.text.quantities import count_of
 from capsa.faces.cli.commands.verify import check, finish
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.options import add_keys

@@ -10,8 +10,8 @@ from typing import Final
 from capsa.api.members import Revocation, revoke
 from capsa.api.node_names import ID_SHOWN
 from capsa.api.thefts import rotate_after
-from capsa.core.quantities import count_of, show_size
-from capsa.core.times import rfc3339
+from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.commands.members import device_as_json, member_as_json
 from capsa.faces.cli.commands.revoke_stolen import advise, rotation_as_json

@@ -7,7 +7,7 @@ from typing import Final
 
 from capsa.api.node_names import ID_SHOWN
 from capsa.api.rotating import Rotation
-from capsa.core.quantities import count_of
+from capsa.core.text.quantities import count_of
 from capsa.faces.cli.output import Json, Screen, safe_line
 
 _WIDTH: Final = 79

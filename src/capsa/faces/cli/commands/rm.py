@@ -12,13 +12,13 @@ from capsa.api.connection import HomeConnection
 from capsa.api.finding import find_keys
 from capsa.api.shown import Showing, find_showing, ranges_for, take_out
 from capsa.client.removal import Removed
-from capsa.core.caps import looks_like_cap
-from capsa.core.catalog.reading import KeyRange
-from capsa.core.names import Spellings, nothing_under, spellings
-from capsa.core.quantities import count_of, show_size
-from capsa.core.restore import Selection
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import Spellings, nothing_under, spellings
+from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.record import SHARED
+from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError, UsageError
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.gathering import gathering

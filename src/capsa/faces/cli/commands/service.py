@@ -8,7 +8,7 @@ from typing import Final
 
 from capsa.api.homes import Home
 from capsa.api.settings import read_settings
-from capsa.core.times import rfc3339
+from capsa.core.text.times import rfc3339
 from capsa.errors import UsageError
 from capsa.faces.cli.commands import up
 from capsa.faces.cli.homes import home_root

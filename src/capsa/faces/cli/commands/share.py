@@ -7,9 +7,9 @@ from typing import Final
 
 from capsa.api.finding import find_view, is_folder
 from capsa.api.snapshots import share_folder
-from capsa.core.caps import format_cap
-from capsa.core.pages import Kind
-from capsa.core.restore import Selection
+from capsa.core.files.caps import format_cap
+from capsa.core.files.pages import Kind
+from capsa.core.files.restore_paths import Selection
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.looking_back import add_at, contents_then
 from capsa.faces.cli.options import add_key

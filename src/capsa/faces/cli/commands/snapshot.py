@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.snapshots import make_snapshot
-from capsa.core.quantities import count_of, show_size
+from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.commands.snapshots import snapshot_as_json
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.options import add_keys

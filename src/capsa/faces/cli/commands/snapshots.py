@@ -10,12 +10,12 @@ from typing import Final
 from capsa.api.connection import HomeConnection
 from capsa.api.node_status import ask_peers
 from capsa.api.snapshots import Snapshot, find_snapshots
+from capsa.core.files.names import spellings
 from capsa.core.ids import format_id
-from capsa.core.names import spellings
-from capsa.core.quantities import count_of, show_size
 from capsa.core.snapshots.moments import show_moment
-from capsa.core.snapshots.when import shows
-from capsa.core.times import rfc3339
+from capsa.core.snapshots.selector import shows
+from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.times import rfc3339
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen, one_line
 from capsa.faces.cli.showing import ID_SHOWN

@@ -26,12 +26,12 @@ from capsa.api.node_status import (
 from capsa.api.results import KeptFolder, WatchedFolder
 from capsa.client.link import HomeLink
 from capsa.core.catalog.gaps import tell_gaps
-from capsa.core.diagnosis.network import describe_copies
+from capsa.core.health.diagnosis.network import describe_copies
 from capsa.core.ids import format_id
-from capsa.core.keeping import describe_slower
-from capsa.core.keystore import OpenKeystore
-from capsa.core.quantities import count_of, show_seconds, show_size
-from capsa.core.times import rfc3339
+from capsa.core.keystore.key_file import OpenKeystore
+from capsa.core.schedule import describe_slower
+from capsa.core.text.quantities import count_of, show_seconds, show_size
+from capsa.core.text.times import rfc3339
 from capsa.errors import HomeError, LockedError
 from capsa.faces.cli.commands.peers import NO_NODE, and_more
 from capsa.faces.cli.drawing.terminal import columns_of

@@ -11,8 +11,8 @@ from typing import Final
 
 from capsa.api.homes import Home
 from capsa.api.new_files import check_new, write_new_file
-from capsa.core.quantities import show_size
-from capsa.core.times import rfc3339
+from capsa.core.text.quantities import show_size
+from capsa.core.text.times import rfc3339
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.options import expanded
 from capsa.faces.cli.output import Screen

@@ -9,9 +9,9 @@ from typing import Final
 from capsa.api.homes import Home
 from capsa.api.keys.keychain import remember_keys
 from capsa.api.keys.unlocking import OPEN_SECONDS_MAX, keep_open
-from capsa.core.keystore import OpenKeystore
-from capsa.core.quantities import parse_duration, show_seconds
-from capsa.core.times import rfc3339
+from capsa.core.keystore.key_file import OpenKeystore
+from capsa.core.text.quantities import parse_duration, show_seconds
+from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.keys.passphrases import NO_PASSPHRASE, reveal_of

@@ -20,9 +20,9 @@ from capsa.api.homes import Home
 from capsa.api.nodes import LOCK_SECONDS, Beside, Ready, completed
 from capsa.api.settings import LOG_FORMATS, HomeSettings, check_relay, write_settings
 from capsa.core.ids import format_id
-from capsa.core.owner_limit import limit_in_bytes, parse_limit
-from capsa.core.quantities import parse_count, parse_rate_limit, parse_size, show_size
-from capsa.core.statements import check_name
+from capsa.core.members.statements import check_name
+from capsa.core.store.owner_limit import limit_in_bytes, parse_limit
+from capsa.core.text.quantities import parse_count, parse_rate_limit, parse_size, show_size
 from capsa.errors import CapsaError
 from capsa.faces.cli.deadline import EndDeadline
 from capsa.faces.cli.exits import Exit

@@ -11,8 +11,8 @@ from capsa.api.finding import find_view
 from capsa.api.node_status import ask_status, ask_unfinished, looks
 from capsa.client.copies import VersionCopies, each_copies
 from capsa.client.proving import find_copies
-from capsa.core.names import Spellings, spellings
-from capsa.core.quantities import count_of, parse_duration
+from capsa.core.files.names import Spellings, spellings
+from capsa.core.text.quantities import count_of, parse_duration
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen

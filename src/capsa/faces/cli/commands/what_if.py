@@ -10,7 +10,7 @@ from capsa.api.network import ask_balance
 from capsa.api.node_names import ID_SHOWN
 from capsa.api.results import Loss
 from capsa.core.ids import format_id
-from capsa.core.quantities import count_of, show_size
+from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, safe_line

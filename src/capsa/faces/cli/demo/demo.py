@@ -18,7 +18,7 @@ from types import FrameType
 from typing import Any, Final
 
 from capsa.api import Client, create_home, join
-from capsa.core.quantities import parse_size, show_size
+from capsa.core.text.quantities import parse_size, show_size
 from capsa.errors import IntegrityError, NoSpaceError, NotFoundError, UnreachableError, UsageError
 from capsa.faces.cli.demo.monitor import Monitor
 from capsa.faces.cli.demo.processes import NodeProcess, run_well

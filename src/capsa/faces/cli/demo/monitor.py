@@ -18,7 +18,7 @@ from capsa.api.homes import Home
 from capsa.api.node_status import ask_transfers
 from capsa.api.running_node import link_to_node
 from capsa.core.meters import Meter
-from capsa.core.quantities import show_size
+from capsa.core.text.quantities import show_size
 from capsa.errors import CapsaError
 from capsa.faces.cli.drawing.bars import bar_lines, show_rate
 from capsa.faces.cli.drawing.cells import cut

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.quantities import count_of, show_seconds, show_size
+from capsa.core.text.quantities import count_of, show_seconds, show_size
 from capsa.faces.cli.drawing.cells import cells, cut, left
 from capsa.faces.cli.drawing.style import Column, Paint, Style, beside, ends, fitting, width_of
 

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from capsa.api.node_status import PeerLine
 from capsa.core.ids import format_id
-from capsa.core.quantities import count_of, show_age, show_size
+from capsa.core.text.quantities import count_of, show_age, show_size
 from capsa.faces.cli.drawing.bars import show_rate
 from capsa.faces.cli.drawing.cells import cells, cut, left
 from capsa.faces.cli.drawing.snapshots import Snapshot, Traffic

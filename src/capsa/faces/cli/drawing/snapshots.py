@@ -24,7 +24,7 @@ from capsa.api.node_status import (
 from capsa.client.link import HomeLink
 from capsa.core.ids import NodeId, format_id
 from capsa.core.meters import Meter
-from capsa.core.times import rfc3339
+from capsa.core.text.times import rfc3339
 from capsa.errors import DeadlineError
 from capsa.faces.cli.output import Json
 from capsa.faces.cli.showing import away_as_json

@@ -13,8 +13,8 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from capsa.core.quantities import parse_duration
-from capsa.core.times import rfc3339
+from capsa.core.text.quantities import parse_duration
+from capsa.core.text.times import rfc3339
 from capsa.errors import UnreachableError, UsageError
 from capsa.faces.cli.drawing.dashboard import Window, dashboard
 from capsa.faces.cli.drawing.keyboard import keys

@@ -17,8 +17,8 @@ from capsa.api.keys.unlocking import VARIABLE, ask_node, open_sealed
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.link import HomeLink
 from capsa.core.keys import OwnerKeys
-from capsa.core.keystore import OpenKeystore, SealedKeystore
-from capsa.core.passphrases import check_new_passphrase, passphrases_in
+from capsa.core.keystore.key_file import OpenKeystore, SealedKeystore
+from capsa.core.keystore.passphrases import check_new_passphrase, passphrases_in
 from capsa.errors import LockedError, UsageError
 from capsa.faces.cli.output import Screen
 from capsa.runtime import Lane, Workers

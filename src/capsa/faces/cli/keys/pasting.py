@@ -7,8 +7,8 @@ from contextlib import closing
 from typing import Final
 
 from capsa.api.runtime import ThreadWorkers
-from capsa.core.cards import INVITE_SIZE_MAX
-from capsa.core.text import SCHEMES, find_armoured
+from capsa.core.members.cards import INVITE_SIZE_MAX
+from capsa.core.text.armour import SCHEMES, find_armoured
 from capsa.errors import UsageError
 from capsa.faces.cli.given import STDIN, read_text
 from capsa.faces.cli.keys.asking import ask_pasted, somebody_is_there

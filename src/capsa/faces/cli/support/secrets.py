@@ -13,7 +13,7 @@ from capsa.api.homes import Home
 from capsa.api.keys.unlocking import VARIABLE
 from capsa.client.phrases import phrase_of
 from capsa.core.ids import from_base32
-from capsa.core.keystore import OpenKeystore
+from capsa.core.keystore.key_file import OpenKeystore
 from capsa.errors import CapsaError
 
 _LENGTH_MIN: Final = 6

@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.signing import Signed
+from capsa.core.signatures import Signed
 from capsa.testing.swarm.members.plans import MembersPlan
 from capsa.testing.swarm.members.watched import Window
 from capsa.testing.swarm.platters import Platters

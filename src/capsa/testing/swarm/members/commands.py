@@ -14,7 +14,7 @@ from capsa.api.absence import announce
 from capsa.api.connection import HomeConnection
 from capsa.api.leaving import leave, undo_leaving
 from capsa.api.rotating import newest_secret, rotate
-from capsa.core.commands import Greet, Greeted
+from capsa.core.control.commands import Greet, Greeted
 from capsa.testing.swarm.members.cast import Cast, NewSecret
 from capsa.testing.swarm.members.files import Files
 from capsa.testing.swarm.members.plans import Act

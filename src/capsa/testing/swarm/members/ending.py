@@ -7,7 +7,7 @@ from collections.abc import Collection
 from typing import Final
 
 from capsa.core.ids import BlockId
-from capsa.core.statements import AwayRecord
+from capsa.core.members.statements import AwayRecord
 from capsa.testing.swarm.members.cast import Cast
 from capsa.testing.swarm.members.files import Files
 from capsa.testing.swarm.members.judge import Judge

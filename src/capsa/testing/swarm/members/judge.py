@@ -7,11 +7,11 @@ from collections.abc import Collection, Iterable
 from typing import Final
 
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.membership import NodeState
-from capsa.core.secrets import commit, order_secrets
-from capsa.core.signing import Signed, encode_signed
-from capsa.core.statements import Revocation, digest, read_statement
-from capsa.core.trust import Roster
+from capsa.core.members.roster import Roster
+from capsa.core.members.secrets import commit, order_secrets
+from capsa.core.members.statements import Revocation, digest, read_statement
+from capsa.core.peers.failure_detector import NodeState
+from capsa.core.signatures import Signed, encode_signed
 from capsa.net.session import Session
 from capsa.node.peers import Peers
 from capsa.testing.swarm.members.cast import Cast

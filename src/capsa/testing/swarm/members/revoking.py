@@ -10,10 +10,10 @@ from typing import Final
 
 from capsa.client.statements import publish, read_roster
 from capsa.core.ids import OwnerId
-from capsa.core.revoking import plan_revocation
-from capsa.core.signing import Signed
-from capsa.core.statements import revoke
-from capsa.core.trust import Roster
+from capsa.core.members.revocation import plan_revocation
+from capsa.core.members.roster import Roster
+from capsa.core.members.statements import revoke
+from capsa.core.signatures import Signed
 from capsa.errors import CapsaError, NotFoundError, RefusedError
 from capsa.testing.swarm.members.cast import Cast
 from capsa.testing.swarm.violations import Invariant, violated

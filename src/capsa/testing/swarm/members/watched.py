@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any
 
-from capsa.core.envelope import Codec
+from capsa.core.wire.envelope import Codec
 from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.session import Handler, Session
 from capsa.node.app import Node

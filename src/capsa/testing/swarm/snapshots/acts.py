@@ -11,7 +11,7 @@ from typing import Final, TypeAlias
 from capsa.client.bins.restoring import RestoreRequest
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.snapshots.reading import Snapshot, read_snapshots
-from capsa.core.snapshots.record import State
+from capsa.core.snapshots.record import SnapshotState
 from capsa.errors import CapsaError
 from capsa.testing.swarm.contents import content
 from capsa.testing.swarm.snapshots.book import Book
@@ -115,7 +115,7 @@ class Acts:
         async def work(desk: Desk) -> None:
             begun = asyncio.get_running_loop().time()
             book.begun.add(name)
-            marks = await read_snapshots(desk.link, await desk.files.catalog.contents(), State.RELEASED)
+            marks = await read_snapshots(desk.link, await desk.files.catalog.contents(), SnapshotState.RELEASED)
             if any(mark.device == desk.files.recorder.owner.device for mark in marks):
                 book.released.add(home)  # it claims anew what its snapshots show, and releases what kept that
             made = await cast.snapshots(home, desk).make(prefix, name)

@@ -10,8 +10,8 @@ from msgspec import Struct, field
 
 from capsa.client.snapshots.reading import Snapshot, open_snapshot, read_snapshots
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import ClaimId
-from capsa.core.restore import Selection
 from capsa.core.snapshots.listing import pages_of
 from capsa.errors import CapsaError
 from capsa.testing.swarm.ledger import Ledger

@@ -9,7 +9,8 @@ from typing import Any, Final
 from blake3 import blake3
 
 from capsa.core.claims import ClaimPart, make_receipt
-from capsa.core.inventories import SUM_SIZE
+from capsa.core.copies.inventories import SUM_SIZE
+from capsa.core.copies.proofs import PROOF_SIZE
 from capsa.core.messages import (
     Claim,
     Claimed,
@@ -35,7 +36,6 @@ from capsa.core.messages import (
     PutDone,
     Sums,
 )
-from capsa.core.proofs import PROOF_SIZE
 from capsa.errors import NotFoundError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handler, Session

@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.core.envelope import ENVELOPE_SIZE, Type
+from capsa.core.members.statements import NodeRecord, invite, record
 from capsa.core.messages import (
     BODY_SIZE_MAX,
     LIST_MAX,
@@ -22,8 +22,8 @@ from capsa.core.messages import (
     Parts,
     Sync,
 )
-from capsa.core.signing import encode_signed, sign
-from capsa.core.statements import NodeRecord, invite, record
+from capsa.core.signatures import encode_signed, sign
+from capsa.core.wire.envelope import ENVELOPE_SIZE, Type
 from capsa.errors import CapsaError
 from capsa.net.rpc import REQUESTS_MAX, Answer
 from capsa.net.session import Session

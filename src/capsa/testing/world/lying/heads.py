@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.core.heads import NO_HEAD, Chain, Head, HeadRef, make_head, open_root
+from capsa.core.catalog.heads import NO_HEAD, Chain, Head, HeadRef, make_head, open_root
 from capsa.core.keys import OwnerKeys
 from capsa.core.messages import LIST_MAX, Sync
 from capsa.errors import IntegrityError

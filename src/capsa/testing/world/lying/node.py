@@ -9,10 +9,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from capsa.core.envelope import Codec
 from capsa.core.ids import Buffer
 from capsa.core.keys import OwnerKeys
 from capsa.core.messages import Message, Sync
+from capsa.core.wire.envelope import Codec
 from capsa.errors import CapsaError
 from capsa.net.base import Transport
 from capsa.net.channel import Channel, ChannelOwner

@@ -1,0 +1,102 @@
+"""Look up many keys in a tree by one walk, which reads each page at most once, and only if needed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec import Struct
+
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.pages import PageRef, Steps
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.files.names import SEPARATOR, folders_of
+from capsa.core.files.pages import Kind
+
+
+class KeyStatus(Struct, frozen=True):
+    """What a put must know of a key.
+
+    `current` is the version that it holds; `above` a version, other than a folder, at one of the folders that it lies
+    in; `below` a key that lies under it (not looked for where `current` is a file or link, which excludes it);
+    `metadata` the metadata of the folder of this name, if it has files.
+    """
+
+    current: VersionEntry | None = None
+    above: str | None = None
+    below: str | None = None
+    metadata: tuple[VersionEntry, ...] = ()
+
+    def clash(self, kind: Kind) -> str | None:
+        """Return a key that prevents adding one of this kind, or None. Only folders can hold keys."""
+        return self.above if self.above is not None or kind is Kind.FOLDER else self.below
+
+
+def survey(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[str, KeyStatus]]:
+    """Return the status of each key in the union of several trees. Raises as `Cursor.next_leaf`."""
+    asked = set(keys)
+    folders = {folder for key in asked for folder in folders_of(key)}
+    ahead = _Ahead(roots)
+    currents: dict[str, VersionEntry] = {}
+    metadata: dict[str, tuple[VersionEntry, ...]] = {}
+    below: dict[str, str] = {}
+    # No key ends with a separator, so a place that does stands for the keys below it. All come in order.
+    for place in sorted(asked | folders | {key + SEPARATOR for key in asked}):
+        if not place.endswith(SEPARATOR):
+            view = yield from ahead.first_from(place)
+            if view is not None and view.key == place:
+                metadata[place] = view.metadata
+                if view.current is not None:
+                    currents[place] = view.current
+        elif _may_hold_keys(currents.get(place[:-1])):
+            view = yield from ahead.first_from(place)
+            if view is not None and view.key.startswith(place):
+                below[place[:-1]] = view.key
+    barring = {folder for folder in folders if not _may_hold_keys(currents.get(folder))}
+    return {
+        key: KeyStatus(currents.get(key), _first_of(key, barring), below.get(key), metadata.get(key, ()))
+        for key in asked
+    }
+
+
+def _may_hold_keys(current: VersionEntry | None) -> bool:
+    return current is None or current.kind is Kind.FOLDER
+
+
+def _first_of(key: str, folders: set[str]) -> str | None:
+    return next((folder for folder in folders_of(key) if folder in folders), None) if folders else None
+
+
+class _Ahead:
+    """A cursor over the union that only moves forward, and remembers the key that it has reached."""
+
+    def __init__(self, roots: Iterable[PageRef | None]) -> None:
+        self._cursor = UnionCursor(roots, KeyRange())
+        self._view: KeyView | None = None
+        self._folders: dict[str, KeyView] = {}
+        """Keys that the cursor has passed, and that have nothing but a folder's metadata."""
+        self._ended = False
+
+    def first_from(self, key: str) -> Steps[KeyView | None]:
+        """Return the first key from this one on that has a version, or this one if it has a folder's metadata.
+
+        `key` must not be lower than in earlier calls.
+        """
+        if key in self._folders:
+            return self._folders.pop(key)
+        if self._view is not None and self._view.key >= key:
+            return self._view
+        self._cursor.skip_to(key)
+        self._view = None
+        while not self._ended and self._view is None:
+            view = yield from self._cursor.next_key()
+            self._ended = view is None
+            if view is None:
+                continue
+            if view.current is not None:
+                self._view = view
+            elif view.metadata:
+                if view.key == key:
+                    return view
+                self._folders[view.key] = view
+        return self._view

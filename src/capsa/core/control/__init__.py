@@ -1,0 +1,1 @@
+"""Messages between a home's commands and its node, over `control.sock`. `commands` has the table of all."""

@@ -1,0 +1,118 @@
+"""Messages to the home's node about the owner's catalogs: ask all members, gather pages, and find earlier heads."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from capsa.core.messages import LIST_MAX, Blob, Blobs, Claim16, Count, Id, Ids, Indexes, Message
+
+
+class HearAll(Message, frozen=True, array_like=True):
+    """Ask every member that can be reached for all it knows of the network. The reply is `HeardAll`.
+
+    With `after`, no member is asked again: the reply continues behind that device.
+    """
+
+    code = 150
+    after: Blob = b""
+
+
+class DeviceHeads(msgspec.Struct, frozen=True, array_like=True):
+    """The newest known head of one device, and the earlier one that it names as complete, or nothing."""
+
+    newest: Blob
+    complete: Blob
+
+
+class DeviceBehind(msgspec.Struct, frozen=True, array_like=True):
+    """A device whose head of this number was seen by another device of its owner, and is unknown here."""
+
+    device: Id
+    sequence: Count
+
+
+class HeardAll(Message, frozen=True, array_like=True):
+    """The owners that answered, how many others there are, and what is known of the devices of the home's owner.
+
+    The `heads` come as those of `HeadsReply`.
+    """
+
+    code = 151
+    answered: Ids
+    others: Count
+    heads: Annotated[tuple[DeviceHeads, ...], Meta(max_length=1024)]
+    behind: Annotated[tuple[DeviceBehind, ...], Meta(max_length=1024)]
+    last: Blob = b""
+
+
+class FallBack(Message, frozen=True, array_like=True):
+    """Sent by `recover` of version 0.2, and without effect: each reader falls back by itself. The reply is `Done`."""
+
+    code = 152
+    newest: Id
+    complete: Id
+
+
+class Gather(Message, frozen=True, array_like=True):
+    """Fetch those of these small blocks that the home lacks, and keep them for a while. The reply is `Gathered`."""
+
+    code = 185
+    ids: Ids
+
+
+class Gathered(Message, frozen=True, array_like=True):
+    """The blocks that no node gave; they are `lost` if all nodes answered."""
+
+    code = 186
+    missing: Ids
+    lost: bool
+
+
+class TellDevice(Message, frozen=True, array_like=True):
+    """Ask about a device that signed heads for the home's owner. The reply is `DeviceReport`."""
+
+    code = 187
+    device: Id
+
+
+class DeviceReport(Message, frozen=True, array_like=True):
+    """A device's `name`, if known; whether it is a chain of this home's `own`, or `revoked`.
+
+    `earlier` are its heads before the newest, newest first; if they are too many, the complete one is among them.
+    """
+
+    code = 188
+    name: Annotated[str, Meta(max_length=1024)]
+    own: bool
+    revoked: bool
+    earlier: Blobs
+
+
+class FindReleased(Message, frozen=True, array_like=True):
+    """Ask which of these claims the home's owner released, on any device. The reply is `ReleasedFound`."""
+
+    code = 183
+    claims: Annotated[tuple[Claim16, ...], Meta(max_length=LIST_MAX)]
+
+
+class ReleasedFound(Message, frozen=True, array_like=True):
+    """The indexes of the claims of which the home has a release."""
+
+    code = 184
+    indexes: Indexes
+
+
+RECOVERY_MESSAGES: tuple[type[Message], ...] = (
+    HearAll,
+    HeardAll,
+    FallBack,
+    Gather,
+    Gathered,
+    TellDevice,
+    DeviceReport,
+    FindReleased,
+    ReleasedFound,
+)

@@ -1,0 +1,162 @@
+"""Messages by which commands claim blocks that are stored already, as snapshots do, without reading any data."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+from msgspec import Meta
+
+from capsa.core.ids import CLAIM_ID_SIZE
+from capsa.core.messages import LIST_MAX, Blob, Claim16, Count, Id, Ids, Indexes, Message, Sizes
+
+BATCH_SIZE: Final = 8
+"""With so many bytes in common begin the claim ids that one maker of a snapshot drew."""
+
+_Claims = Annotated[tuple[Claim16, ...], Meta(max_length=LIST_MAX)]
+_Counts = Annotated[tuple[Annotated[int, Meta(ge=0, le=LIST_MAX)], ...], Meta(max_length=LIST_MAX)]
+
+
+class TellBlocks(Message, frozen=True, array_like=True):
+    """Ask which blocks these claims of this home cover, from the claim part number `part` and index `first` on.
+
+    The reply is `ClaimBlocks`.
+    """
+
+    code = 230
+    claims: _Claims
+    part: Count = 0
+    first: Count = 0
+
+
+class ClaimBlocks(Message, frozen=True, array_like=True):
+    """The ids and sizes of at most 1,024 blocks, and where to go on (`part` 0: that was all).
+
+    They are in runs: the next `blocks` of them belong to the claim at that place in the request. A claim may have
+    several runs, and those that this home does not know have none. `offloaded` are places of claims whose blocks need
+    not be at home; `damaged` those of claims that cannot be told completely now.
+    """
+
+    code = 231
+    claims: Indexes
+    blocks: _Counts
+    ids: Ids
+    sizes: Sizes
+    part: Count = 0
+    first: Count = 0
+    offloaded: Indexes = ()
+    damaged: Indexes = ()
+
+
+class Adopt(Message, frozen=True, array_like=True):
+    """Collect receipts for a signed claim part over blocks that are stored already. The reply is `Committed`.
+
+    Those of the items at the indexes in `elsewhere` need not be at home: unless they are, one more other node than the
+    item's `copies` has each. Nothing is sent to nodes that have them. So an item gets the `copies` of its version,
+    whichever device stored that. Without `wait`, all this is done after the reply. Claims that are `listed` are
+    for the catalog, not for a snapshot: those of them in `elsewhere` are offloaded, whatever is at home.
+    """
+
+    code = 232
+    part: Blob
+    elsewhere: Indexes = ()
+    wait: bool = True
+    listed: bool = False
+
+
+class BatchClaims(Message, frozen=True, array_like=True):
+    """Ask for the claims that begin with these bytes and are not released, from the one behind `after` on.
+
+    The reply is `ClaimsOfBatch`.
+    """
+
+    code = 233
+    prefix: Annotated[bytes, Meta(min_length=BATCH_SIZE, max_length=BATCH_SIZE)]
+    after: Annotated[bytes, Meta(max_length=CLAIM_ID_SIZE)] = b""
+
+
+class ClaimsOfBatch(Message, frozen=True, array_like=True):
+    """The next of these claims in order, at most 1,024; fewer mean that there are no more.
+
+    For `SnapshotClaims`, `places` has for each the place of its version in the request.
+    """
+
+    code = 234
+    claims: _Claims
+    places: Indexes = ()
+
+
+class SnapshotClaims(Message, frozen=True, array_like=True):
+    """Ask which claims of this home's snapshots keep the same versions as these `claims` of its catalog.
+
+    `roots` has the block id of each version's root page. The reply is `ClaimsOfBatch`.
+    """
+
+    code = 235
+    claims: _Claims
+    roots: Ids
+
+
+CLAIMING_MESSAGES: tuple[type[Message], ...] = (
+    TellBlocks,
+    ClaimBlocks,
+    Adopt,
+    BatchClaims,
+    ClaimsOfBatch,
+    SnapshotClaims,
+)
+"""Messages from a home's commands to its node about blocks that are claimed once more."""
+
+
+BIN_SECONDS: Final = 7 * 24 * 3600.0
+"""The least time that a block stays in the bin."""
+TAKEN_BACK_MAX: Final = 16
+"""Blocks in one request: the node has them all in memory, and may have to fetch each."""
+
+Counts = Annotated[tuple[Count, ...], Meta(max_length=1024)]
+
+
+class Whereabouts(Message, frozen=True, array_like=True):
+    """Ask where these blocks are now, claimed or not.
+
+    The reply is `WhereaboutsReply`.
+    """
+
+    code = 166
+    ids: Ids
+
+
+class WhereaboutsReply(Message, frozen=True, array_like=True):
+    """The blocks at home; those of them in the bin, and since when; those that only other nodes have.
+
+    `silent` counts the nodes that were asked for blocks that are not at home, and did not answer.
+    """
+
+    code = 167
+    here: Indexes
+    binned: Indexes
+    since: Counts
+    elsewhere: Indexes
+    silent: Count
+
+
+class TakeBack(Message, frozen=True, array_like=True):
+    """Check these blocks, fetch what is not at home, and keep all at home, pending under a claim id."""
+
+    code = 168
+    claim: Claim16
+    ids: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=TAKEN_BACK_MAX)]
+
+
+class TakenBack(Message, frozen=True, array_like=True):
+    """The size of each block that is kept now, in bytes; 0 if no node that answers has it.
+
+    Of the latter, all nodes were asked for those in `lost`. Those in `fetched` came from other nodes.
+    """
+
+    code = 169
+    sizes: Counts
+    lost: Indexes
+    fetched: Indexes
+
+
+BIN_MESSAGES: tuple[type[Message], ...] = (Whereabouts, WhereaboutsReply, TakeBack, TakenBack)

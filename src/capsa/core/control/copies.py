@@ -1,0 +1,121 @@
+"""Messages from commands to their home's node: have copies proven now, and make missing ones at once."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta, Struct
+
+from capsa.core.control.status import Away
+from capsa.core.messages import LIST_MAX, Claim16, Count, Id, Ids, Message
+
+DEEP_MAX: Final = 16
+"""Blocks of unknown size that are read for one request."""
+
+
+class Verify(Message, frozen=True, array_like=True):
+    """Have the holders prove that they have the blocks of these claims, which this home made.
+
+    A reply, `Verified`, is about some of the blocks, from `index` in the claim part number `part` on. With `deep`, each
+    copy is read as a whole. With `repair`, missing copies are made at once, after the reply if that takes long.
+    """
+
+    code = 190
+    claims: Annotated[tuple[Claim16, ...], Meta(max_length=1024)]
+    deep: bool = False
+    repair: bool = False
+    part: Count = 0
+    index: Count = 0
+
+
+class Finding(msgspec.Struct, frozen=True, array_like=True):
+    """The findings for some blocks of one claim, given by its place in the request; 0 `blocks`: its part is damaged.
+
+    `missing` of the blocks have fewer copies than wanted, and `lost` none. `damaged` counts copies. The block with the
+    fewest copies has `durable` of the `wanted` ones, of which `offline` are on nodes that do not answer.
+    """
+
+    claim: Count
+    blocks: Count
+    missing: Count = 0
+    lost: Count = 0
+    damaged: Count = 0
+    durable: Count = 0
+    wanted: Count = 0
+    offline: Count = 0
+
+
+class Verified(Message, frozen=True, array_like=True):
+    """The findings, and the part to go on with, 0 at the end. Claims that this home did not make are left out.
+
+    `size` is that of the blocks in bytes, where it is known. `away` are nodes that do not answer and should have some
+    of the blocks, `sampled` those that are too old to read whole blocks, and proved a sample of each.
+    """
+
+    code = 191
+    findings: Annotated[tuple[Finding, ...], Meta(max_length=1024)]
+    part: Count = 0
+    index: Count = 0
+    size: Count = 0
+    away: Away = ()
+    sampled: Away = ()
+
+
+class VerifyBlocks(Message, frozen=True, array_like=True):
+    """As `Verify`, for blocks that another device of the owner stored: all nodes are asked for them.
+
+    `copies` are wanted besides that of the `device`. At most `DEEP_MAX` blocks with `deep`. The reply is a `Verified`.
+    """
+
+    code = 192
+    ids: Ids
+    device: Id
+    copies: Count
+    deep: bool = False
+    repair: bool = False
+
+
+class Repairs(Message, frozen=True, array_like=True):
+    """Ask whether copies are still being made that `repair` asked for."""
+
+    code = 193
+
+
+class RepairsReply(Message, frozen=True, array_like=True):
+    """Whether any are, and how many other nodes take blocks now."""
+
+    code = 194
+    under_way: bool
+    takers: Count
+
+
+VERIFYING_MESSAGES: tuple[type[Message], ...] = (Verify, Verified, VerifyBlocks, Repairs, RepairsReply)
+
+
+class Evict(Message, frozen=True, array_like=True):
+    """Store nothing more for these owners, and move away what is here; with `undo`, do so no longer.
+
+    Without owners, nothing changes. The reply is `Evicted`.
+    """
+
+    code = 180
+    owners: Ids = ()
+    undo: bool = False
+
+
+class EvictedOwner(Struct, frozen=True, array_like=True):
+    """An owner for whom nothing is stored, and the bytes of theirs that are still here."""
+
+    owner: Id
+    size_bytes: Count
+
+
+class Evicted(Message, frozen=True, array_like=True):
+    """All evicted owners."""
+
+    code = 181
+    owners: Annotated[tuple[EvictedOwner, ...], Meta(max_length=LIST_MAX)]
+
+
+EVICTION_MESSAGES: tuple[type[Message], ...] = (Evict, Evicted)

@@ -1,0 +1,53 @@
+"""Add up the bytes that nodes hold of a home's claims. A block counts once, however many claims name it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Container, Mapping
+from typing import Final
+
+from capsa.core.claims import ClaimPart
+from capsa.core.copies.repair import indexes_of
+from capsa.core.ids import ClaimId, NodeId
+
+REMEMBERED: Final = 65_536
+"""Copies that are told apart. Of more, a sample by id is: equal blocks are all in it, or none is."""
+READ_MAX: Final = 1 << 20
+"""Copies after which the parts that were added stand for the others."""
+
+
+class HeldSizes:
+    """The sums, while claim parts are added. `receipts` says for how many blocks of all parts each node gave one."""
+
+    def __init__(self, receipts: Mapping[NodeId, int], remembered: int = REMEMBERED, read_max: int = READ_MAX) -> None:
+        self._receipts = receipts
+        self._read_max = read_max
+        self._one_in = max(1, -(-min(sum(receipts.values()), read_max) // remembered))
+        self._read = Counter[NodeId]()
+        self._sampled: dict[NodeId, dict[bytes, int]] = {}
+
+    @property
+    def has_enough(self) -> bool:
+        """Whether further parts need not be added."""
+        return self._read.total() >= self._read_max
+
+    def add(self, part: ClaimPart, held: Mapping[NodeId, int], released: Container[ClaimId]) -> None:
+        """Add a part; `held` has the blocks of each node, as bits by index."""
+        sample = sum(
+            1 << index
+            for index, (block, _, item) in enumerate(part.blocks)
+            if item.claim not in released and int.from_bytes(block[:4], "big") % self._one_in == 0
+        )
+        for node, bits in held.items():
+            self._read[node] += bits.bit_count()
+            self._sampled.setdefault(node, {}).update(part.blocks[index][:2] for index in indexes_of(bits & sample))
+
+    def result(self) -> dict[NodeId, int]:
+        """Return the bytes of each node. One that holds nothing of the added parts is taken to be like the others."""
+        sizes = {node: sum(blocks.values()) * self._one_in for node, blocks in self._sampled.items()}
+        return {
+            node: blocks * sizes[node] // self._read[node]
+            if self._read[node]
+            else blocks * sum(sizes.values()) // max(1, self._read.total())
+            for node, blocks in self._receipts.items()
+        }

@@ -1,0 +1,79 @@
+"""Decide which blocks of an offloaded file stay at home, and the messages by which commands offload files.
+
+An offloaded file has its copies on other nodes alone: one more of them has it in the home's place. Its pages stay at
+home, so that `ls` and `info` work while no other node is online.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Set
+from enum import IntEnum
+from typing import TYPE_CHECKING, Annotated, Final
+
+from msgspec import Meta
+
+from capsa.core.control.status import Away
+from capsa.core.encryption import sealed_size
+from capsa.core.files.pages import PAGE_SIZE_MAX
+from capsa.core.ids import BlockId, ClaimId
+from capsa.core.messages import Claim16, Count, Indexes, Message
+
+if TYPE_CHECKING:  # every command imports the messages here, and few need claims
+    from capsa.core.claims import ClaimPart
+
+PAGE_BLOCK_SIZE_MAX: Final = sealed_size(PAGE_SIZE_MAX)
+"""No page of a file is a larger block. The node cannot read which blocks are pages, so that all of this size stay."""
+
+
+class OffloadStep(IntEnum):
+    """What the node does with some claims; a file is offloaded by the first two, in this order."""
+
+    SPREAD = 0
+    """Let other nodes have and prove all copies, and count the home's own no more."""
+    FREE = 1
+    """Delete the blocks at home that other nodes prove to have, and compact the store."""
+    RETURN = 2
+    """Fetch the blocks back, and count the home's copy again."""
+
+
+class Offload(Message, frozen=True, array_like=True):
+    """Take a step with the next claim part that has blocks of these claims, from the part number `part` on."""
+
+    code = 173
+    claims: Annotated[tuple[Claim16, ...], Meta(max_length=1024)]
+    step: OffloadStep
+    part: Count = 0
+
+
+class OffloadReply(Message, frozen=True, array_like=True):
+    """Where to go on (`part`; 0: that was all), and what was done: `size` bytes were attended to, `freed` ones deleted.
+
+    `short` are the places in the request of claims that too few other nodes have: of the worst one's blocks, `durable`
+    nodes have each, of the `wanted` ones. Those in `away` do not answer.
+    """
+
+    code = 174
+    part: Count = 0
+    size: Count = 0
+    freed: Count = 0
+    short: Indexes = ()
+    durable: Count = 0
+    wanted: Count = 0
+    away: Away = ()
+
+
+def freed_blocks(part: ClaimPart, offloaded: Set[ClaimId], page_size: int) -> dict[BlockId, int]:
+    """Return the blocks of a part that need not be at home, with their sizes: those larger than a page can be."""
+    return {block: size for block, size, item in part.blocks if item.claim in offloaded and size > page_size}
+
+
+def nodes_wanted(claims: Set[ClaimId], offloaded: Mapping[ClaimId, int]) -> int | None:
+    """Return how many other nodes must have a block that these claims keep before it is deleted at home.
+
+    `offloaded` has the offloaded claims, and how many nodes each wants; None if another claim keeps the block here.
+    """
+    return max(offloaded[claim] for claim in claims) if claims and claims <= offloaded.keys() else None
+
+
+OFFLOAD_MESSAGES: tuple[type[Message], ...] = (Offload, OffloadReply)
+"""Messages from a home's commands to its node about files that lie on other nodes alone."""

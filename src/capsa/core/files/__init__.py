@@ -1,0 +1,1 @@
+"""Files as blocks: `chunks`, the `pages` and `tree` above them, `caps`, and the rules for `names`."""

@@ -1,0 +1,294 @@
+"""File pages: the nodes of a file's Merkle tree, and their canonical encoding.
+
+A page's plaintext is the length of its canonical encoding (4 bytes, big-endian), the encoding, and the zeros
+that pad the whole to its Padmé length. The writer in `capsa.core.files.tree` makes exactly one tree of a file under a
+secret. Readers also take the trees of later writers: with chunks of other lengths, and with further fields.
+
+The root has a digest of the whole file, because AES-GCM does not commit to its key: one ciphertext can open under two.
+"""
+
+from __future__ import annotations
+
+import re
+from enum import IntEnum
+from typing import Annotated, Final, TypeAlias, TypeVar
+
+import msgspec
+from blake3 import blake3
+from msgspec import Meta, Struct
+
+from capsa.core.encoding import decode, encode
+from capsa.core.encryption import unpad
+from capsa.core.files.filenames import has_spelling
+from capsa.core.files.names import CONTROLS
+from capsa.core.ids import BlockId, Buffer
+from capsa.errors import FormatError
+
+ROOT_VERSION: Final = 1
+CODEC_PLAIN: Final = 0
+CHUNK_SIZE: Final = 1024 * 1024
+CHUNK_SIZE_MIN: Final = 1024
+CHUNK_SIZE_MAX: Final = 2 * 1024 * 1024
+FANOUT: Final = 1024
+HEIGHT_MAX: Final = 5
+INLINE_SIZE_MAX: Final = 64 * 1024
+PAGE_SIZE_MAX: Final = 128 * 1024
+NAME_SIZE_MAX: Final = 255
+LINK_TARGET_SIZE_MAX: Final = 4096
+MODE_MAX: Final = 0o777
+MTIME_MIN_NS: Final = -(2**63)
+"""In September 1677."""
+MTIME_MAX_NS: Final = 2**63 - 1
+"""In April 2262."""
+MEDIA_TYPE_LINK: Final = "inode/symlink"
+MEDIA_TYPE_FOLDER: Final = "inode/directory"
+MEDIA_TYPE_FOLDER_METADATA: Final = "inode/vnd.capsa.folder-metadata"
+"""The type of an entry with the time and permissions of a folder that has files; it is not listed."""
+
+MEDIA_TYPE_SNAPSHOT: Final = "application/vnd.capsa.snapshot"
+"""The type of the small file that stands for a snapshot (`capsa.core.snapshots.record`); it is not listed."""
+
+_PREFIX_SIZE: Final = 4
+# The restricted names of RFC 6838, section 4.2, in lower case, without parameters.
+_MEDIA_TYPE: Final = re.compile(r"[a-z0-9][a-z0-9!#$&^_.+-]{0,126}/[a-z0-9][a-z0-9!#$&^_.+-]{0,126}")
+
+P = TypeVar("P", bound=msgspec.Struct)
+Id: TypeAlias = Annotated[BlockId, Meta(min_length=32, max_length=32)]
+Key: TypeAlias = Annotated[bytes, Meta(min_length=32, max_length=32)]
+Size: TypeAlias = Annotated[int, Meta(ge=0, le=2**63 - 1)]
+
+
+class Shape(Struct, frozen=True):
+    """The numbers that shape a tree. Every network uses the defaults; tests and the simulated world use small ones."""
+
+    chunk_size: int = CHUNK_SIZE
+    fanout: int = FANOUT
+    inline_max: int = INLINE_SIZE_MAX
+
+
+DEFAULT_SHAPE: Final = Shape()
+
+
+class Kind(IntEnum):
+    """The kind of thing that a root page describes."""
+
+    FILE = 1
+    LINK = 2
+    FOLDER = 3
+
+
+class BlockRef(msgspec.Struct, frozen=True, array_like=True):
+    """A chunk or a page below: its block, the key that opens it, and the number of plaintext bytes that it covers."""
+
+    id: Id
+    key: Key
+    length: Size
+    codec: Annotated[int, Meta(ge=0, le=255)] = CODEC_PLAIN
+
+    def __repr__(self) -> str:
+        return f"Entry(id={self.id.hex()}, length={self.length}, codec={self.codec})"
+
+
+Entries: TypeAlias = Annotated[tuple[BlockRef, ...], Meta(max_length=FANOUT)]
+Height: TypeAlias = Annotated[int, Meta(ge=0, le=HEIGHT_MAX)]
+
+
+class Page(msgspec.Struct, frozen=True, array_like=True):
+    """An inner page. Height 0: its entries are chunks; height n: they are pages of height n - 1."""
+
+    height: Height
+    entries: Entries
+
+
+_KINDS: Final = frozenset(Kind)
+_UPDATE: Final = "It needs a newer capsa: update this one."
+
+
+class Root(msgspec.Struct, frozen=True, array_like=True):
+    """The root page of one stored version; `digest` is BLAKE3-256 of the whole plaintext, `mode` permission bits."""
+
+    version: int
+    kind: Kind
+    chunk_size: Annotated[int, Meta(ge=CHUNK_SIZE_MIN, le=CHUNK_SIZE_MAX)]
+    size: Size
+    digest: Annotated[bytes, Meta(min_length=32, max_length=32)]
+    name: str
+    media_type: str
+    mtime_ns: Annotated[int, Meta(ge=MTIME_MIN_NS, le=MTIME_MAX_NS)]
+    mode: Annotated[int, Meta(ge=0, le=MODE_MAX)]
+    link_target: str
+    inline: bytes
+    height: Height
+    entries: Entries
+
+    def __repr__(self) -> str:
+        return f"Root(kind={self.kind.name}, size={self.size}, height={self.height})"
+
+
+class _Versioned(msgspec.Struct, array_like=True):
+    """The first field of a root, in every version."""
+
+    version: int
+
+
+class _Kinded(_Versioned, array_like=True):
+    """The first fields of a root of any kind."""
+
+    kind: int
+
+
+def nearest_mtime(mtime_ns: int) -> int:
+    """Return the time, in nanoseconds since 1970, that comes nearest to this one and that a page can hold."""
+    return min(max(mtime_ns, MTIME_MIN_NS), MTIME_MAX_NS)
+
+
+def encode_page(page: msgspec.Struct) -> bytes:
+    """Return the plaintext of a page, to be padded and sealed; for catalog pages too."""
+    encoded = encode(page)
+    return len(encoded).to_bytes(_PREFIX_SIZE, "big") + encoded
+
+
+def _unframe(padded: Buffer, size_max: int) -> memoryview:
+    view = memoryview(padded)
+    if not _PREFIX_SIZE <= len(view) <= size_max:
+        raise FormatError("A page has an invalid length.")
+    size = _PREFIX_SIZE + int.from_bytes(view[:_PREFIX_SIZE], "big")
+    if size > len(view):
+        raise FormatError("A page is cut short.")
+    return unpad(view, size)[_PREFIX_SIZE:]
+
+
+def decode_page(kind: type[P], padded: Buffer, *, size_max: int = PAGE_SIZE_MAX, grows: bool = False) -> P:
+    """Decode a padded plaintext; `FormatError` if longer than `size_max`, wrongly padded or not canonical.
+
+    This checks only the form; `parse_root` and `parse_page` also check the fields of a file's pages.
+    """
+    return decode(kind, _unframe(padded, size_max), size_max=size_max, grows=grows)
+
+
+def parse_root(padded: Buffer, shape: Shape = DEFAULT_SHAPE) -> Root:
+    """Return the root page in an unsealed block; `FormatError` if malformed, or of an unknown version, kind or codec.
+
+    The chunk size is the root's own; of `shape`, only the fan-out and the inline limit count. Further fields are
+    ignored.
+    """
+    encoded = _unframe(padded, PAGE_SIZE_MAX)
+    version = _peek(_Versioned, encoded).version
+    if version != ROOT_VERSION:
+        raise FormatError(f"A file is stored in the unknown version {version}.", _UPDATE)
+    kind = _peek(_Kinded, encoded).kind
+    if kind not in _KINDS:
+        raise FormatError(f"A file is of the unknown kind {kind}.", _UPDATE)
+    root = decode(Root, encoded, size_max=PAGE_SIZE_MAX, grows=True)
+    check_name(root.name)
+    check_media_type(root.media_type)
+    if root.chunk_size & (root.chunk_size - 1):
+        raise FormatError("A root page's chunk size is not a power of two.")
+    if root.kind is Kind.FILE:
+        _check_content(root, shape)
+    else:
+        _check_without_content(root)
+    return root
+
+
+def _peek(kind: type[P], encoded: Buffer) -> P:
+    """Decode the first fields of a page, whatever follows them."""
+    try:
+        return msgspec.msgpack.decode(encoded, type=kind)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        raise FormatError("A root page is malformed.") from None
+
+
+def parse_page(padded: Buffer, parent: BlockRef, height: int, root: Root, shape: Shape = DEFAULT_SHAPE) -> Page:
+    """Return the inner page of `height` that `parent` names, in an unsealed block; raises as `parse_root`."""
+    page = decode_page(Page, padded, grows=True)
+    if page.height != height:
+        raise FormatError("An inner page has the wrong height.")
+    _check_entries(page.entries, parent.length, root.chunk_size, height, shape)
+    return page
+
+
+def _utf8_size(text: str, what: str) -> int:
+    try:
+        return len(text.encode())
+    except UnicodeEncodeError:
+        raise FormatError(f"{what} is not valid Unicode.") from None
+
+
+def check_name(name: str) -> None:
+    """Raise `FormatError` unless `name` is one safe last part of a path: never a way out of a folder."""
+    if name in ("", ".", "..") or "/" in name:
+        raise FormatError("A file's name is not a single part of a path.")
+    size = _utf8_size(name, "A file's name")
+    if size > NAME_SIZE_MAX:
+        raise FormatError(f"A file's name has {size} bytes where at most {NAME_SIZE_MAX} are allowed.")
+    plain = name.isascii() and name.isprintable()  # as nearly all are: no need to look at each character
+    if not plain and CONTROLS.search(name):
+        raise FormatError("A file's name has control characters.")
+
+
+def name_on_page(part: str) -> str:
+    """Return the name for the root page of a file whose key ends in this part.
+
+    Spelled names take up to four times the bytes, and are cut to the room on the page.
+    """
+    return part.encode()[:NAME_SIZE_MAX].decode(errors="ignore") if has_spelling(part) else part
+
+
+def check_link_target(target: str) -> None:
+    """Raise `FormatError` unless `target` can be a symbolic link's; where it leads is judged on restoring."""
+    if not 0 < _utf8_size(target, "A link's target") <= LINK_TARGET_SIZE_MAX or "\0" in target:
+        raise FormatError("A link's target is empty, too long, or has a zero byte.")
+
+
+def check_media_type(media_type: str) -> None:
+    """Raise `FormatError` unless `media_type` is a bare lower-case `type/subtype`."""
+    if not _MEDIA_TYPE.fullmatch(media_type):
+        raise FormatError("A media type is malformed.")
+
+
+def height_of(size: int, shape: Shape) -> int:
+    """Return the one height of a tree over `size` plaintext bytes (at least one); `FormatError` past `HEIGHT_MAX`."""
+    height, reach = 0, shape.chunk_size * shape.fanout
+    while reach < size:
+        height, reach = height + 1, reach * shape.fanout
+    if height > HEIGHT_MAX:
+        raise FormatError("A file is too large for the highest tree that is allowed.")
+    return height
+
+
+def _check_content(root: Root, shape: Shape) -> None:
+    if root.link_target:
+        raise FormatError("A file has a link target.")
+    if root.size <= shape.inline_max:
+        if len(root.inline) != root.size or root.entries or root.height:
+            raise FormatError("A small file is not stored in its root page.")
+        if blake3(root.inline).digest() != root.digest:
+            raise FormatError("A small file does not match its digest.")
+        return
+    if root.inline:
+        raise FormatError("A large file is stored in its root page.")
+    _check_entries(root.entries, root.size, root.chunk_size, root.height, shape)
+
+
+def _check_without_content(root: Root) -> None:
+    if root.size or root.inline or root.entries or root.height or root.digest != blake3(b"").digest():
+        raise FormatError("A link or folder has content.")
+    if root.kind is Kind.FOLDER and root.link_target:
+        raise FormatError("A folder has a link target.")
+    if root.kind is Kind.LINK:
+        check_link_target(root.link_target)
+
+
+def _check_entries(entries: tuple[BlockRef, ...], size: int, chunk_size: int, height: int, shape: Shape) -> None:
+    """Raise `FormatError` unless entries cover `size` bytes together, none of them empty or too long."""
+    full = chunk_size * shape.fanout**height
+    if len(entries) > shape.fanout:
+        raise FormatError("A page has too many entries.")
+    for entry in entries:
+        if entry.codec != CODEC_PLAIN:
+            raise FormatError(f"A file is stored with the unknown codec {entry.codec}.", _UPDATE)
+        if not 0 < entry.length <= full:
+            raise FormatError("A chunk or page has an invalid length.")
+    if sum(entry.length for entry in entries) != size:
+        raise FormatError("The lengths on a page are inconsistent.")

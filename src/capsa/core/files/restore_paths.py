@@ -1,0 +1,99 @@
+"""Decide to which path a key is restored, and whether a symbolic link may be created.
+
+Keys and links may come from a malicious catalog. The checks here look at names only; `capsa.client.gets.target_tree`
+makes sure that no folder on the way is a link.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.files.names import SEPARATOR, Spellings, as_key, spellings, usual
+from capsa.errors import RefusedError, UsageError
+
+PART_SUFFIX: Final = ".capsa-part"
+"""The end of the name of a file that is being fetched; such names begin with a dot."""
+
+_HERE: Final = "."
+_ABOVE: Final = ".."
+
+
+class RestorePath(Struct, frozen=True):
+    """The path of a key's file below the target folder: the folders on the way, and its own name.
+
+    The first `inside` of the folders lead to the restored folder, which no link may leave.
+    """
+
+    folders: tuple[str, ...]
+    name: str
+    inside: int
+
+    def __str__(self) -> str:
+        return SEPARATOR.join((*self.folders, self.name))
+
+
+class Selection(Struct, frozen=True):
+    """The files that a user selects: the file of one key and all that lies under it; everything, if `key` is empty."""
+
+    key: str
+
+    @classmethod
+    def of(cls, text: str) -> Selection:
+        """Parse a key, with or without a slash behind it, or `.` or `/` for everything; `UsageError`."""
+        return cls(usual(cls.spellings(text)))
+
+    @staticmethod
+    def spellings(text: str) -> Spellings:
+        """Return the keys that `text` may stand for, as `names.spellings` does for a single file."""
+        return spellings(text.removesuffix(SEPARATOR)) if as_key(text) else ("",)
+
+    @staticmethod
+    def check_named(text: str) -> None:
+        """Raise `UsageError` for what a script's empty variable leaves of a name: only `.` asks for everything."""
+        if text != _HERE and not as_key(text).strip(SEPARATOR):
+            raise UsageError("A key is empty.", "Write . after -r for everything.")
+
+    @property
+    def prefix(self) -> str:
+        """Return the beginning of the keys under it."""
+        return self.key + SEPARATOR if self.key else ""
+
+    def place(self, key: str) -> RestorePath:
+        """Return where a key of the selection is restored: at the same place within the folder as it was stored from.
+
+        Raises `RefusedError` if a part cannot be a file name, or is that of a file being fetched.
+        """
+        assert key == self.key or key.startswith(self.prefix)
+        above = self.key.count(SEPARATOR)
+        parts = tuple(key.split(SEPARATOR)[above:])
+        for part in parts:
+            if part in ("", _HERE, _ABOVE) or "\0" in part:
+                raise RefusedError(f"{key} cannot be the path of a file.", "Fetch it alone, with get and -o.")
+            if part.startswith(".") and part.endswith(PART_SUFFIX):
+                raise RefusedError(
+                    f"{key} has a name that capsa uses for unfinished files.", "Fetch it alone, with get and -o."
+                )
+        return RestorePath(parts[:-1], parts[-1], int(bool(self.key) and key != self.key))
+
+
+def check_link(place: RestorePath, target: str) -> None:
+    """Raise `RefusedError` unless a link at `place` leads to somewhere within the restored folder.
+
+    Allows only relative targets that first go up, at most to the restored folder, and then only down: a `..` behind a
+    name would depend on where that name leads.
+    """
+    if target.startswith(SEPARATOR):
+        raise _leads_out(place, target)
+    parts = [part for part in target.split(SEPARATOR) if part not in ("", _HERE)]
+    up = next((index for index, part in enumerate(parts) if part != _ABOVE), len(parts))
+    if up > len(place.folders) - place.inside or _ABOVE in parts[up:]:
+        raise _leads_out(place, target)
+
+
+def _leads_out(place: RestorePath, target: str) -> RefusedError:
+    return RefusedError(
+        f"{place} is a link to {target}, which may lead out of the restored folder.",
+        "If you trust it, restore it with 'get -r --all-links'.",
+    )

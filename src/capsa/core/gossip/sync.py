@@ -1,0 +1,347 @@
+"""Gossip: synchronise the statements, node records and heads of all members by exchanging `Sync` messages.
+
+Each node has three sets that only grow (except that a newer record replaces an older one, and `heads.keep` drops old
+heads). Sums over the sets tell at little cost whether two nodes have the same. If not, two messages each way make
+their sets equal, as long as they fit into a message; of larger ones, the shards that differ are compared one by one.
+Everything is verified before it is kept, and a peer that sends invalid data is reported. Valid data that is not
+understood is kept within bounds, and passed on unchanged (`capsa.core.gossip.values`). Records and heads of unknown members
+are ignored without blame: the peer may know statements that we lack.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from itertools import islice
+from operator import itemgetter
+from typing import Final, Generic
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.core.catalog.heads import Head, hold_to_room, keep
+from capsa.core.gossip.digests import SUMMED, GossipList, within
+from capsa.core.gossip.values import Record, Statement, Unread, Value, check_value, digest_of, read_value
+from capsa.core.ids import NetworkId, NodeId, OwnerId
+from capsa.core.members.statement_set import R, StatementSet
+from capsa.core.messages import LIST_MAX, HeadMark, RecordMark, Sync
+from capsa.core.signatures import Signed, encode_signed
+from capsa.errors import IntegrityError, ProtocolError
+
+BLOBS_SIZE_MAX: Final = 768 * 1024
+"""Bytes of blobs in one message; marks take up to 200 KiB more, which stays below `BODY_SIZE_MAX`."""
+_SHARDS_MAX: Final = 65536
+RECORDS_MAX: Final = 256
+"""Records that are kept of one owner's devices: those signed last."""
+
+
+def _any(value: Record | Head) -> bool:
+    return True
+
+
+class Learned(Struct, frozen=True):
+    """The new values that are kept; `others` are values not understood that may not go among the statements.
+
+    `outdone` heads are not kept, nor are the values in `gone` (digests, and the nodes of records), which made room.
+    `replaced` heads were kept before. Of these, nothing shows that the newer ones build on the `doubtful` ones: another
+    copy of the home may have signed them.
+    """
+
+    statements: tuple[Signed, ...] = ()
+    records: tuple[Record, ...] = ()
+    heads: tuple[Head, ...] = ()
+    others: tuple[bytes, ...] = ()
+    outdone: tuple[Head, ...] = ()
+    gone: tuple[bytes, ...] = ()
+    doubtful: tuple[Head, ...] = ()
+    replaced: tuple[Head, ...] = ()
+
+    def __bool__(self) -> bool:
+        return bool(self.statements or self.records or self.heads or self.others)
+
+    def news(self) -> Sync:
+        """Return the message that passes these on, as many as fit; regular exchanges bring the rest."""
+        return Sync(
+            statements=tuple(encode_signed(signed) for signed in self.statements[:LIST_MAX]),
+            records=tuple(record.signed for record in self.records if not record.grown)[:LIST_MAX],
+            heads=tuple(head.signed for head in self.heads if not head.grown)[:LIST_MAX],
+            others=(*self.others, *_grown(self.records, self.heads))[:LIST_MAX],
+        )
+
+
+class Gossip(Generic[R]):
+    """The three sets of one node.
+
+    They begin with the network's `founding` (signed bytes), whose digest is the network id; raises as `learn` if it is
+    invalid. `evaluate` derives the roster from statements (`Roster.evaluate`).
+    """
+
+    def __init__(self, founding: bytes, evaluate: Callable[[NetworkId, Iterable[Signed]], R]) -> None:
+        self._network = NetworkId(digest_of(founding))
+        self._statements = StatementSet(self._network, evaluate)
+        self._records: dict[NodeId, Record] = {}
+        self._devices = Counter[bytes]()
+        """How many records there are of each owner."""
+        self._crowding: set[OwnerId] = set()
+        self._heads: dict[bytes, Head] = {}
+        self._listed: GossipList | None = None
+        self._turn = 0
+        self.learn(statements=[founding])
+
+    @property
+    def network(self) -> NetworkId:
+        return self._network
+
+    @property
+    def roster(self) -> R:
+        """Return the members according to the statements; evaluated again only after new ones came."""
+        return self._statements.roster
+
+    def flooding(self) -> frozenset[OwnerId]:
+        """Return the members of whom there were more statements, records or heads than they have room for."""
+        return self._statements.flooding() | {owner for owner in self._crowding if self.roster.is_member(owner)}
+
+    def statements(self) -> list[Signed]:
+        """Return all statements, in the order of their digests; of unknown kinds only what present members signed."""
+        return [value.signed for _, value in self._listing().said if _is_statement(value)]
+
+    def statements_after(self, digest: bytes, count: int) -> list[bytes]:
+        """Return so many of `statements`, signed bytes, from after this digest on: all takes long if there are many."""
+        said = self._listing().said
+        later = islice(said, bisect_right(said, digest, key=itemgetter(0)), None)
+        return list(islice((value.blob for _, value in later if _is_statement(value)), count))
+
+    def others(self) -> list[bytes]:
+        """Return all other values that are kept though not understood, in the order of digests."""
+        return [value.blob for _, value in self._listing().said if not _is_statement(value)]
+
+    def records(self) -> list[Record]:
+        """Return the newest record of each member's device, by node id."""
+        return list(self._listing().records)
+
+    def heads(self) -> list[Head]:
+        """Return the heads kept of members, by digest."""
+        return list(self._listing().heads)
+
+    def keeps(self, digest: bytes) -> bool:
+        """Whether the value of this digest is kept, or the record of this node."""
+        return digest in self._statements or digest in self._heads or NodeId(digest) in self._records
+
+    def learn(
+        self, *, statements: Sequence[bytes] = (), records: Sequence[bytes] = (), heads: Sequence[bytes] = ()
+    ) -> Learned:
+        """Take in signed bytes of our own, without those that are known already.
+
+        Raises `FormatError` or `SignatureError`, and learns nothing, if any of them cannot be verified.
+        """
+        return self.take(read_value(blob, self._network) for blob in self._new((*statements, *records, *heads)))
+
+    def absorb(self, sync: Sync, admits: Callable[[Record | Head], bool] = _any) -> Learned:
+        """Take in a peer's blobs, as far as they can be read. New records and heads that `admits` refuses come again.
+
+        `ProtocolError`, and nothing is learnt, if any is invalid. A blob's envelope tells its kind, whatever field it
+        came in.
+        """
+        blobs = (*sync.statements, *sync.records, *sync.heads, *(sync.others or ()))
+        try:
+            return self.take((check_value(blob, self._network) for blob in self._new(blobs)), admits)
+        except IntegrityError as error:
+            raise ProtocolError(f"The other side passed on invalid data: {error.message}") from error
+
+    def take(self, values: Iterable[Value | None], admits: Callable[[Record | Head], bool] = _any) -> Learned:
+        """Take in verified values: statements first, which decide whose others are kept."""
+        verified = list(values)
+        if verified:
+            self._listed = None
+        said = {digest_of(value.blob): value for value in verified if isinstance(value, Statement | Unread)}
+        kept, gone = self._statements.take(said) if said else ([], [])
+        records = [value for value in verified if isinstance(value, Record) and self._keep_record(value, admits)]
+        gone += self._hold_records({record.values.owner for record in records})
+        before = self._heads
+        heads = self._keep_heads([value for value in verified if isinstance(value, Head)], admits)
+        return Learned(
+            statements=tuple(value.signed for value in kept if _is_statement(value)),
+            records=tuple(record for record in records if record.node in self._records),
+            heads=heads,
+            others=tuple(value.blob for value in kept if not _is_statement(value)),
+            outdone=tuple(v for v in verified if isinstance(v, Head) and v.digest not in self._heads),
+            gone=tuple(gone),
+            doubtful=self._doubtful(before) if before is not self._heads else (),
+            replaced=tuple(h for d, h in before.items() if d not in self._heads) if before is not self._heads else (),
+        )
+
+    def offer(self) -> Sync:
+        """Return the names of what we have. Large sets are offered shard by shard, one a call."""
+        shards = self._listing().shards
+        shard, self._turn = self._turn % shards, self._turn + 1
+        return self._marks(shard, shards)
+
+    def compare(self) -> Sync:
+        """Return sums over what we have, which tell a peer at little cost whether it has the same.
+
+        Nodes that know no sums take this for an offer of one very small shard.
+        """
+        self._turn += 1
+        return replace(self._marks(self._turn % _SHARDS_MAX, _SHARDS_MAX), sums=self._listing().sums)
+
+    def offers(self, reply: Sync) -> list[Sync]:
+        """Return what to say next to a peer that replied to `compare`, one after the other: nothing if all is equal."""
+        listing = self._listing()
+        if len(reply.sums) != len(listing.sums):
+            return [self.offer()]
+        parts = listing.differing(reply.sums)
+        if not 1 < listing.shards <= SUMMED:
+            return [self.offer()] if parts else []
+        return [replace(self._marks(part, SUMMED), sums=listing.sums) for part in parts]
+
+    def answer(self, sync: Sync) -> Sync:
+        """Return the names of what we have, and what the sender of `sync` lacks of it, as far as there is room.
+
+        Sums are answered with ours, and with the names in the same shard.
+        """
+        room = _Room(BLOBS_SIZE_MAX)
+        statements, others = self._statements_beyond(sync)
+        records, heads = self._records_beyond(sync), self._heads_beyond(sync)
+        others += _grown(records, heads)
+        return replace(
+            replace(self._marks(sync.shard, sync.shards), sums=self._listing().sums) if sync.sums else self.offer(),
+            statements=room.fill(self._rotated(statements)),
+            records=room.fill(self._rotated([record.signed for record in records if not record.grown])),
+            heads=room.fill(self._rotated([head.signed for head in heads if not head.grown])),
+            others=room.fill(self._rotated(others)) if sync.others is not None else (),
+        )
+
+    def _marks(self, shard: int, shards: int) -> Sync:
+        listing = self._listing()
+        return Sync(
+            statement_marks=tuple(name for name in listing.names if within(name, shard, shards))[:LIST_MAX],
+            record_marks=tuple(
+                RecordMark(record.node, record.values.incarnation)
+                for record in listing.records
+                if within(record.node, shard, shards)
+            )[:LIST_MAX],
+            head_marks=tuple(
+                HeadMark(head.owner, head.device, head.sequence, head.digest)
+                for head in listing.heads
+                if within(head.digest, shard, shards)
+            )[:LIST_MAX],
+            shard=shard,
+            shards=shards,
+            others=(),
+        )
+
+    def _listing(self) -> GossipList:
+        """Return what is kept, in order; sorted again only after something came."""
+        if self._listed is None:
+            self._listed = GossipList(
+                self._statements.items(),
+                sorted(self._statements.names()),
+                [record for _, record in sorted(self._records.items()) if self._lists(record)],
+                [head for _, head in sorted(self._heads.items()) if self.roster.is_member(head.owner)],
+            )
+        return self._listed
+
+    def _new(self, blobs: Iterable[bytes]) -> list[bytes]:
+        """Return those that are not kept yet, without repeats."""
+        records = {record.signed for record in self._records.values()}
+        by_digest = {digest_of(blob): blob for blob in blobs if blob not in records}
+        return [blob for d, blob in by_digest.items() if d not in self._statements and d not in self._heads]
+
+    def _keep_record(self, record: Record, admits: Callable[[Record | Head], bool]) -> bool:
+        present = self._records.get(record.node)
+        if not self._lists(record) or (present and present.values.incarnation >= record.values.incarnation):
+            return False
+        if not admits(record):
+            return False
+        if present:
+            self._devices[present.values.owner] -= 1
+        self._devices[record.values.owner] += 1
+        self._records[record.node] = record
+        return True
+
+    def _hold_records(self, owners: Iterable[bytes]) -> list[bytes]:
+        """Let go of the oldest records of owners who have too many; return their nodes."""
+        gone: list[bytes] = []
+        for owner in [owner for owner in owners if self._devices[owner] > RECORDS_MAX]:
+            mine = [record for record in self._records.values() if record.values.owner == owner]
+            mine.sort(key=lambda record: (record.values.incarnation, record.node))
+            for record in mine[:-RECORDS_MAX]:
+                del self._records[record.node]
+                gone.append(record.node)
+            self._devices[owner] = RECORDS_MAX
+            self._crowding.add(OwnerId(owner))
+        return gone
+
+    def _keep_heads(self, checked: list[Head], admits: Callable[[Record | Head], bool]) -> tuple[Head, ...]:
+        """Keep heads, also of devices that were revoked meanwhile: what they name is still their owner's."""
+        new = [h for h in checked if self.roster.is_member(h.owner) and self._statements.certifies(*h.chain)]
+        if not new:
+            return ()
+        kept, crowded = hold_to_room(keep((*self._heads.values(), *new)))
+        wanted = {head.digest for head in kept}  # only these are counted: anybody can repeat somebody's old ones
+        refused = {head.digest for head in new if head.digest in wanted and not admits(head)}
+        if refused:
+            new = [head for head in new if head.digest not in refused]
+            kept, crowded = hold_to_room(keep((*self._heads.values(), *new)))
+        self._crowding |= crowded
+        self._heads = {head.digest: head for head in kept}
+        return tuple(head for head in new if head.digest in self._heads)
+
+    def _doubtful(self, before: Mapping[bytes, Head]) -> tuple[Head, ...]:
+        named = {head.previous for head in (*before.values(), *self._heads.values())}
+        return tuple(head for digest, head in before.items() if digest not in self._heads and digest not in named)
+
+    def _lists(self, record: Record) -> bool:
+        return self.roster.owner_of(record.node) == record.values.owner
+
+    def _statements_beyond(self, sync: Sync) -> tuple[list[bytes], list[bytes]]:
+        """Return the statements that the sender of `sync` lacks, and the other values that are not understood."""
+        has = set(sync.statement_marks)
+        beyond = [value for digest, value in self._listing().said if digest not in has and _asked(digest, sync)]
+        statements = [value.blob for value in beyond if _is_statement(value)]
+        return statements, [value.blob for value in beyond if not _is_statement(value)]
+
+    def _records_beyond(self, sync: Sync) -> list[Record]:
+        has: defaultdict[bytes, int] = defaultdict(lambda: -1)
+        has.update((mark.node, mark.incarnation) for mark in sync.record_marks)
+        newer = (record for record in self._listing().records if record.values.incarnation > has[record.node])
+        return [record for record in newer if _asked(record.node, sync)]
+
+    def _heads_beyond(self, sync: Sync) -> list[Head]:
+        has = {mark.digest for mark in sync.head_marks}
+        return [head for head in self._listing().heads if head.digest not in has and _asked(head.digest, sync)]
+
+    def _rotated(self, blobs: list[bytes]) -> list[bytes]:
+        """Begin at another place each time, so that nothing the peer refuses to keep can block what follows it."""
+        start = self._turn % len(blobs) if sum(map(len, blobs)) > BLOBS_SIZE_MAX or len(blobs) > LIST_MAX else 0
+        return blobs[start:] + blobs[:start]
+
+
+class _Room:
+    """The space left in a message."""
+
+    def __init__(self, size: int) -> None:
+        self._size = size
+
+    def fill(self, blobs: Iterable[bytes]) -> tuple[bytes, ...]:
+        """Return the first blobs that fit, at most `LIST_MAX`."""
+        taken: list[bytes] = []
+        for blob in blobs:
+            if len(blob) <= self._size and len(taken) < LIST_MAX:
+                self._size -= len(blob)
+                taken.append(blob)
+        return tuple(taken)
+
+
+def _grown(records: Iterable[Record], heads: Iterable[Head]) -> list[bytes]:
+    """Return those with fields of a later version, which nodes of capsa 0.1.0 would refuse."""
+    return [r.signed for r in records if r.grown] + [h.signed for h in heads if h.grown]
+
+
+def _is_statement(value: Statement | Unread) -> bool:
+    return isinstance(value, Statement) or value.as_statement
+
+
+def _asked(name: bytes, sync: Sync) -> bool:
+    return within(name, sync.shard, sync.shards)

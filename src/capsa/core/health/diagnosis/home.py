@@ -1,0 +1,147 @@
+"""Judge a home's own files: are all there, readable, and private?"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from capsa.core.health.diagnosis.access import give_back, listed
+from capsa.core.health.diagnosis.findings import Finding, Level
+
+_FILES = "files"
+_PERMISSIONS = "permissions"
+
+
+class HomeFiles(Struct, frozen=True):
+    """The state of a home's files; names are relative to its folder."""
+
+    folder: str
+    missing: Sequence[str] = ()
+    unreadable: Sequence[str] = ()
+    user: str = ""
+    """The user who runs the check."""
+    foreign: Sequence[str] = ()
+    """Files that belong to another user of this computer."""
+    open_to_others: Sequence[str] = ()
+    """Files with secrets that other users of this computer may read or change."""
+    keeps_permissions: bool = True
+    """Whether the file system has permissions: FAT and exFAT have none."""
+
+
+class Process(Struct, frozen=True):
+    """The process that uses the home."""
+
+    held: bool
+    """Whether a process holds the home's lock."""
+    answers: bool
+    """Whether something answers on its control socket."""
+    serving: bool = False
+    """Whether that is a node of its own, rather than a command that will end."""
+    holder: str = ""
+    """A sentence on the process that holds the lock, if it does not answer."""
+
+
+def check_files(files: HomeFiles) -> Finding:
+    """Check that all files of a home are there and can be read."""
+    if files.missing:
+        return Finding(
+            _FILES,
+            Level.ERROR,
+            f"Files are missing from the home {files.folder}: {listed(files.missing)}.",
+            "Move it back if you have it. Then run 'capsa restart', or 'capsa up' if no node runs: the node fetches "
+            "what it lacks from other nodes."
+            if list(files.missing) == ["store"]
+            else "Restore the home from a backup, or make a new one with 'capsa recover' and the recovery words.",
+        )
+    if files.unreadable:
+        return Finding(
+            _FILES,
+            Level.ERROR,
+            f"This user cannot read {listed(files.unreadable)} in the home {files.folder}.",
+            "Run capsa as the user that owns the home, or give these files to this user with 'chown'.",
+        )
+    return Finding(_FILES, Level.OK, f"The home {files.folder} is complete.")
+
+
+def check_permissions(files: HomeFiles) -> Finding:
+    """Check that only the home's user can use it."""
+    if files.open_to_others:
+        return Finding(
+            _PERMISSIONS,
+            Level.WARNING,
+            f"Other users of this computer can read or change {listed(files.open_to_others)}.",
+            f"Run: chmod -R go-rwx {shlex.quote(files.folder)}"
+            if files.keeps_permissions
+            else "This disk has no file permissions: mount it for your user only, or move the home to another disk.",
+        )
+    if files.foreign:
+        return Finding(
+            _PERMISSIONS,
+            Level.WARNING,
+            f"Another user of this computer owns {listed(files.foreign)}.",
+            give_back(files.folder, files.user),
+        )
+    return Finding(_PERMISSIONS, Level.OK, "Only this user can read the keys and settings.")
+
+
+def check_keys(*, problem: str, remedy: str, sealed: bool) -> Finding:
+    """Report on the keystore: a `problem` when it was parsed, or whether a passphrase seals it."""
+    if problem:
+        return Finding("keys", Level.ERROR, problem, remedy)
+    if not sealed:
+        return Finding(
+            "keys",
+            Level.NOTE,
+            "The owner's keys have no passphrase: anyone who can read this disk can read and remove all files.",
+            "Set one with 'capsa passphrase', unless the disk itself is encrypted.",
+        )
+    return Finding("keys", Level.OK, "The owner's keys are protected by a passphrase.")
+
+
+def check_settings(*, problem: str, remedy: str) -> Finding:
+    """Report a `problem` when `capsa.toml` was read, or none."""
+    if problem:
+        return Finding("settings", Level.ERROR, problem, remedy)
+    return Finding("settings", Level.OK, "capsa.toml is in order.")
+
+
+def check_process(process: Process) -> Finding:
+    """Check that the home's node runs, and that the process which holds the home answers."""
+    if process.serving:
+        return Finding("node", Level.OK, "The node runs.")
+    if process.answers:
+        return Finding("node", Level.NOTE, "Another command uses this home, and no node runs.", "Run 'capsa up'.")
+    if process.held:
+        return Finding(
+            "node",
+            Level.ERROR,
+            f"{process.holder} It does not answer.",
+            "Wait a minute: it may be starting or ending. If it still does not answer, end it and run 'capsa up'.",
+        )
+    return Finding(
+        "node",
+        Level.NOTE,
+        "No node runs in this home: other members cannot fetch the files that it stores for them.",
+        "Run 'capsa up'.",
+    )
+
+
+def check_database(name: str, *, problem: str, precious: bool) -> Finding:
+    """Report on a database of the home. A `precious` one cannot be rebuilt from what is on the disk."""
+    if not problem:
+        return Finding(name, Level.OK, f"{name} is in order.")
+    if precious:
+        return Finding(
+            name,
+            Level.ERROR,
+            f"{name} is damaged ({problem}).",
+            "Check the disk. Then restore the file from a backup, or make a new home with 'capsa recover'.",
+        )
+    return Finding(
+        name,
+        Level.WARNING,
+        f"{name} is damaged ({problem}); it can be rebuilt from the stored data.",
+        f"Check the disk. Then remove {name}: the node rebuilds it when it starts.",
+    )

@@ -1,0 +1,172 @@
+"""Judge the computer that a home is on: its disk, its clock, its limits."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from statistics import median
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.health.diagnosis.findings import Finding, Level
+
+DISK_FULL_PERCENT: Final = 95
+"""Above this, a store accepts no more blocks."""
+DISK_TIGHT_PERCENT: Final = 90
+INODES_TIGHT_PERCENT: Final = 95
+SKEW_SECONDS_NOTABLE: Final = 120.0
+SKEW_SECONDS_MAX: Final = 3600.0
+"""Beyond this, a node deletes nothing (docs/how-it-works.md)."""
+EARLIEST_UNIX_SECONDS: Final = 1_767_225_600.0
+"""2026-01-01: a clock that shows less was never set."""
+LATEST_UNIX_SECONDS: Final = 4_102_444_800.0
+"""2100-01-01."""
+OPEN_FILES_MIN: Final = 1024
+_RESTART: Final = "Run 'capsa restart'."
+_BACK_SECONDS: Final = 300.0
+_NETWORK_FILE_SYSTEMS: Final = frozenset(
+    ("nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "afs", "ceph", "glusterfs", "fuse.sshfs", "fuse.rclone", "davfs")
+)
+
+
+class DiskFacts(Struct, frozen=True):
+    """The file system that a home lies on; sizes in bytes, `file_system` empty where it is not known."""
+
+    free: int
+    total: int
+    read_only: bool = False
+    inodes_free: int = 0
+    inodes: int = 0
+    """0 where the file system does not count them."""
+    file_system: str = ""
+
+
+def check_disk(disk: DiskFacts) -> Finding:
+    """Check that there is room, and that the disk is fit for a home."""
+    if disk.read_only:
+        return Finding("disk", Level.ERROR, "The disk of this home is read-only.", "Mount it for writing.")
+    used = _percent(disk.total - disk.free, disk.total)
+    if used >= DISK_FULL_PERCENT:
+        return Finding(
+            "disk",
+            Level.ERROR,
+            f"The disk of this home is {used} % full: from {DISK_FULL_PERCENT} % on, nothing new is stored.",
+            "Free some space on it.",
+        )
+    if disk.inodes and _percent(disk.inodes - disk.inodes_free, disk.inodes) >= INODES_TIGHT_PERCENT:
+        return Finding(
+            "disk",
+            Level.WARNING,
+            "The disk of this home is almost out of inodes: it can hold few more files.",
+            "Remove small files from it.",
+        )
+    if used >= DISK_TIGHT_PERCENT:
+        return Finding("disk", Level.WARNING, f"The disk of this home is {used} % full.", "Free some space on it.")
+    if disk.file_system in _NETWORK_FILE_SYSTEMS:
+        return Finding(
+            "disk",
+            Level.WARNING,
+            f"The home is on a network file system ({disk.file_system}): locks and fsync may not work.",
+            "Move the home to a disk of this computer.",
+        )
+    return Finding("disk", Level.OK, f"The disk of this home is {used} % full.")
+
+
+def check_capacity(*, capacity: int | None, used: int, disk: DiskFacts) -> Finding:
+    """Check that the disk has room for what is offered to others and not `used`; None if nothing was offered."""
+    if capacity is None:
+        return Finding(
+            "capacity",
+            Level.NOTE,
+            "No space for others has been set yet.",
+            "The first 'capsa up' offers half of the free space, or as much as --capacity says.",
+        )
+    if not capacity:
+        return Finding(
+            "capacity", Level.NOTE, "This node stores nothing for others.", "To offer space, use 'capsa up --capacity'."
+        )
+    left = capacity - used
+    if left > disk.free:
+        return Finding(
+            "capacity",
+            Level.WARNING,
+            "This node offers more space to others than the disk has free.",
+            "Free some space, or offer less with 'capsa up --capacity'.",
+        )
+    if left * 20 < capacity:
+        return Finding(
+            "capacity",
+            Level.NOTE,
+            "Nearly all of the space for others is used.",
+            "Offer more with 'capsa up --capacity', if the disk has room.",
+        )
+    return Finding("capacity", Level.OK, f"{_percent(used, capacity)} % of the space for others is used.")
+
+
+def check_clock(now: float, *, newest_file: float = 0.0, ahead: Sequence[float] = ()) -> Finding:
+    """Check the clock, in Unix seconds, against plausible years, the home's newest file, and the members' clocks.
+
+    `ahead` has the seconds by which each member's clock is ahead of ours. Their median counts, so that a few wrong ones
+    do not matter.
+    """
+    remedy = "Turn on automatic time (NTP) on this computer."
+    if not EARLIEST_UNIX_SECONDS <= now < LATEST_UNIX_SECONDS:
+        return Finding("clock", Level.ERROR, "The clock of this computer is wrong by years.", remedy)
+    skew = median(ahead) if ahead else 0.0
+    if abs(skew) >= SKEW_SECONDS_NOTABLE:
+        where = "behind" if skew > 0 else "ahead of"
+        far = abs(skew) >= SKEW_SECONDS_MAX
+        return Finding(
+            "clock",
+            Level.ERROR if far else Level.WARNING,
+            f"The clock of this computer is {_span(abs(skew))} {where} those of most other nodes.",
+            remedy,
+        )
+    if newest_file - now > _BACK_SECONDS:
+        return Finding(
+            "clock",
+            Level.WARNING,
+            "The clock of this computer was set back, or is wrong: a file of this home was changed "
+            f"{_span(newest_file - now)} in the future.",
+            remedy,
+        )
+    if not ahead:
+        return Finding("clock", Level.OK, "The clock of this computer seems right; no other node was asked.")
+    return Finding(
+        "clock", Level.OK, f"The clock of this computer is within {_span(SKEW_SECONDS_NOTABLE)} of the others."
+    )
+
+
+def check_limits(open_files: int | None) -> Finding:
+    """Check how many files and connections a process may have open; None for any number."""
+    if open_files is not None and open_files < OPEN_FILES_MIN:
+        return Finding(
+            "limits",
+            Level.WARNING,
+            f"A process can have only {open_files} files and connections open.",
+            f"Raise the hard limit ('ulimit -Hn' shows it) to {4 * OPEN_FILES_MIN}: only root can.",
+        )
+    return Finding("limits", Level.OK, "Enough files and connections can be open at once.")
+
+
+def check_versions(*, capsa: str, python: str, sqlite: str) -> Finding:
+    """Report what runs here, for those who are asked for help."""
+    return Finding("versions", Level.OK, f"capsa {capsa}, Python {python}, SQLite {sqlite}.")
+
+
+def check_node_version(*, node: str, command: str) -> Finding:
+    """Check that a node was restarted after an upgrade. One that does not tell its version is older."""
+    if node == command:
+        return Finding("node version", Level.OK, "The node runs this version.")
+    runs = f"capsa {node}" if node else "an older version of capsa"
+    return Finding("node version", Level.NOTE, f"The node runs {runs}, and this command is {command}.", _RESTART)
+
+
+def _percent(part: int, whole: int) -> int:
+    return 100 * part // whole if whole > 0 else 0
+
+
+def _span(seconds: float) -> str:
+    if seconds < 5400:
+        return f"{seconds / 60:.0f} min"
+    return f"{seconds / 3600:.0f} h" if seconds < 2 * 86400 else f"{seconds / 86400:.0f} days"

@@ -1,0 +1,389 @@
+"""Judge a node among others: is it reachable, who answers, and are there enough copies?"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.catalog.gaps import Gap, incomplete
+from capsa.core.health.diagnosis.access import listed
+from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.text.quantities import count_of
+
+_ADDRESSES = "addresses"
+_PEERS = "peers"
+_MEMBERS_TO_FOLLOW: Final = 3
+_TOLD_SECONDS: Final = 30 * 86400
+
+
+class Peer(Struct, frozen=True):
+    """Another node: its name, whether it answers, whether it ever did, and until which day it announced to be away."""
+
+    name: str
+    state: str
+    heard: bool
+    away: str = ""
+
+
+class Answer(Struct, frozen=True):
+    """The result of dialling an address: `expected`, `other` (another program is there) or `silent`."""
+
+    whose: str
+    address: str
+    outcome: str
+
+
+def check_port(address: str, *, problem: str) -> Finding:
+    """Check that the running node, or the one to be started, can listen on an address."""
+    if problem:
+        return Finding(
+            "port",
+            Level.ERROR,
+            f"The node cannot listen on {address}: {problem}.",
+            "End the program that uses this port, or choose another port with 'capsa up --listen'.",
+        )
+    return Finding("port", Level.OK, f"The node can listen on {address}.")
+
+
+def check_own_addresses(answers: Sequence[Answer], *, listening: bool, reachable: str) -> Finding:
+    """Check that this very node answers at the addresses that it advertises."""
+    if not answers:
+        told = "This node advertises no address" if listening else "This node does not listen"
+        return Finding(
+            _ADDRESSES,
+            Level.NOTE,
+            f"{told}: it connects to others itself, which works while it can reach one of them.",
+        )
+    if strangers := [answer.address for answer in answers if answer.outcome == "other"]:
+        return Finding(
+            _ADDRESSES,
+            Level.ERROR,
+            f"This node advertises {listed(strangers)}, but another program answers there.",
+            "Set the right address with 'capsa up --advertise URL', or correct the port forwarding in the router.",
+        )
+    if reachable == "yes":
+        return Finding(_ADDRESSES, Level.OK, "Other nodes have connected to this one.")
+    if any(answer.outcome == "expected" for answer in answers):
+        tried = (
+            "members tried to connect to it, and could not"
+            if reachable == "no"
+            else "no other node has connected to it so far"
+        )
+        return Finding(
+            _ADDRESSES,
+            Level.NOTE,
+            f"This node answers at its own address; {tried}.",
+            "If none ever does: forward the port in the router, and set its address with 'capsa up --advertise URL'.",
+        )
+    return Finding(
+        _ADDRESSES,
+        Level.WARNING,
+        f"This node cannot reach itself at {listed([answer.address for answer in answers])}, and no other node has "
+        "connected to it.",
+        "Open the port in the firewall, or forward it in the router and set its address with 'capsa up --advertise "
+        "URL'. Otherwise this node works only while it can connect to a member.",
+    )
+
+
+def check_peers(peers: Sequence[Peer], *, copies: int, owners: int) -> list[Finding]:
+    """Check that other nodes answer, and that there are enough for the copies wanted besides the home's."""
+    if not peers:
+        return [
+            Finding(
+                _PEERS,
+                Level.WARNING,
+                "No other node is known: all files are stored on this disk only.",
+                "Invite others with 'capsa invite', or run 'capsa up --peer URL' with the address of a member.",
+            )
+        ]
+    findings = [_check_silence(peers)]
+    if len(peers) < copies:
+        findings.append(
+            Finding(
+                "size",
+                Level.WARNING,
+                f"{count_of(len(peers), 'other node')} cannot hold the {copies} copies that this network wants.",
+                "Invite more members with 'capsa invite', or store files with fewer copies ('capsa put --copies').",
+            )
+        )
+    elif owners - 1 < copies:
+        findings.append(
+            Finding(
+                "size",
+                Level.NOTE,
+                f"The nodes of {count_of(owners - 1, 'other owner')} hold {copies} copies: one owner holds several.",
+                "Copies are safest with different owners: invite more members with 'capsa invite'.",
+            )
+        )
+    return findings
+
+
+def _check_silence(peers: Sequence[Peer]) -> Finding:
+    alive = [peer for peer in peers if peer.state == "alive"]
+    never = [peer.name for peer in peers if not peer.heard]
+    if not alive:
+        return Finding(
+            _PEERS,
+            Level.ERROR,
+            f"No other node answers; {len(peers)} {'is' if len(peers) == 1 else 'are'} known.",
+            "Check the network connection of this computer, or give a member's address with 'capsa up --peer URL'.",
+        )
+    announced = [f"{peer.name} until {peer.away}" for peer in peers if peer.state != "alive" and peer.away]
+    if announced and len(alive) + len(announced) == len(peers):
+        answer = "answers" if len(alive) == 1 else "answer"
+        return Finding(_PEERS, Level.OK, f"{count_of(len(alive), 'other node')} {answer}; away: {listed(announced)}.")
+    if len(alive) < len(peers):
+        silent = [peer.name for peer in peers if peer.state != "alive"]
+        more = f"; never seen: {listed(never)}" if never else ""
+        return Finding(
+            _PEERS,
+            Level.NOTE,
+            f"{len(alive)} of {count_of(len(peers), 'other node')} answer; no answer from: {listed(silent)}{more}.",
+            "Computers at home are often off. If one stays away, other nodes get the copies that it had.",
+        )
+    return Finding(
+        _PEERS, Level.OK, f"{count_of(len(alive), 'other node')} {'answers' if len(alive) == 1 else 'answer'}."
+    )
+
+
+def check_vanished(vanished: int, others: int) -> list[Finding]:
+    """Report that so many nodes went silent at once that this one may be cut off."""
+    if not vanished:
+        return []
+    return [
+        Finding(
+            "connection",
+            Level.NOTE,
+            f"{vanished} of {others} other nodes went off at once, or this computer is cut off.",
+        )
+    ]
+
+
+def check_answers(answers: Sequence[Answer]) -> list[Finding]:
+    """Report members at whose addresses another program answers."""
+    return [
+        Finding(
+            "member",
+            Level.WARNING,
+            f"Another program answers at {answer.address}, the address of {answer.whose}.",
+            "No data was sent to it. Ask this member to check the address that the node advertises.",
+        )
+        for answer in answers
+        if answer.outcome == "other"
+    ]
+
+
+def check_membership(*, admitted: bool, refusal: str, left: bool = False) -> Finding:
+    """Check that this home is a member of its network."""
+    if left:
+        return Finding(
+            "membership",
+            Level.WARNING,
+            "This computer has left the network.",
+            "Its home folder can be deleted. To come back, run 'capsa recover' in a new one.",
+        )
+    if admitted:
+        return Finding("membership", Level.OK, "This home is a member of its network.")
+    because = f" ({refusal.rstrip('.')})" if refusal else ""
+    return Finding(
+        "membership",
+        Level.WARNING,
+        f"No member has accepted this home yet{because}.",
+        "Run 'capsa up' here while a member's node runs. If the invite was used or has expired, ask for a new one.",
+    )
+
+
+def check_copies(short: int, *, offline: Sequence[str] = (), refusing: Sequence[str] = ()) -> Finding:
+    """Report claims that lack copies, holders (by name) that do not answer, and nodes that keep no more for us."""
+    if short and refusing:
+        return Finding(
+            "copies",
+            Level.WARNING,
+            f"Some data of this home lacks copies, and there is no more space for it on: {listed(refusing)}.",
+            "Ask their owners for more space ('owner_limit' and 'capacity' in capsa.toml), or invite more members.",
+        )
+    if short:
+        return Finding(
+            "copies",
+            Level.WARNING,
+            "Some data of this home lacks copies"
+            f"{f'; other copies are on nodes that cannot be reached: {listed(offline)}' if offline else ''}.",
+            "Keep 'capsa up' running: the node makes the missing copies as soon as members with free space answer. "
+            "'capsa verify' names the files.",
+        )
+    if offline:
+        return Finding(
+            "copies",
+            Level.NOTE,
+            f"Some copies are on {count_of(len(offline), 'node')} that cannot be reached: {listed(offline)}.",
+            "Computers at home are often off. After the time 'repair_after' in capsa.toml, other nodes get the copies.",
+        )
+    return Finding("copies", Level.OK, "All files stored from this home have their copies, as far as this node knows.")
+
+
+def check_damage(damaged: int) -> Finding:
+    """Report damaged blocks on this disk."""
+    if damaged:
+        return Finding(
+            "blocks",
+            Level.ERROR,
+            f"Data on this disk is damaged ({count_of(damaged, 'block')}).",
+            "Check the disk: it has lost data. Meanwhile, files are read from other nodes.",
+        )
+    return Finding("blocks", Level.OK, "No damaged data is known.")
+
+
+def check_holders(distrusted: Sequence[str], *, missed: int) -> list[Finding]:
+    """Report nodes (by name) that keep losing blocks, and blocks that others `missed` on this one."""
+    findings = []
+    if distrusted:
+        findings.append(
+            Finding(
+                "holders",
+                Level.WARNING,
+                f"Copies on {listed(distrusted)} do not count, because blocks keep getting lost there.",
+                "Other nodes get these copies. Ask the owner to check the disk; copies there count again once none are "
+                "lost.",
+            )
+        )
+    if missed:
+        findings.append(
+            Finding(
+                "kept",
+                Level.WARNING,
+                f"Another node misses {count_of(missed, 'block that was', 'blocks that were')} stored here.",
+                "Check the disk: it may be losing data. The blocks are copied to this or other nodes again.",
+            )
+        )
+    return findings
+
+
+def check_gaps(gaps: Sequence[Gap]) -> list[Finding]:
+    """Report the owner's computers whose newest list of files cannot be read."""
+    if not gaps:
+        return []
+    told = incomplete(gaps, "Files may be hidden, and none can be removed")
+    return [Finding("file list", Level.ERROR, told.message, told.hint, {"devices": list(told.devices)})]
+
+
+def check_floods(slowed: Sequence[str]) -> list[Finding]:
+    """Report members (by name) who ask too much of this node."""
+    if not slowed:
+        return []
+    return [
+        Finding(
+            "floods",
+            Level.WARNING,
+            f"This computer slows down members who ask too much of it: {listed(slowed)}.",
+            "Ask them what their computers do. If it is no mistake, 'capsa revoke NAME' ends their membership, and "
+            "'capsa evict NAME' stores nothing more for them here.",
+        )
+    ]
+
+
+def check_secret(outdated: Sequence[str]) -> list[Finding]:
+    """Report nodes (by name) that cannot take the network's new secret."""
+    if not outdated:
+        return []
+    return [
+        Finding(
+            "secret",
+            Level.WARNING,
+            f"The old secret of the network is still in use, since capsa is too old for a new one on: "
+            f"{listed(outdated)}.",
+            "Update capsa there and start its node. Then run 'capsa rotate --finish'.",
+        )
+    ]
+
+
+def check_failure(failure: str) -> Finding:
+    """Check that the disk did not fail under the running node, which then stops writing."""
+    if failure:
+        return Finding(
+            "store", Level.ERROR, failure, "Check the disk, then restart the node. Stored files can still be read."
+        )
+    return Finding("store", Level.OK, "New files can be stored.")
+
+
+def describe_copies(*, joining: bool, joined: int, now: float) -> str:
+    """Say what became of another copy of this home, if one was in use within the last month; else return nothing."""
+    if joining:
+        return (
+            "Another copy of this home was in use, or an old one was put back. The next 'capsa put' joins what both "
+            "stored. Nothing is lost."
+        )
+    if joined and now - joined < _TOLD_SECONDS:
+        return (
+            "Two copies of this home were in use. Both continued the list of files; they have been joined, and nothing "
+            "is lost."
+        )
+    return ""
+
+
+def check_copies_of_home(*, joining: bool, joined: int, now: float) -> list[Finding]:
+    """Report that this home was in use in two places, for a month after that."""
+    told = describe_copies(joining=joining, joined=joined, now=now)
+    return [Finding("copied", Level.OK, told)] if told else []
+
+
+def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Finding]:
+    """Report signs that keys are in two places, or that an invite was used twice."""
+    findings = []
+    if duplicate:
+        findings.append(
+            Finding(
+                "duplicate",
+                Level.ERROR,
+                "Another process uses a copy of this home, so neither stores anything new.",
+                "End one of the two and delete its copy of the home, then restart the other. For a second device, make "
+                "a home of its own with 'capsa recover'.",
+            )
+        )
+    if forks:
+        findings.append(
+            Finding(
+                "catalogs",
+                Level.WARNING,
+                f"Two copies of a home were in use, and both added to its list of files ({count_of(forks, 'device')}).",
+                "Its next 'capsa put' joins the lists, so that nothing is lost. Use only one copy from now on.",
+            )
+        )
+    if alarms:
+        findings.append(
+            Finding(
+                "invites",
+                Level.WARNING,
+                f"{count_of(alarms, 'invite')} {'was' if alarms == 1 else 'were'} used by more than one person.",
+                "Ask the people you invited whether they know the members that 'capsa peers' lists.",
+            )
+        )
+    return findings
+
+
+def check_flooding(names: Sequence[str]) -> list[Finding]:
+    """Report members who use up the room that all share for saying who is a member."""
+    if not names:
+        return []
+    return [
+        Finding(
+            "flooding",
+            Level.WARNING,
+            f"Very many invites or other statements come from {listed(names)}: nobody else may be able to join soon.",
+            "Look at 'capsa members'. Who leads the network can end this: 'capsa revoke NAME --with-invitees'.",
+        )
+    ]
+
+
+def check_follower(*, leads: bool, members: int, follower: bool) -> list[Finding]:
+    """Remind who leads the network to name somebody who may take over; that needs a third member."""
+    if not leads or follower or members < _MEMBERS_TO_FOLLOW:
+        return []
+    return [
+        Finding(
+            "succession",
+            Level.NOTE,
+            "You lead this network, and nobody may take over when you are gone: name a member with 'capsa succession'.",
+        )
+    ]

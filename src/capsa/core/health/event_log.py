@@ -1,0 +1,198 @@
+"""What a node's owner wants to read in its log after a month: who came and went, and how disk and copies are.
+
+`EventLog.read` is given what the node sees, about once a minute, and returns what is new. It tells what lasts: a member
+that is away for a minute is not mentioned, nor is a disk that has space for a minute.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final, TypeAlias
+
+from msgspec import Struct
+
+from capsa.core.ids import NodeId, format_id
+from capsa.core.text.quantities import count_of, show_seconds, show_size
+
+LASTS_SECONDS: Final = 600.0
+"""How long a member is away, or back, before that is told; and how long a disk has space again."""
+COPYING_SECONDS: Final = 3600.0
+"""While copies are being made, how much was made is told so often."""
+ID_SHOWN: Final = 12
+"""As many characters of a node's id as `capsa status` shows."""
+_NAMES_MAX: Final = 8
+
+Fact: TypeAlias = str | int | float | bool
+
+
+class OtherNode(Struct, frozen=True):
+    """Another member's node, and the seconds since it was heard; negative if it never was."""
+
+    node: NodeId
+    name: str
+    alive: bool
+    silent_s: float
+
+
+class Observation(Struct, frozen=True):
+    """What a node sees of itself and the others at one moment.
+
+    `failure` says how the disk failed, if it did. Of the last pass of scrubbing: its end (Unix time; 0: there was none,
+    or the next is under way), the bytes read, and the damaged blocks. `copied` are the bytes of missing copies made
+    since the start, by owner.
+    """
+
+    others: Sequence[OtherNode] = ()
+    full: bool = False
+    failure: str = ""
+    scrub_finished: int = 0
+    scrub_size: int = 0
+    scrub_damaged: int = 0
+    copied: Mapping[str, int] = {}
+
+
+class Entry(Struct, frozen=True):
+    """A sentence for the log, and its facts for programs."""
+
+    text: str
+    facts: Mapping[str, Fact] = {}
+    urgent: bool = False
+    """Whether the owner must act."""
+
+
+class EventLog:
+    """Remembers what was told. Times are seconds of a clock that never jumps."""
+
+    def __init__(self) -> None:
+        self._before: Observation | None = None
+        self._away: dict[NodeId, _Switch] = {}
+        self._silent_s: dict[NodeId, float] = {}
+        """For how long those that are away have been so."""
+        self._full = _Switch(on=False, on_after=0.0)
+        self._copies: dict[str, _Copies] = {}
+
+    def read(self, seen: Observation, now: float) -> list[Entry]:
+        """Return what is new since the last call, or on the first one how things are."""
+        before, self._before = self._before, seen
+        entries = self._first_others(seen.others) if before is None else self._others(seen.others, now)
+        if self._full.turn(seen.full, now):
+            entries.append(
+                Entry("The disk is full: this node stores nothing new until there is space.", urgent=True)
+                if self._full.on
+                else Entry("The disk has space again: this node stores new files.")
+            )
+        if seen.failure and not (before and before.failure):
+            entries.append(Entry(f"Nothing new is stored: {seen.failure}", urgent=True))
+        if before is not None and seen.scrub_finished not in {0, before.scrub_finished} and seen.scrub_size:
+            entries.append(_scrubbed(seen))
+        return entries + self._copied(seen.copied, now)
+
+    def _first_others(self, others: Sequence[OtherNode]) -> list[Entry]:
+        for other in others:
+            self._away[other.node] = _Switch(on=not other.alive)
+            self._silent_s[other.node] = other.silent_s
+        if not others:
+            return []
+        silent = [other for other in others if not other.alive]
+        text = f"{len(others) - len(silent)} of {count_of(len(others), 'other node')} "
+        text += "answers" if len(others) - len(silent) == 1 else "answer"
+        names = ", ".join(f"{_called(each)}{_for_how_long(each.silent_s)}" for each in silent[:_NAMES_MAX])
+        more = f" and {len(silent) - _NAMES_MAX} more" if len(silent) > _NAMES_MAX else ""
+        facts = {"nodes": len(others), "answering": len(others) - len(silent)}
+        return [Entry(f"{text}{f'. Away: {names}{more}' if silent else ''}.", facts)]
+
+    def _others(self, others: Sequence[OtherNode], now: float) -> list[Entry]:
+        entries = []
+        for other in others:
+            facts: dict[str, Fact] = {"node": format_id(other.node), "name": other.name}
+            away = self._away.get(other.node)
+            if away is None:
+                self._away[other.node] = _Switch(on=not other.alive)
+                entries.append(Entry(f"{_called(other)} joined the network.", facts))
+            elif away.turn(not other.alive, now) and away.on:
+                entries.append(Entry(f"{_called(other)} does not answer{_since(other.silent_s)}.", facts))
+            elif away.turned and not away.on:
+                silent_s = self._silent_s.get(other.node, -1.0)
+                facts["away_seconds"] = max(0, round(silent_s))
+                entries.append(Entry(f"{_called(other)} is back{_after(silent_s)}.", facts))
+            if not other.alive:
+                self._silent_s[other.node] = other.silent_s
+        for node in self._away.keys() - {other.node for other in others}:
+            del self._away[node]
+            self._silent_s.pop(node, None)
+            entries.append(
+                Entry(f"Node {format_id(node)[:ID_SHOWN]} no longer belongs to the network.", {"node": format_id(node)})
+            )
+        return entries
+
+    def _copied(self, totals: Mapping[str, int], now: float) -> list[Entry]:
+        entries = []
+        for owner, total in totals.items():
+            size = self._copies.setdefault(owner, _Copies()).tell(total, now)
+            if size:
+                text = f"Missing copies for {owner} were made on other nodes, {show_size(size)}."
+                entries.append(Entry(text, {"owner": owner, "bytes": size}))
+        return entries
+
+
+class _Switch:
+    """Something that is on or off, once it has been so for a while."""
+
+    def __init__(self, *, on: bool, on_after: float = LASTS_SECONDS, off_after: float = LASTS_SECONDS) -> None:
+        self.on = on
+        self.turned = False
+        """Whether the last call of `turn` did."""
+        self._after = {True: on_after, False: off_after}
+        self._since: float | None = None
+
+    def turn(self, on: bool, now: float) -> bool:
+        """Note how it is now; return whether it turned."""
+        self.turned = False
+        if on == self.on:
+            self._since = None
+            return False
+        self._since = now if self._since is None else self._since
+        if now - self._since >= self._after[on]:
+            self.on, self._since, self.turned = on, None, True
+        return self.turned
+
+
+class _Copies:
+    """How many bytes of copies were told."""
+
+    def __init__(self) -> None:
+        self._told = 0
+        self._last = 0
+        self._told_at = float("-inf")
+
+    def tell(self, total: int, now: float) -> int:
+        """Return what to tell: all that is new, when it has ended, and now and then before that."""
+        pauses, self._last = total == self._last, total
+        if total == self._told or not (pauses or now - self._told_at >= COPYING_SECONDS):
+            return 0
+        new, self._told, self._told_at = total - self._told, total, now
+        return new
+
+
+def _scrubbed(seen: Observation) -> Entry:
+    found = f"{count_of(seen.scrub_damaged, 'block')} damaged" if seen.scrub_damaged else "nothing is damaged"
+    return Entry(
+        f"All data on this disk was read again and checked, {show_size(seen.scrub_size)}: {found}.",
+        {"bytes": seen.scrub_size, "damaged": seen.scrub_damaged},
+    )
+
+
+def _called(other: OtherNode) -> str:
+    return f"{other.name or 'Node'} ({format_id(other.node)[:ID_SHOWN]})"
+
+
+def _for_how_long(silent_s: float) -> str:
+    return " (never seen)" if silent_s < 0 else f" (for {show_seconds(silent_s)})"
+
+
+def _since(silent_s: float) -> str:
+    return "" if silent_s < 0 else f", for {show_seconds(silent_s)} now"
+
+
+def _after(silent_s: float) -> str:
+    return "" if silent_s < 0 else f", after {show_seconds(silent_s)}"

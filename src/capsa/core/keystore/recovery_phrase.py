@@ -1,0 +1,168 @@
+"""Find recovery words in text: numbered, in columns, shortened to four letters, under a heading, on a page.
+
+The search yields several candidates; the checksum tells which one is a phrase (BIP-39).
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Iterator, Sequence
+from hashlib import sha256
+from itertools import islice
+from typing import Final, TypeAlias
+
+from msgspec import Struct
+
+from capsa.core.text.markup import readings
+
+PHRASE_WORDS: Final = 24
+
+Phrase: TypeAlias = tuple[str, ...]
+"""Words in order; unknown ones are as they were typed."""
+
+_SHORT: Final = 4
+"""Letters that identify a word of the list (BIP-39)."""
+_WORD_BITS: Final = 11
+_CHECKSUM_BITS: Final = 8
+_FITTING: Final = 18
+"""Known words among 24 from which on these count as a phrase."""
+_MEANT: Final = 8
+"""Words of the list in a row that are no sentence: our own messages have six at most."""
+_PLACES_MAX: Final = 4096
+"""Places of one text where a phrase may begin: twice as many as there are words in the list."""
+_LETTERS: Final = re.compile(r"[^\W\d_]+")
+_TOKEN: Final = re.compile(r"[^\W\d_]+|\d+")
+_BREAK: Final = re.compile(r"""[\n\r\f:="“”'()\[\]{}<>]+""")
+"""Characters that end a line, a heading or a quotation."""
+_INVISIBLE: Final = re.compile("[\u00ad\u200b-\u200f\u2060\ufeff]|=\r?\n")
+"""Characters that may split a word: those without width, and the line breaks of a saved mail (RFC 2045)."""
+
+
+class _Word(Struct, frozen=True, gc=False):
+    """A word of a text: as in the list, if it is there, and whether a line or a quotation begins or ends with it."""
+
+    text: str
+    known: bool
+    first: bool
+    last: bool
+
+
+class Wordlist:
+    """The 2,048 words that phrases are made of, in order."""
+
+    def __init__(self, words: Sequence[str]) -> None:
+        self._numbers = {word: number for number, word in enumerate(words)}
+        self._known = {word[:_SHORT]: word for word in words} | {word: word for word in words}
+
+    def is_phrase(self, words: Phrase) -> bool:
+        """Whether these are 24 words of the list, and their checksum holds."""
+        if len(words) != PHRASE_WORDS or not all(word in self._numbers for word in words):
+            return False
+        bits = 0
+        for word in words:
+            bits = bits << _WORD_BITS | self._numbers[word]
+        entropy = (bits >> _CHECKSUM_BITS).to_bytes((PHRASE_WORDS * _WORD_BITS - _CHECKSUM_BITS) // 8)
+        return sha256(entropy).digest()[0] == bits & 0xFF
+
+    def count(self, text: str) -> int:
+        """Count the words of a phrase in a text, including a mistyped one among them."""
+        *_, shown = readings(text)
+        return max(end - start for start, end in _runs([word.known for word in self._words(shown)]))
+
+    def conceal(self, text: str, instead: str) -> str:
+        """Return the text with `instead` in place of words that may be a phrase or a part of one."""
+        words = list(_LETTERS.finditer(text))
+        known = [word[0].lower() in self._known for word in words]
+        meant = [True] * _MEANT
+        pieces, done = [], 0
+        for start, end in _runs(known):
+            if any(known[place : place + _MEANT] == meant for place in range(start, end - _MEANT + 1)):
+                pieces += [text[done : words[start].start()], instead]
+                done = words[end - 1].end()
+        return "".join((*pieces, text[done:]))
+
+    def find(self, text: str) -> Iterator[tuple[Phrase, ...]]:
+        """Yield what may be the phrase in a text, in groups: the likeliest first, those of one group equally likely."""
+        for reading in readings(text):
+            yield tuple(dict.fromkeys(self._numbered(_TOKEN.findall(_plain(reading)))))
+            words = self._words(reading)
+            places = list(islice(_places(words), _PLACES_MAX))
+            runs = [words[place : place + PHRASE_WORDS] for place in places]
+            yield tuple(dict.fromkeys(_texts(run) for run in runs if all(word.known for word in run)))
+            yield tuple(dict.fromkeys(_texts(run) for run in runs if not all(word.known for word in run)))
+            yield tuple(dict.fromkeys(columns for run in runs if (columns := _downwards(run))))
+
+    def _words(self, text: str) -> list[_Word]:
+        """Return the words of a text, without numbers."""
+        words: list[_Word] = []
+        for line in _BREAK.split(_plain(text)):
+            tokens = _LETTERS.findall(line) if line else ()
+            last = len(tokens) - 1
+            for place, token in enumerate(tokens):
+                word = self._known.get(token)
+                words.append(_Word(word or token, word is not None, place == 0, place == last))
+        return words
+
+    def _numbered(self, tokens: Sequence[str]) -> Iterator[Phrase]:
+        """Yield alternating runs of a number and a word, in which each number up to 24 comes once."""
+        start = 0
+        while start + 1 < len(tokens):
+            found: dict[int, str] = {}
+            while start + 1 < len(tokens) and tokens[start].isdecimal() and not tokens[start + 1].isdecimal():
+                number = int(tokens[start]) if len(tokens[start]) < 3 else 0
+                if not 1 <= number <= PHRASE_WORDS or number in found:
+                    break
+                found[number] = self._known.get(tokens[start + 1], tokens[start + 1])
+                start += 2
+            if len(found) == PHRASE_WORDS:
+                yield tuple(found[number] for number in range(1, PHRASE_WORDS + 1))
+            start += 0 if found else 1
+
+
+def _runs(known: Sequence[bool]) -> Iterator[tuple[int, int]]:
+    """Yield where runs of known words begin and end; a run may have single unknown words inside."""
+    start = end = 0
+    for place, one in enumerate(known):
+        if one:
+            if place > end + 1:
+                yield start, end
+                start = place
+            elif start == end:
+                start = place
+            end = place + 1
+    yield start, end
+
+
+def _plain(text: str) -> str:
+    return unicodedata.normalize("NFKD", _INVISIBLE.sub("", text)).lower()
+
+
+def _texts(words: Sequence[_Word]) -> Phrase:
+    return tuple(word.text for word in words)
+
+
+def _places(words: Sequence[_Word]) -> Iterator[int]:
+    """Yield where 24 nearly all known words begin, if they end where a line or a run of known words does."""
+    fitting = sum(word.known for word in words[: PHRASE_WORDS - 1])
+    for start in range(len(words) - PHRASE_WORDS + 1):
+        end = start + PHRASE_WORDS
+        fitting += words[end - 1].known
+        if fitting >= _FITTING:
+            begins, ends = words[start], words[end - 1]
+            if (begins.first or (begins.known and not words[start - 1].known)) and (
+                ends.last or (ends.known and not words[end].known)
+            ):
+                yield start
+        fitting -= words[start].known
+
+
+def _downwards(words: Sequence[_Word]) -> Phrase:
+    """Read words that stand in columns of one length, column by column; return nothing if they do not."""
+    rows = sum(word.first for word in words)
+    if not 1 < rows < PHRASE_WORDS or PHRASE_WORDS % rows:
+        return ()
+    width = PHRASE_WORDS // rows
+    if not all(words[start].first for start in range(0, PHRASE_WORDS, width)):
+        return ()
+    return tuple(words[place].text for column in range(width) for place in range(column, PHRASE_WORDS, width))

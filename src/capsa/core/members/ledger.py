@@ -1,0 +1,142 @@
+"""Index the statements of one network by kind, and find the revocations that apply to each.
+
+`capsa.core.members.roster` derives the members from this.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from typing import TypeAlias
+
+from msgspec import Struct
+
+from capsa.core.ids import NetworkId, NodeId, OwnerId
+from capsa.core.members.statements import (
+    Admission,
+    Certificate,
+    Confirmation,
+    Founding,
+    Grant,
+    Naming,
+    Revocation,
+    SignedBody,
+    Takeover,
+    digest,
+    read_statement,
+)
+from capsa.core.members.succession import Succession, follow
+from capsa.core.signatures import Signed
+from capsa.errors import NotMemberError
+
+Scope: TypeAlias = frozenset[bytes] | None
+"""The digests of an owner's or device's statements that count; None: all of them."""
+
+
+class Ledger(Struct, frozen=True):
+    """An index; every list is in the order of digests, so that nothing depends on the order of arrival."""
+
+    network: NetworkId
+    signed: Mapping[bytes, Signed]
+    founding: SignedBody[Founding]
+    invites: Mapping[bytes, list[SignedBody[Grant]]]
+    """By one-time key."""
+    joins: list[SignedBody[Grant]]
+    admissions: Mapping[bytes, list[SignedBody[Admission]]]
+    """By the digest of the join grant."""
+    certificates: Mapping[NodeId, list[SignedBody[Certificate]]]
+    """By device."""
+    revocations: Mapping[tuple[bytes, bytes], SignedBody[Revocation]]
+    """By signer and subject: the newest one that counts. Those that bear on any owner are the leader's here."""
+    succession: Succession
+
+    @classmethod
+    def read(cls, network: NetworkId, statements: Iterable[Signed]) -> Ledger:
+        """Sort statements that have been verified; `NotMemberError` if the founding is not among them."""
+        signed = {digest(statement): statement for statement in statements}
+        founding: SignedBody[Founding] | None = None
+        invites: defaultdict[bytes, list[SignedBody[Grant]]] = defaultdict(list)
+        joins: list[SignedBody[Grant]] = []
+        admissions: defaultdict[bytes, list[SignedBody[Admission]]] = defaultdict(list)
+        certificates: defaultdict[NodeId, list[SignedBody[Certificate]]] = defaultdict(list)
+        revocations: list[SignedBody[Revocation]] = []
+        namings: list[SignedBody[Naming]] = []
+        takeovers: list[SignedBody[Takeover]] = []
+        confirmations: list[SignedBody[Confirmation]] = []
+        for name in sorted(signed):
+            signer = signed[name].signer
+            match read_statement(signed[name]):
+                case Founding() as body if name == network:
+                    founding = SignedBody(name, signer, body)
+                case Grant(one_time=True) as body:
+                    invites[body.subject].append(SignedBody(name, signer, body))
+                case Grant() as body:
+                    joins.append(SignedBody(name, signer, body))
+                case Admission() as body:
+                    admissions[body.grant].append(SignedBody(name, signer, body))
+                case Certificate() as body:
+                    certificates[NodeId(body.device)].append(SignedBody(name, signer, body))
+                case Revocation() as body:
+                    revocations.append(SignedBody(name, signer, body))
+                case Naming() as body:
+                    namings.append(SignedBody(name, signer, body))
+                case Takeover() as body:
+                    takeovers.append(SignedBody(name, signer, body))
+                case Confirmation() as body:
+                    confirmations.append(SignedBody(name, signer, body))
+                case _:
+                    pass  # it does not affect who is a member
+        if founding is None:
+            raise NotMemberError("The founding statement of the network is missing.", "Ask for a new contact card.")
+        succession = follow(OwnerId(founding.signer), namings, takeovers, confirmations, certificates)
+        bearing = _newest(revocations, succession)
+        return cls(network, signed, founding, invites, joins, admissions, certificates, bearing, succession)
+
+    @property
+    def founder(self) -> OwnerId:
+        return OwnerId(self.founding.signer)
+
+    @property
+    def leader(self) -> OwnerId:
+        return self.succession.leader
+
+    def may_always_invite(self, owner: bytes) -> bool:
+        """Whether an owner leads the network, or once did: others may invite only if the founding says so."""
+        return owner in self.succession.leaders
+
+    def owner_scope(self, inviter: bytes, owner: bytes) -> Scope:
+        """Return which statements of an owner count on the strength of an invite by `inviter`."""
+        bearing = self.revocations.get((self.leader, owner)) or self.revocations.get((inviter, owner))
+        return None if bearing is None else frozenset(bearing.body.keeps)
+
+    def founder_scope(self) -> Scope:
+        """Return which of the founder's statements count: only who leads the network can revoke it."""
+        bearing = self.revocations.get((self.leader, self.founder))
+        return None if bearing is None else frozenset(bearing.body.keeps)
+
+    def device_scope(self, owner: bytes, device: bytes) -> Scope:
+        """Return which admissions by a device count, according to the owner that certified it."""
+        bearing = self.revocations.get((owner, device))
+        return None if bearing is None else frozenset(bearing.body.keeps)
+
+
+def _newest(
+    revocations: list[SignedBody[Revocation]], succession: Succession
+) -> dict[tuple[bytes, bytes], SignedBody[Revocation]]:
+    """Return the newest revocation of each signer and subject, without those of owners that the leader revoked.
+
+    Those count only if the leader kept them: else a revoked owner could revoke the members that it had invited. The
+    leader's own go before those that it took over from earlier leaders.
+    """
+    leader = succession.leader
+    revocations = sorted(revocations, key=lambda each: (each.body.created, each.digest))
+    revocations = [each for each in revocations if each.body.subject != leader]
+    taken_over = (each for each in revocations if each.signer != leader and succession.upholds(each))
+    verdicts = {each.body.subject: each for each in taken_over}
+    verdicts |= {each.body.subject: each for each in revocations if each.signer == leader}
+    newest: dict[tuple[bytes, bytes], SignedBody[Revocation]] = {}
+    for statement in revocations:
+        verdict = verdicts.get(statement.signer)
+        if verdict is None or statement.digest in verdict.body.keeps:
+            newest[statement.signer, statement.body.subject] = statement
+    return newest | {(leader, subject): verdict for subject, verdict in verdicts.items()}

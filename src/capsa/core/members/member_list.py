@@ -1,0 +1,88 @@
+"""List the members of a network as a tree: who invited whom, and their devices."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+
+from msgspec import Struct
+
+from capsa.core.ids import NodeId, OwnerId
+from capsa.core.members.roster import Roster
+from capsa.core.members.statements import KIND_REVOCATION, Admission, read_statement
+
+
+class DeviceEntry(Struct, frozen=True):
+    """A device: when its owner certified it, in Unix seconds, and the name that it had then, or else its owner's."""
+
+    node: NodeId
+    name: str
+    since: int
+    revoked: bool
+
+
+class MemberEntry(Struct, frozen=True):
+    """An owner, who invited it (None for the founder), and when it was admitted, in Unix seconds."""
+
+    owner: OwnerId
+    name: str
+    inviter: OwnerId | None
+    since: int
+    devices: tuple[DeviceEntry, ...]
+    revoked: bool
+
+
+def list_members(roster: Roster, *, revoked: bool = False) -> list[MemberEntry]:
+    """Return the members, each behind its inviter and in the order of their admissions.
+
+    With `revoked`, past members and devices are there, too: those that there would be without any revocation. What a
+    past member signed after it was revoked counts for that as well, so its list may have owners who never were members.
+    """
+    ever = roster
+    if revoked:
+        statements = (each for each in roster.statements if each.kind != KIND_REVOCATION)
+        ever = Roster.evaluate(roster.network, statements)
+    devices: defaultdict[OwnerId, list[DeviceEntry]] = defaultdict(list)
+    for node, owner in {**ever.nodes, **roster.nodes}.items():
+        certificate = next(each.body for each in roster.ledger.certificates[node] if each.signer == owner)
+        name = certificate.name or roster.name_of(owner) or ever.name_of(owner)
+        entry = DeviceEntry(node, name, certificate.created, roster.owner_of(node) is None)
+        devices[owner].append(entry)
+    entries: dict[OwnerId, MemberEntry] = {}
+    for owner in ever.members | roster.members:
+        inviter, since = _way_of(roster if roster.is_member(owner) else ever, owner)
+        some = tuple(sorted(devices[owner], key=lambda each: (each.since, each.node)))
+        name = roster.name_of(owner) or ever.name_of(owner)
+        entries[owner] = MemberEntry(owner, name, inviter, since, some, not roster.is_member(owner))
+    return _as_tree(entries)
+
+
+def _way_of(roster: Roster, owner: OwnerId) -> tuple[OwnerId | None, int]:
+    """Return who invited a member, and when it was admitted."""
+    way = roster.way_in(owner)
+    if way is None:
+        return None, roster.founding.created
+    admission = read_statement(roster.ledger.signed[way[1]])
+    assert isinstance(admission, Admission)
+    return way[0], admission.admitted
+
+
+def _as_tree(entries: dict[OwnerId, MemberEntry]) -> list[MemberEntry]:
+    """Order owners so that each comes behind its inviter, if that is listed.
+
+    A past member may have been invited by one whom it invited again later: of such a ring, the oldest comes first.
+    """
+    invited: defaultdict[OwnerId | None, list[MemberEntry]] = defaultdict(list)
+    for entry in entries.values():
+        invited[entry.inviter if entry.inviter in entries else None].append(entry)
+    ordered: dict[OwnerId, MemberEntry] = {}
+    left = [*_latest_first(entries.values()), *_latest_first(invited[None])]
+    while left:
+        if (entry := left.pop()).owner not in ordered:
+            ordered[entry.owner] = entry
+            left += _latest_first(invited[entry.owner])
+    return list(ordered.values())
+
+
+def _latest_first(entries: Iterable[MemberEntry]) -> list[MemberEntry]:
+    return sorted(entries, key=lambda each: (each.inviter is not None, each.since, each.owner), reverse=True)

@@ -1,0 +1,219 @@
+"""Decide what a revocation takes: who may make it, which statements it needs, and who leaves with it.
+
+`plan_revocation` signs all that is to be published, and finds out what that does by deriving the members from it.
+
+A revocation names the statements of the revoked that still count, at most `KEEPS_MAX`, and of several by one signer
+only the newest counts. So what does not fit is signed again by the revoker: an invite to the same one-time key, an
+admission of the same join. Of two ways in, either is enough.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.ids import NodeId, OwnerId, format_id
+from capsa.core.keys import DeviceKey, SigningKey
+from capsa.core.members.roster import Roster
+from capsa.core.members.secrets import change_secret, order_secrets, read_change, repeat_change
+from capsa.core.members.statements import KEEPS_MAX, Admission, Grant, admit, invite, read_statement, revoke
+from capsa.core.signatures import Signed
+from capsa.errors import NotFoundError, RefusedError, UsageError
+
+_ID_SHOWN: Final = 12
+
+
+class RevocationPlan(Struct, frozen=True):
+    """What is to be published, in this order, and what it does.
+
+    Without `statements` all of it was done before. `leaving` are members, `nodes` devices, that are none afterwards.
+    `inviters` are those through whom a revoked owner remains a member, until they revoke it, too.
+    """
+
+    subject: bytes
+    owner: OwnerId
+    statements: tuple[Signed, ...]
+    leaving: frozenset[OwnerId]
+    nodes: frozenset[NodeId]
+    inviters: frozenset[OwnerId] = frozenset()
+
+    @property
+    def is_device(self) -> bool:
+        """Whether a single device is revoked, and not its owner."""
+        return self.subject != self.owner
+
+
+def plan_revocation(
+    roster: Roster, subject: bytes, *, key: SigningKey, device: DeviceKey, now: int, with_invitees: bool = False
+) -> RevocationPlan:
+    """Sign what revokes an owner or a device, with the keys of the revoker and of the device that it uses.
+
+    Everybody whom the revoked brought in stays, unless `with_invitees` is set: then go those whom nobody else invited,
+    directly or through others. Raises `NotFoundError` for a stranger, and `RefusedError`, which names who may, if this
+    owner may not revoke it.
+    """
+    me, owner = OwnerId(key.public), owner_of(roster, subject)
+    if owner is None:
+        raise NotFoundError(f"No member or device has the id {format_id(subject)[:_ID_SHOWN]}.", "See 'capsa members'.")
+    if with_invitees and owner != subject:
+        raise UsageError("A device has no invitees.", "Leave out --with-invitees, or name an owner.")
+    check_revoker(roster, subject, me, device.node)
+
+    works = set(roster.works_of(subject))
+    if with_invitees:
+        works -= {each.digest for some in roster.ledger.invites.values() for each in some if each.signer == subject}
+    kept, renewed = _split(roster, works)
+    created = time_after(roster, me, now)
+    drafts = [_renew(roster, each, key, device) for each in renewed]
+    drafts.append(revoke(key, roster.network, subject=subject, created=created, keeps=tuple(kept)))
+    outcome = _with(roster, drafts)
+
+    staying = roster.members - {subject}
+    if with_invitees:
+        staying &= _invited_without(roster, OwnerId(subject))
+    if lost := staying - outcome.members:  # whom a device of one that leaves had admitted
+        drafts = [*_admit_again(roster, lost, device), *drafts]
+        outcome = _with(roster, drafts)
+    drafts = [*_keep_secret(roster, outcome, key, created), *drafts]
+    leaving, nodes = roster.members - outcome.members, roster.nodes.keys() - outcome.nodes.keys()
+    repeated = (me, subject) in roster.ledger.revocations and not leaving and not nodes
+    remains = inviters_of(roster, owner) - {me} if subject in outcome.members else frozenset[OwnerId]()
+    return RevocationPlan(subject, owner, () if repeated else tuple(drafts), leaving, frozenset(nodes), remains)
+
+
+def time_after(roster: Roster, signer: OwnerId, now: int) -> int:
+    """Return a time for a revocation that is later than all others by this owner: the newest one counts."""
+    previous = (each.body.created for (by, _), each in roster.ledger.revocations.items() if by == signer)
+    return max([now, *(each + 1 for each in previous)])
+
+
+def owner_of(roster: Roster, subject: bytes) -> OwnerId | None:
+    """Return the owner that this is, or whose device it is or was; None for a stranger."""
+    if subject == roster.founder or any(join.body.subject == subject for join in roster.ledger.joins):
+        return OwnerId(subject)
+    signers = [OwnerId(each.signer) for each in roster.ledger.certificates.get(NodeId(subject), ())]
+    return roster.owner_of(NodeId(subject)) or next(iter(signers), None)
+
+
+def inviters_of(roster: Roster, owner: OwnerId) -> frozenset[OwnerId]:
+    """Return the members who invited an owner."""
+    return roster.members & _inviters(roster).get(owner, set())
+
+
+def check_revoker(roster: Roster, subject: bytes, me: OwnerId, here: NodeId) -> None:
+    """Raise `RefusedError` unless `me`, whose device is `here`, may revoke this owner or device."""
+    owner = owner_of(roster, subject)
+    if not roster.is_member(me):
+        raise RefusedError("You are no member of this network, and cannot revoke anything in it.")
+    if subject == here:
+        raise RefusedError("This is the computer that you are using.", "'capsa leave' takes it out of the network.")
+    if subject == me:
+        raise RefusedError("You cannot revoke yourself.", "Revoke single devices of yours, or ask the leader.")
+    if owner == me or owner is None:
+        return
+    called = _called(roster, owner)
+    if subject != owner:
+        raise RefusedError(f"Only {called} can revoke a device of {called}.", "You may be able to revoke its owner.")
+    if subject == roster.leader:
+        did = "founded" if subject == roster.founder else "leads"
+        raise RefusedError(f"{called} {did} this network, and cannot be revoked.")
+    inviters = inviters_of(roster, owner) - {roster.leader}
+    if me not in {roster.leader, *inviters}:
+        names = [
+            f"{_called(roster, roster.leader)} ({'the founder' if roster.leader == roster.founder else 'the leader'})",
+            *sorted(_called(roster, each) for each in inviters),
+        ]
+        raise RefusedError(f"Only {' or '.join(names)} can revoke {called}.", "Ask them.")
+
+
+def _keep_secret(roster: Roster, outcome: Roster, key: SigningKey, created: int) -> list[Signed]:
+    """Repeat the last change of the network's secret if it was made by one who leaves: the one before may be known."""
+    before, after = (
+        order_secrets(each.statements, each, each.ledger.signed.__contains__) for each in (roster, outcome)
+    )
+    commitment = before.newest[1]
+    changes = (read_change(signed) for signed in roster.statements)
+    named = {name for change in changes if change and change.commitment == commitment for name in change.after}
+    lasting = {each.digest for each in outcome.ledger.revocations.values()}
+    change = repeat_change(before, after, needs=sorted(named & lasting), created=created)
+    return [] if change is None else [change_secret(key, roster.network, change)]
+
+
+def _called(roster: Roster, owner: OwnerId) -> str:
+    return roster.name_of(owner) or format_id(owner)[:_ID_SHOWN]
+
+
+def _with(roster: Roster, drafts: Iterable[Signed]) -> Roster:
+    return Roster.evaluate(roster.network, (*roster.statements, *drafts))
+
+
+def _split(roster: Roster, works: Iterable[bytes]) -> tuple[list[bytes], list[bytes]]:
+    """Return which statements a revocation names, and which the revoker signs again because they do not fit.
+
+    Revocations come first, since nobody else can repeat them, then invites: a new one changes who invited whom.
+    """
+    bodies = {each: read_statement(roster.ledger.signed[each]) for each in works}
+
+    def rank(each: bytes) -> tuple[int, bytes]:
+        return (2 if isinstance(bodies[each], Admission) else 1 if isinstance(bodies[each], Grant) else 0), each
+
+    ordered = sorted(bodies, key=rank)
+    if len(ordered) > KEEPS_MAX and rank(ordered[KEEPS_MAX])[0] == 0:
+        raise RefusedError(f"This owner revoked more than {KEEPS_MAX} others, who would come back.")
+    return ordered[:KEEPS_MAX], ordered[KEEPS_MAX:]
+
+
+def _renew(roster: Roster, statement: bytes, key: SigningKey, device: DeviceKey) -> Signed:
+    """Sign an invite or an admission of another in our own name, with all that it says."""
+    body = read_statement(roster.ledger.signed[statement])
+    if isinstance(body, Admission):
+        return _repeat(roster, body, device)
+    assert isinstance(body, Grant)
+    return invite(
+        key,
+        roster.network,
+        one_time=body.subject,
+        created=body.created,
+        expires=body.expires,
+        may_invite=body.may_invite,
+        name=body.name,
+    )
+
+
+def _repeat(roster: Roster, body: Admission, device: DeviceKey) -> Signed:
+    return admit(device, roster.network, join_digest=body.grant, owner=OwnerId(body.owner), admitted=body.admitted)
+
+
+def _admit_again(roster: Roster, owners: Iterable[OwnerId], device: DeviceKey) -> list[Signed]:
+    """Repeat the admissions by which these owners are members."""
+    ways = (roster.way_in(owner) for owner in sorted(owners))
+    bodies = (read_statement(roster.ledger.signed[way[1]]) for way in ways if way is not None)
+    return [_repeat(roster, body, device) for body in bodies if isinstance(body, Admission)]
+
+
+def _inviters(roster: Roster) -> Mapping[OwnerId, set[OwnerId]]:
+    """Return by owner who invited it."""
+    found: defaultdict[OwnerId, set[OwnerId]] = defaultdict(set)
+    for join in roster.ledger.joins:
+        found[OwnerId(join.body.subject)] |= {
+            OwnerId(each.signer) for each in roster.ledger.invites.get(join.signer, ())
+        }
+    return found
+
+
+def _invited_without(roster: Roster, owner: OwnerId) -> set[OwnerId]:
+    """Return everybody whose chain of invites from the founder or the leader can do without this owner."""
+    invitees: defaultdict[OwnerId, set[OwnerId]] = defaultdict(set)
+    for invited, inviters in _inviters(roster).items():
+        for inviter in inviters - {owner}:
+            invitees[inviter].add(invited)
+    reached = {roster.founder, roster.leader} - {owner}
+    left = list(reached)
+    while left:
+        new = invitees[left.pop()] - reached - {owner}
+        reached |= new
+        left += new
+    return reached

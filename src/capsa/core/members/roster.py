@@ -1,0 +1,298 @@
+"""Derive from a set of statements who is a member, and which devices belong to them.
+
+`Roster.evaluate` is a pure function of the *set*: order and repeats do not matter, nor does any clock. It is the
+least fixpoint of monotone rules. Revocations are negative, but whether one bears depends on statements alone
+(`capsa.core.members.ledger`) and never on who is a member, so no cycle of revocations leaves the outcome to a choice:
+
+* the leader's bears on any owner, and the leader's newest decides what stays (the founder leads until somebody whom
+  it named takes over, see `capsa.core.members.succession`);
+* an inviter's takes back its own grants to that owner; an owner invited by two is out when both have done so;
+* an owner's bears on a device that it certified.
+
+Who is out vouches no more: its grants, its devices' admissions (and, put out by the leader, its revocations)
+count only where the revocation keeps them. Otherwise one could readmit oneself with one's old invite.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Container, Iterable, Iterator, Mapping
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.ids import NetworkId, NodeId, OwnerId
+from capsa.core.members.invite_chains import InviteChain, closure, derive, inviter_of, ways_of
+from capsa.core.members.ledger import Ledger
+from capsa.core.members.statements import (
+    CHAIN_NAME,
+    KIND_NAMING,
+    KIND_TAKEOVER,
+    Certificate,
+    Founding,
+    Grant,
+    Naming,
+    SignedBody,
+    digest,
+    read_statement,
+)
+from capsa.core.members.succession import Succession
+from capsa.core.signatures import Signed
+from capsa.errors import NotMemberError
+
+PROOF_STATEMENTS_MAX: Final = 64
+BRANCH_MAX: Final = 2048
+"""Members who may come through one other before that one is named: an eighth of the room for all statements."""
+
+
+class InviteConflict(Struct, frozen=True):
+    """An invite that was used by several owners. All of them are members until somebody revokes one."""
+
+    inviters: tuple[OwnerId, ...]
+    owners: tuple[OwnerId, ...]
+
+
+class Roster:
+    """The members of a network and their devices, derived from one set of statements. Immutable."""
+
+    def __init__(self, ledger: Ledger) -> None:
+        self._ledger = ledger
+        self._chains = derive(ledger)
+        self._full: dict[OwnerId, InviteChain] = {}
+        self._devices: dict[NodeId, SignedBody[Certificate]] = {}
+        self._names: dict[OwnerId, tuple[int, str]] = {self.founder: (self.founding.created, self.founding.name)}
+        self._works: defaultdict[bytes, set[bytes]] = defaultdict(set)
+        self._users: defaultdict[bytes, set[OwnerId]] = defaultdict(set)
+        self._lasting: set[bytes] = set()
+        self._needed: set[bytes] = set()
+        """Digests of what makes owners members, and of what the leader keeps."""
+        self._index()
+        self.alarms: tuple[InviteConflict, ...] = tuple(self._find_alarms())
+
+    @classmethod
+    def evaluate(cls, network: NetworkId, statements: Iterable[Signed]) -> Roster:
+        """Derive the members from statements that have passed `verify_statement`.
+
+        Raises `NotMemberError` if the network's founding is not among them.
+        """
+        return cls(Ledger.read(network, statements))
+
+    def supposing(self, statements: Iterable[Signed]) -> Roster:
+        """Return the members if these were stated, too; what would come too late is left out."""
+        new = [each for each in statements if digest(each) not in self._ledger.signed and not self.comes_too_late(each)]
+        return Roster.evaluate(self.network, (*self.statements, *new)) if new else self
+
+    def keeps_out(self, owner: OwnerId, statements: Iterable[Signed]) -> bool:
+        """Whether the leader revoked an owner, who is no member then whatever it brings.
+
+        Only statements about who leads could change that: then all has to be evaluated.
+        """
+        revoked = (self.leader, owner) in self._ledger.revocations
+        return revoked and not any(each.kind in (KIND_NAMING, KIND_TAKEOVER) for each in statements)
+
+    def comes_too_late(self, signed: Signed) -> bool:
+        """Whether a statement not known so far would change who followed a former leader."""
+        body = read_statement(signed) if signed.kind == KIND_NAMING else None
+        return isinstance(body, Naming) and self.succession.comes_too_late(signed.signer, body, digest(signed))
+
+    @property
+    def network(self) -> NetworkId:
+        return self._ledger.network
+
+    @property
+    def ledger(self) -> Ledger:
+        """Return the statements, by kind."""
+        return self._ledger
+
+    @property
+    def founding(self) -> Founding:
+        return self._ledger.founding.body
+
+    @property
+    def founder(self) -> OwnerId:
+        return self._ledger.founder
+
+    @property
+    def leader(self) -> OwnerId:
+        """Return the owner who can revoke any other, and always invite: the founder, until somebody took over."""
+        return self._ledger.leader
+
+    @property
+    def leaders(self) -> tuple[OwnerId, ...]:
+        """Return who led the network, first the founder, and last who leads it now."""
+        return self.succession.leaders
+
+    @property
+    def succession(self) -> Succession:
+        """Return who led the network, and who may follow."""
+        return self._ledger.succession
+
+    @property
+    def leaders_revocations(self) -> tuple[bytes, ...]:
+        """Return the digests of the revocations that bear on any owner: who takes over goes on with them."""
+        revocations = self._ledger.revocations.items()
+        return tuple(sorted(each.digest for (signer, _), each in revocations if signer == self.leader))
+
+    @property
+    def statements(self) -> tuple[Signed, ...]:
+        """Return all statements, those without effect and of unknown kinds too, in the order of their digests."""
+        return tuple(self._ledger.signed.values())
+
+    @property
+    def members(self) -> frozenset[OwnerId]:
+        """Return the owners that are members now."""
+        return frozenset(self._full)
+
+    @property
+    def nodes(self) -> Mapping[NodeId, OwnerId]:
+        """Return the devices of members that may run nodes, each with its owner."""
+        return {node: OwnerId(each.signer) for node, each in self._devices.items() if each.body.name != CHAIN_NAME}
+
+    def is_member(self, owner: OwnerId) -> bool:
+        return owner in self._full
+
+    def owner_of(self, node: NodeId) -> OwnerId | None:
+        """Return the member who owns this device; None if it was never certified, or it or its owner is revoked."""
+        certificate = self._devices.get(node)
+        return None if certificate is None else OwnerId(certificate.signer)
+
+    def owners_without(self, nodes: Container[NodeId]) -> set[OwnerId]:
+        """Return the members who have, or had, a device that is not one of these nodes."""
+        certificates = self._ledger.certificates.items()
+        others = (each for node, some in certificates if node not in nodes for each in some)
+        signers = {OwnerId(each.signer) for each in others if each.body.name != CHAIN_NAME}
+        return signers & self._full.keys()
+
+    def was_admitted(self, node: NodeId) -> bool:
+        """Whether this is or once was a device of a member; one that was and has no `owner_of` is revoked."""
+        return any(OwnerId(statement.signer) in self._chains for statement in self._ledger.certificates.get(node, ()))
+
+    def vouches_for(self, signer: bytes) -> bool:
+        """Whether a member or a member's device signs with this key: what else it says is kept and passed on."""
+        return OwnerId(signer) in self._full or NodeId(signer) in self._devices
+
+    def matters(self, digest: bytes, signer: bytes) -> bool:
+        """Whether a statement, given by digest and signer, may affect who is a member.
+
+        This is so for members' statements, those of joiners with an invite, and those that a revocation keeps. Anyone
+        who knows the network's id could make any number of others.
+        """
+        invites = self._ledger.invites.get(signer, ())
+        return (
+            self.vouches_for(signer)
+            or digest in self._lasting
+            or any(self.vouches_for(invite.signer) or invite.digest in self._lasting for invite in invites)
+        )
+
+    def answers_for(self, digest: bytes, signer: bytes) -> bytes | None:
+        """Return the member, or the one-time key, whose share of the room a statement uses; None if it stays anyway.
+
+        So stay the leader's, and those by which anybody is a member. Inviter and invited know a one-time key: neither
+        answers for what the other signs with it.
+        """
+        if signer == self.leader or digest in self._needed:
+            return None
+        owner = OwnerId(signer) if OwnerId(signer) in self._full else self.owner_of(NodeId(signer))
+        return signer if owner is None and signer in self._ledger.invites else owner
+
+    def name_of(self, owner: OwnerId) -> str:
+        """Return the last name that an owner, a revoked one too, gave itself; empty for a stranger."""
+        return self._names.get(owner, (0, ""))[1]
+
+    def way_in(self, owner: OwnerId) -> tuple[OwnerId, bytes] | None:
+        """Return who invited a member, and the digest of its admission; None for the founder and for others."""
+        chain = self._full.get(owner)
+        return (chain.parents[0].owner, chain.statements[-1]) if chain is not None and chain.parents else None
+
+    def crowding(self) -> frozenset[OwnerId]:
+        """Return those through whom more than `BRANCH_MAX` members came, whom they may have made up.
+
+        Of several on one way it is the one furthest from the leader, who is never among them.
+        """
+        found, came = set[OwnerId](), Counter[OwnerId]()
+        for owner in sorted(self._full, key=lambda each: -self._full[each].depth):
+            if came[owner] > BRANCH_MAX and owner != self.leader:
+                found.add(owner)
+            elif way := self.way_in(owner):
+                came[way[0]] += came[owner] + 1
+        return frozenset(found)
+
+    def lets_in(self, invite: Signed) -> bool:
+        """Whether an invite, known here or not, counts by what its signer may say; who admits on it is not asked."""
+        body = read_statement(invite)
+        statement = (
+            SignedBody(digest(invite), invite.signer, body) if isinstance(body, Grant) and body.one_time else None
+        )
+        return statement is not None and inviter_of(self._ledger, statement, self._chains) is not None
+
+    def may_know(self, owner: OwnerId, join_digest: bytes) -> bool:
+        """Whether an owner is a member, or was admitted on this join grant: a certificate may be all that lacks."""
+        return owner in self._full or join_digest in self._ledger.admissions
+
+    def users_of(self, one_time: bytes) -> frozenset[OwnerId]:
+        """Return the owners, revoked ones too, that a device of a present or past member admitted on a one-time key."""
+        return frozenset(self._users.get(one_time, ()))
+
+    def works_of(self, subject: bytes) -> tuple[bytes, ...]:
+        """Return what a revocation of this owner or device must keep so that no other member is affected.
+
+        Digests of its invites and admissions that count now, and of an owner's revocations.
+        """
+        return tuple(sorted(self._works.get(subject, ())))
+
+    def proof(self, node: NodeId) -> tuple[Signed, ...]:
+        """Return statements that prove, to those who know only the network's id, that this device is a member's.
+
+        At most `PROOF_STATEMENTS_MAX`, always in the same order, each after those it rests on. Raises `NotMemberError`
+        if the device is not a member's, or if its chain of admissions is too long to show.
+        """
+        certificate = self._devices.get(node)
+        if certificate is None:
+            raise NotMemberError("This device does not belong to a member.")
+        digests = closure(self._full[OwnerId(certificate.signer)]) | {certificate.digest: None}
+        if len(digests) > PROOF_STATEMENTS_MAX:
+            raise NotMemberError(
+                "The chain of admissions behind this device is too long.",
+                "Have it admitted by the leader's node.",
+            )
+        return tuple(self._ledger.signed[digest] for digest in digests)
+
+    def _index(self) -> None:
+        for owner, chains in self._chains.items():
+            full = [chain for chain in chains.values() if chain.scope is None]
+            if full:
+                self._full[owner] = min(full, key=lambda each: (each.depth, not each.invites))
+        for node, certificates in self._ledger.certificates.items():
+            for statement in certificates:
+                if (
+                    OwnerId(statement.signer) in self._full
+                    and self._ledger.device_scope(statement.signer, node) is None
+                ):
+                    self._devices.setdefault(node, statement)
+        for join in self._ledger.joins:
+            joiner = OwnerId(join.body.subject)
+            if any(self.was_admitted(NodeId(each.signer)) for each in self._ledger.admissions.get(join.digest, ())):
+                self._users[join.signer].add(joiner)
+            entries = list(ways_of(self._ledger, join, self._chains))
+            if entries or joiner == self.leader != self.founder:  # who leads is one even if all are out who let it in
+                self._names[joiner] = max(self._names.get(joiner, (0, "")), (join.body.created, join.body.name))
+            for entry in entries:
+                self._works[entry.invite.signer].add(entry.invite.digest)
+                self._works[entry.admission.signer].add(entry.admission.digest)
+                self._works[entry.certificate.signer].add(entry.admission.digest)
+                self._lasting.add(entry.certificate.digest)
+        for revocation in self._ledger.revocations.values():
+            self._works[revocation.signer].add(revocation.digest)
+            if revocation.signer == self.leader:
+                self._needed.update(revocation.body.keeps)
+            self._lasting.update((revocation.digest, *revocation.body.keeps))
+        self._lasting.update(self.succession.evidence)
+        self._needed.update(self.succession.evidence)
+        self._needed.update(d for some in self._chains.values() for chain in some.values() for d in chain.statements)
+
+    def _find_alarms(self) -> Iterator[InviteConflict]:
+        for one_time, invites in sorted(self._ledger.invites.items()):
+            inviters = {OwnerId(statement.signer) for statement in invites} & self._chains.keys()
+            owners = self.users_of(one_time)
+            if inviters and len(owners) > 1:
+                yield InviteConflict(tuple(sorted(inviters)), tuple(sorted(owners)))

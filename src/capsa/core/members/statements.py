@@ -1,0 +1,387 @@
+"""Statements: the small signed facts that define a network and its members. Also the node record.
+
+A statement is a `Signed` of one of the kinds below. Its digest is the BLAKE3 of its signed bytes, and the digest of the
+founding is the network's id. `capsa.core.members.roster` derives the members from them.
+
+The owner or device that a join grant or a certificate names signs too (`consent`). Otherwise a member could certify
+another owner's device, or enrol an owner without asking.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Annotated, Final, Generic, TypeAlias, TypeVar
+
+import msgspec
+from blake3 import blake3
+from msgspec import Meta
+from msgspec.structs import replace
+
+from capsa.core.encoding import decode, encode
+from capsa.core.ids import NetworkId, OwnerId
+from capsa.core.keys import Label, SigningKey, length_prefixed, verify
+from capsa.core.signatures import KIND_FOUNDING, Signed, check, encode_signed, sign
+from capsa.errors import FormatError, SignatureError, UsageError
+
+KIND_GRANT: Final = "grant"
+KIND_ADMISSION: Final = "admission"
+KIND_REVOCATION: Final = "revocation"
+KIND_CERTIFICATE: Final = "certificate"
+KIND_FEATURES: Final = "features"
+KIND_NAMING: Final = "naming"
+KIND_TAKEOVER: Final = "takeover"
+KIND_CONFIRMATION: Final = "confirmation"
+KIND_RECORD: Final = "record"
+
+CHAIN_NAME: Final = "(list of files)"
+"""The name in the certificate of a device that runs no node: its id only names heads (`capsa.core.catalog.chains`)."""
+
+VERSION: Final = 1
+NAME_LENGTH_MAX: Final = 64
+KEEPS_MAX: Final = 1024
+FEATURES_MAX: Final = 64
+WITNESSES_MAX: Final = 7
+ADDRESSES_MAX: Final = 16
+ADDRESS_LENGTH_MAX: Final = 256
+COPIES_MAX: Final = 64
+STATEMENT_SIZE_MAX: Final = 48 * 1024
+"""Bytes of a signed statement, of an unknown kind too; a revocation with `KEEPS_MAX` digests has 36 KiB."""
+
+_SIGNED_BUT_NO_STATEMENT: Final = frozenset(
+    (KIND_RECORD, "claim", "release", "receipt", "head", "session", "consent", "presence")
+)
+_KIND = re.compile(r"[a-z][a-z0-9-]{0,31}", re.ASCII)
+# Control characters, line separators and marks that reorder text would let a name forge a screen. A fixed list:
+# `str.isprintable` depends on the Unicode tables of the Python at hand, and all nodes must agree.
+_UNSAFE = re.compile("[\x00-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]")
+
+Hash32: TypeAlias = Annotated[bytes, Meta(min_length=32, max_length=32)]
+Consent: TypeAlias = Annotated[bytes, Meta(max_length=64)]
+Seconds: TypeAlias = Annotated[int, Meta(ge=0, lt=2**53)]
+Size: TypeAlias = Annotated[int, Meta(ge=0, le=2**63 - 1)]
+Name: TypeAlias = Annotated[str, Meta(max_length=NAME_LENGTH_MAX)]
+Address: TypeAlias = Annotated[str, Meta(max_length=ADDRESS_LENGTH_MAX)]
+
+
+class Founding(msgspec.Struct, frozen=True, array_like=True):
+    """The beginning of a network; its signer is the founder. `name` is the founder's, `copies` excludes the home's."""
+
+    version: int
+    name: Name
+    copies: Annotated[int, Meta(ge=0, le=COPIES_MAX)]
+    members_invite: bool
+    created: Seconds
+    nonce: Annotated[bytes, Meta(min_length=16, max_length=16)]
+
+
+class Grant(msgspec.Struct, frozen=True, array_like=True):
+    """An *invite* (`one_time`): from a member to a one-time key. Or a *join*: from that key to the joiner's owner key.
+
+    `expires` is in Unix seconds, 0 for never. `name` is the joiner's, or that of the person invited.
+    """
+
+    subject: Hash32
+    one_time: bool
+    may_invite: bool
+    expires: Seconds
+    created: Seconds
+    name: Name
+    consent: Consent = b""
+
+
+class Admission(msgspec.Struct, frozen=True, array_like=True):
+    """The countersignature of a member's device under a join grant, given by digest, and the owner that it names."""
+
+    grant: Hash32
+    owner: Hash32
+    admitted: Seconds
+
+
+class Revocation(msgspec.Struct, frozen=True, array_like=True):
+    """The exclusion of an owner or a device; of its statements, only those in `keeps` (digests) still count."""
+
+    subject: Hash32
+    keeps: Annotated[tuple[Hash32, ...], Meta(max_length=KEEPS_MAX)]
+    created: Seconds
+
+
+class Certificate(msgspec.Struct, frozen=True, array_like=True):
+    """An owner's statement that a device is its own, with that device's consent. `name` is the device's."""
+
+    device: Hash32
+    created: Seconds
+    name: Name
+    consent: Consent = b""
+
+
+class Features(msgspec.Struct, frozen=True, array_like=True):
+    """The formats beyond capsa 0.1.0 that a device can read (`capsa.core.members.features`); the newest one counts."""
+
+    names: Annotated[tuple[Name, ...], Meta(max_length=FEATURES_MAX)]
+    created: Seconds
+
+
+class Naming(msgspec.Struct, frozen=True, array_like=True):
+    """The choice of the owner who may take over from the signer, the network's leader; empty to take it back.
+
+    More than half of `witnesses` (owners) have to confirm a takeover. The leader's newest naming counts.
+    """
+
+    follower: Annotated[bytes, Meta(max_length=32)]
+    witnesses: Annotated[tuple[Hash32, ...], Meta(max_length=WITNESSES_MAX)]
+    created: Seconds
+
+
+class Takeover(msgspec.Struct, frozen=True, array_like=True):
+    """The named owner's statement that it leads the network from now on.
+
+    `naming` is a digest, `keeps` are those of earlier leaders' revocations that go on to bear on any owner.
+    """
+
+    naming: Hash32
+    keeps: Annotated[tuple[Hash32, ...], Meta(max_length=KEEPS_MAX)]
+    created: Seconds
+
+
+class Confirmation(msgspec.Struct, frozen=True, array_like=True):
+    """The countersignature of a witness's device under a takeover, given by digest."""
+
+    takeover: Hash32
+    created: Seconds
+
+
+class NodeRecord(msgspec.Struct, frozen=True, array_like=True):
+    """A node's description of itself, signed by it. Sizes in bytes; the highest incarnation counts."""
+
+    owner: Hash32
+    addresses: Annotated[tuple[Address, ...], Meta(max_length=ADDRESSES_MAX)]
+    capacity: Size
+    free: Size
+    zone: Name
+    full: bool
+    incarnation: Size
+    name: Name
+
+
+class AwayRecord(NodeRecord, frozen=True, array_like=True):
+    """The record of a node that will be away until a Unix time. Nodes of capsa 0.1.0 never get it."""
+
+    away_until: Seconds
+
+
+Body: TypeAlias = Founding | Grant | Admission | Revocation | Certificate | Features | Naming | Takeover | Confirmation
+B = TypeVar("B", bound=Body)
+
+
+class SignedBody(msgspec.Struct, Generic[B], frozen=True):
+    """The body of a statement, with the statement's digest and signer."""
+
+    digest: bytes
+    signer: bytes
+    body: B
+
+
+_BODIES: dict[str, type[Body]] = {
+    KIND_FOUNDING: Founding,
+    KIND_GRANT: Grant,
+    KIND_ADMISSION: Admission,
+    KIND_REVOCATION: Revocation,
+    KIND_CERTIFICATE: Certificate,
+    KIND_FEATURES: Features,
+    KIND_NAMING: Naming,
+    KIND_TAKEOVER: Takeover,
+    KIND_CONFIRMATION: Confirmation,
+}
+
+
+def digest(signed: Signed) -> bytes:
+    """Return the name of a statement: BLAKE3-256 of its signed bytes."""
+    return blake3(encode_signed(signed)).digest()
+
+
+def network_id(founding: Signed) -> NetworkId:
+    """Return the id of the network that this statement founds."""
+    return NetworkId(digest(founding))
+
+
+def is_statement_kind(kind: str) -> bool:
+    """Whether statements, of a later version too, may be of this kind."""
+    return _KIND.fullmatch(kind) is not None and kind not in _SIGNED_BUT_NO_STATEMENT
+
+
+def read_statement(signed: Signed) -> Body | None:
+    """Return the body of a statement, None if its kind is unknown; `FormatError` if it is malformed.
+
+    `verify_statement` checks the signature.
+    """
+    kind = _BODIES.get(signed.kind)
+    if kind is None:
+        return None
+    body = decode(kind, signed.body, size_max=STATEMENT_SIZE_MAX, grows=kind is Features)
+    if isinstance(body, Founding) and body.version != VERSION:
+        raise FormatError(f"The network's founding statement has the unknown version {body.version}.", "Update capsa.")
+    if isinstance(body, Founding | Grant | Certificate):
+        _check_text(body.name)
+    return body
+
+
+def verify_statement(signed: Signed, network: NetworkId) -> None:
+    """Check all of a statement that can be checked without the others, before it enters the set.
+
+    Raises `FormatError` if it is malformed, too large or no statement, and `SignatureError` if it is of another
+    network, or a signature or consent is invalid. An unknown kind passes if its envelope is right.
+    """
+    if not is_statement_kind(signed.kind):
+        raise FormatError("A statement is of an invalid kind.")
+    if len(encode_signed(signed)) > STATEMENT_SIZE_MAX:
+        raise FormatError(f"A statement is longer than the {STATEMENT_SIZE_MAX} bytes allowed.")
+    body = read_statement(signed)
+    if signed.network != (b"" if signed.kind == KIND_FOUNDING else network):
+        raise SignatureError("A statement belongs to another network.")
+    if isinstance(body, Founding) and network_id(signed) != network:
+        raise SignatureError("A founding statement belongs to another network.")
+    check(signed)
+    if isinstance(body, Certificate):
+        verify(body.device, _consent_message(signed.kind, network, signed.signer, body), body.consent)
+    elif isinstance(body, Grant) and not body.one_time:
+        verify(body.subject, _consent_message(signed.kind, network, signed.signer, body), body.consent)
+    elif isinstance(body, Grant) and body.consent:
+        raise FormatError("An invite has a consent, which only a join may have.")
+
+
+def verify_record(signed: Signed, network: NetworkId) -> NodeRecord:
+    """Return the record of the node `signed.signer`; `FormatError` or `SignatureError` if it is invalid."""
+    if signed.kind != KIND_RECORD:
+        raise FormatError("This is not a node record.")
+    if signed.network != network:
+        raise SignatureError("A node record belongs to another network.")
+    body = decode(NodeRecord, signed.body, size_max=STATEMENT_SIZE_MAX, grows=True)
+    if encode(body) != signed.body:
+        body = _read_absence(signed.body) or body
+    for text in (body.zone, body.name, *body.addresses):
+        _check_text(text)
+    check(signed)
+    return body
+
+
+def _read_absence(data: bytes) -> AwayRecord | None:
+    """Return a record with an absence; None if a later version says something else there."""
+    try:
+        return decode(AwayRecord, data, size_max=STATEMENT_SIZE_MAX, grows=True)
+    except FormatError:
+        return None
+
+
+def check_address(address: str) -> None:
+    """Raise `FormatError` on an address that could forge a screen; whether it leads anywhere, its dialler sees."""
+    _check_text(address)
+
+
+def check_name(name: str) -> str:
+    """Return the name, if it can name an owner, a device or a zone; else `UsageError`."""
+    if len(name) > NAME_LENGTH_MAX or _UNSAFE.search(name):
+        raise UsageError(
+            "This name cannot be used.", f"Give at most {NAME_LENGTH_MAX} characters, without control characters."
+        )
+    return name
+
+
+def found(
+    key: SigningKey, *, nonce: bytes, created: int, name: str = "", copies: int = 3, members_invite: bool = True
+) -> Signed:
+    """Found a network, as its founder; `nonce` is 16 random bytes. `UsageError` on a bad name or number of copies."""
+    if not 0 <= copies <= COPIES_MAX:
+        raise UsageError(f"A network keeps 0 to {COPIES_MAX} copies besides the home.", "Give another number.")
+    return sign(
+        key, KIND_FOUNDING, b"", encode(Founding(VERSION, check_name(name), copies, members_invite, created, nonce))
+    )
+
+
+def invite(
+    key: SigningKey,
+    network: NetworkId,
+    *,
+    one_time: bytes,
+    created: int,
+    expires: int = 0,
+    may_invite: bool = True,
+    name: str = "",
+) -> Signed:
+    """Sign a member's grant to the one-time public key `one_time`."""
+    body = Grant(one_time, True, may_invite, expires, created, check_name(name))
+    return sign(key, KIND_GRANT, network, encode(body))
+
+
+def join(one_time: SigningKey, owner: SigningKey, network: NetworkId, *, created: int, name: str = "") -> Signed:
+    """Sign, with the one-time key, a grant to the joiner's owner key, with that owner's consent."""
+    body = Grant(owner.public, False, True, 0, created, check_name(name))
+    message = _consent_message(KIND_GRANT, network, one_time.public, body)
+    return sign(one_time, KIND_GRANT, network, encode(replace(body, consent=owner.sign(message))))
+
+
+def admit(device: SigningKey, network: NetworkId, *, join_digest: bytes, owner: OwnerId, admitted: int) -> Signed:
+    """Sign, with a member's device, the admission of the owner that the join grant of this digest names."""
+    return sign(device, KIND_ADMISSION, network, encode(Admission(join_digest, owner, admitted)))
+
+
+def certify(owner: SigningKey, device: SigningKey, network: NetworkId, *, created: int, name: str = "") -> Signed:
+    """Sign an owner's certificate for a device, with that device's consent."""
+    body = Certificate(device.public, created, check_name(name))
+    message = _consent_message(KIND_CERTIFICATE, network, owner.public, body)
+    return sign(owner, KIND_CERTIFICATE, network, encode(replace(body, consent=device.sign(message))))
+
+
+def say_features(device: SigningKey, network: NetworkId, *, names: tuple[str, ...], created: int) -> Signed:
+    """Sign a device's statement of the formats that it can read."""
+    return sign(device, KIND_FEATURES, network, encode(Features(tuple(sorted(names)), created)))
+
+
+def revoke(
+    key: SigningKey, network: NetworkId, *, subject: bytes, created: int, keeps: tuple[bytes, ...] = ()
+) -> Signed:
+    """Revoke an owner or a device; `keeps` are digests of its statements that stay (see `Roster.works_of`).
+
+    Raises `UsageError` if there are more of them than `KEEPS_MAX`.
+    """
+    if len(keeps) > KEEPS_MAX:
+        raise UsageError(
+            f"A revocation keeps at most {KEEPS_MAX} statements.", "Keep fewer, and invite the other members again."
+        )
+    return sign(key, KIND_REVOCATION, network, encode(Revocation(subject, tuple(sorted(set(keeps))), created)))
+
+
+def name_follower(
+    leader: SigningKey, network: NetworkId, *, follower: bytes, witnesses: tuple[bytes, ...], created: int
+) -> Signed:
+    """Name the owner who may take over from the leader; nobody may, if `follower` is empty."""
+    return sign(leader, KIND_NAMING, network, encode(Naming(follower, tuple(sorted(witnesses)), created)))
+
+
+def take_over(
+    follower: SigningKey, network: NetworkId, *, naming: bytes, created: int, keeps: tuple[bytes, ...] = ()
+) -> Signed:
+    """Take over from the leader who signed the naming of this digest."""
+    return sign(follower, KIND_TAKEOVER, network, encode(Takeover(naming, tuple(sorted(keeps)), created)))
+
+
+def confirm(device: SigningKey, network: NetworkId, *, takeover: bytes, created: int) -> Signed:
+    """Countersign, with a witness's device, the takeover of this digest."""
+    return sign(device, KIND_CONFIRMATION, network, encode(Confirmation(takeover, created)))
+
+
+def record(device: SigningKey, network: NetworkId, values: NodeRecord) -> Signed:
+    """Sign a node's record of itself; `UsageError` if its name or zone cannot be used."""
+    check_name(values.name)
+    check_name(values.zone)
+    return sign(device, KIND_RECORD, network, encode(values))
+
+
+def _check_text(text: str) -> None:
+    if _UNSAFE.search(text):
+        raise FormatError("A name or address has control characters.")
+
+
+def _consent_message(kind: str, network: NetworkId, signer: bytes, body: Grant | Certificate) -> bytes:
+    """Return what the named key signs: the label, then all of the statement except this consent."""
+    parts = (kind.encode(), network, signer, encode(replace(body, consent=b"")))
+    return length_prefixed(Label.SIGN_CONSENT.encode(), *parts)

@@ -1,0 +1,174 @@
+"""Who leads the network: the founder, until an owner whom it named has taken over, and so on.
+
+The leader revokes any owner, and may always invite. It *names* a follower and some witnesses. The follower *takes
+over*, and that counts once devices of more than half of the witnesses have *confirmed* it. A witness's node does so by
+itself, if that naming is the newest it knows of (`objection`). So a follower whose name was taken back finds no
+majority, and of two halves of a network only one has it.
+
+`follow` is a pure function of the set of statements, and asks neither clocks nor who is a member. If there should be
+two successors, the older naming counts: each node that confirmed a newer one knew it. Whoever has a former leader's key
+can still sign a naming that looks older, with witnesses of its own. No function of the statements alone can tell that
+from the truth, so nodes that saw somebody take over do not take it in (`Succession.comes_too_late`).
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping
+from typing import Final, TypeAlias
+
+from msgspec import Struct
+
+from capsa.core.ids import NodeId, OwnerId
+from capsa.core.members.statements import (
+    WITNESSES_MAX,
+    Certificate,
+    Confirmation,
+    Naming,
+    Revocation,
+    SignedBody,
+    Takeover,
+)
+
+_Age: TypeAlias = tuple[int, bytes]
+_Proof: TypeAlias = Mapping[OwnerId, tuple[bytes, bytes]]
+"""Who confirmed a takeover: the digests of the device's certificate and of its confirmation."""
+
+NAMINGS_BEFORE_FIRST: Final[_Age] = (-1, b"")
+
+
+class Succession(Struct, frozen=True):
+    """Who led the network, first the founder, and who may follow."""
+
+    leaders: tuple[OwnerId, ...]
+    evidence: tuple[bytes, ...] = ()
+    """Digests of the statements that show it to those who know only the founding."""
+    upheld: frozenset[bytes] = frozenset()
+    ended: Mapping[bytes, _Age] = {}
+    """By former leader: the naming by which somebody took over from it last."""
+    naming: SignedBody[Naming] | None = None
+    """The leader's newest."""
+    pending: tuple[SignedBody[Takeover], ...] = ()
+    """Takeovers on the strength of that naming which are not confirmed yet."""
+    confirmed: frozenset[bytes] = frozenset()
+    """The witnesses who confirmed one of those."""
+
+    @property
+    def leader(self) -> OwnerId:
+        return self.leaders[-1]
+
+    @property
+    def follower(self) -> OwnerId | None:
+        """Return the owner who may take over; None if there is none."""
+        return OwnerId(self.naming.body.follower) if self.naming is not None and self.naming.body.follower else None
+
+    def upholds(self, revocation: SignedBody[Revocation]) -> bool:
+        """Whether an earlier leader's revocation still bears on any owner."""
+        return revocation.digest in self.upheld and revocation.signer in self.leaders
+
+    def comes_too_late(self, signer: bytes, naming: Naming, digest: bytes) -> bool:
+        """Whether a naming that was not known would change who took over from its signer."""
+        return (naming.created, digest) < self.ended.get(signer, NAMINGS_BEFORE_FIRST)
+
+
+def choose_witnesses(
+    members: Collection[OwnerId], present: Collection[OwnerId], *, leader: bytes, follower: bytes
+) -> tuple[OwnerId, ...]:
+    """Return the members who are to confirm a takeover: first those whose nodes are present."""
+    others = sorted(set(members) - {leader, follower}, key=lambda owner: (owner not in present, owner))
+    return tuple(others[:WITNESSES_MAX])
+
+
+def witnesses_of(naming: Naming, leader: bytes) -> set[bytes]:
+    """Return the owners whose confirmation counts."""
+    return set(naming.witnesses) - {naming.follower, leader}
+
+
+def witnesses_needed(naming: Naming, leader: bytes) -> int:
+    """Return how many witnesses have to confirm a takeover: more than half, and one at the least."""
+    return len(witnesses_of(naming, leader)) // 2 + 1
+
+
+def follow(
+    founder: OwnerId,
+    namings: Iterable[SignedBody[Naming]],
+    takeovers: Iterable[SignedBody[Takeover]],
+    confirmations: Iterable[SignedBody[Confirmation]],
+    certificates: Mapping[NodeId, list[SignedBody[Certificate]]],
+) -> Succession:
+    """Find out who leads, from all that was stated about it, in whatever order."""
+    by_leader: defaultdict[bytes, list[SignedBody[Naming]]] = defaultdict(list)
+    for each in sorted(namings, key=_age):
+        by_leader[each.signer].append(each)
+    by_naming: defaultdict[bytes, list[SignedBody[Takeover]]] = defaultdict(list)
+    for one in sorted(takeovers, key=_age):
+        by_naming[one.body.naming].append(one)
+    confirmed = _confirmed(confirmations, certificates)
+
+    leaders, evidence, upheld, ended = [founder], list[bytes](), frozenset[bytes](), dict[bytes, _Age]()
+    while True:
+        leader = leaders[-1]
+        left = [each for each in by_leader[leader] if _age(each) > ended.get(leader, NAMINGS_BEFORE_FIRST)]
+        made = ((naming, takeover) for naming in left for takeover in by_naming[naming.digest])
+        valid = [(naming, takeover) for naming, takeover in made if takeover.signer == naming.body.follower != leader]
+        proofs = (_proof(naming.body, leader, confirmed.get(takeover.digest, {})) for naming, takeover in valid)
+        counts = next(((*pair, proof) for pair, proof in zip(valid, proofs, strict=True) if proof), None)
+        if counts is None:
+            newest = left[-1] if left else None
+            pending = tuple(takeover for naming, takeover in valid if naming is newest)
+            said = {owner for takeover in pending for owner in confirmed.get(takeover.digest, ())}
+            witnesses = witnesses_of(newest.body, leader) if newest else set[bytes]()
+            return Succession(
+                tuple(leaders), tuple(evidence), upheld, ended, newest, pending, frozenset(said & witnesses)
+            )
+        naming, takeover, proof = counts
+        ended[leader] = _age(naming)
+        leaders.append(OwnerId(takeover.signer))
+        evidence += (naming.digest, takeover.digest, *proof)
+        upheld = frozenset(takeover.body.keeps)
+
+
+def objection(
+    succession: Succession,
+    takeover: SignedBody[Takeover],
+    *,
+    witness: OwnerId,
+    members: Collection[OwnerId],
+    outdated: Collection[NodeId],
+) -> str:
+    """Return why a witness's node does not confirm a takeover; empty if it does.
+
+    `outdated` are nodes of members, other than the leader's, that do not know succession: they would go on judging by
+    the one who led before.
+    """
+    naming = succession.naming
+    if naming is None or takeover.body.naming != naming.digest or takeover.signer != naming.body.follower:
+        return "the leader's newest choice is another"
+    if takeover.signer not in members:
+        return "the follower is not a member"
+    if witness not in witnesses_of(naming.body, succession.leader):
+        return "this node's owner is no witness"
+    return "some nodes run an older capsa" if outdated else ""
+
+
+def _age(statement: SignedBody[Naming] | SignedBody[Takeover]) -> _Age:
+    return (statement.body.created, statement.digest)
+
+
+def _confirmed(
+    confirmations: Iterable[SignedBody[Confirmation]], certificates: Mapping[NodeId, list[SignedBody[Certificate]]]
+) -> Mapping[bytes, _Proof]:
+    """Return who confirmed each takeover (by digest): owners of devices, revoked ones too, so that it lasts."""
+    confirmed: defaultdict[bytes, dict[OwnerId, tuple[bytes, bytes]]] = defaultdict(dict)
+    for statement in sorted(confirmations, key=lambda each: each.digest):
+        for certificate in certificates.get(NodeId(statement.signer), ()):
+            owner = OwnerId(certificate.signer)
+            confirmed[statement.body.takeover].setdefault(owner, (certificate.digest, statement.digest))
+    return confirmed
+
+
+def _proof(naming: Naming, leader: bytes, confirmed: _Proof) -> list[bytes]:
+    """Return the digests that show enough witnesses to have confirmed; empty if they have not."""
+    needed = witnesses_needed(naming, leader)
+    owners = sorted(witnesses_of(naming, leader) & confirmed.keys())[:needed]
+    return [digest for owner in owners for digest in confirmed[OwnerId(owner)]] if len(owners) == needed else []

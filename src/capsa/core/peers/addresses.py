@@ -1,0 +1,103 @@
+"""Remember at which addresses each node answered, those of its older records too, and forget those that went stale.
+
+Only an address at which a node has proven its identity to this one gets here: what others claim adds none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Annotated, Final
+
+from msgspec import Meta, Struct
+from msgspec.structs import replace
+
+from capsa.core.ids import NodeId
+from capsa.core.members.statements import ADDRESS_LENGTH_MAX, Address
+from capsa.core.messages import Count, Id
+
+ADDRESSES_A_NODE_MAX: Final = 8
+ADDRESSES_MAX: Final = 4096
+"""Addresses of all nodes. Beyond it, that which worked longest ago is forgotten."""
+FAILED_DAYS_MAX: Final = 90
+"""An address is forgotten once it failed on so many days since it worked last. Days are counted one by one, since a
+clock may jump, and this computer may have been off."""
+_DAY_SECONDS: Final = 86400
+
+
+class KnownAddress(Struct, frozen=True, array_like=True):
+    """An address at which a node answered at `worked` last (Unix time), and failed on so many days since."""
+
+    node: Id
+    address: Address
+    worked: Count
+    failed_days: Count = 0
+    failed: Count = 0
+    """When the last of these days was counted."""
+
+
+class Addresses(Struct, frozen=True, array_like=True):
+    """All that are known, as they are stored."""
+
+    known: Annotated[tuple[KnownAddress, ...], Meta(max_length=ADDRESSES_MAX)] = ()
+
+
+class AddressBook:
+    """The addresses that worked, by node. `now` is in Unix seconds. What changes it returns whether to store it."""
+
+    def __init__(self, known: Iterable[KnownAddress] = ()) -> None:
+        self._known: dict[NodeId, dict[str, KnownAddress]] = {}
+        """Of each node in the order in which they worked: a clock may jump."""
+        self._count = 0
+        for one in known:
+            self._put(one)
+
+    def __len__(self) -> int:
+        return self._count
+
+    def all(self) -> Addresses:
+        """Return all addresses, to be stored."""
+        return Addresses(tuple(one for addresses in self._known.values() for one in addresses.values()))
+
+    def of(self, node: NodeId) -> list[str]:
+        """Return the addresses at which a node answered, the one that worked last first."""
+        return list(reversed(self._known.get(node, {})))
+
+    def worked(self, node: NodeId, address: str, now: float) -> bool:
+        """Note that a node has proven its identity at an address; not of one that is too long for a record."""
+        if len(address) > ADDRESS_LENGTH_MAX:
+            return False
+        before = self._known.get(node, {}).get(address)
+        self._put(KnownAddress(node, address, max(0, int(now))))
+        return before is None or before.failed_days > 0 or abs(now - before.worked) >= _DAY_SECONDS
+
+    def failed(self, node: NodeId, address: str, now: float) -> bool:
+        """Note that nothing answered at an address, though this computer reaches others."""
+        one = self._known.get(node, {}).get(address)
+        if one is None or (one.failed_days and abs(now - one.failed) < _DAY_SECONDS):
+            return False
+        if one.failed_days + 1 >= FAILED_DAYS_MAX:
+            return self.forget(node, address)
+        self._known[node][address] = replace(one, failed_days=one.failed_days + 1, failed=max(0, int(now)))
+        return True
+
+    def forget(self, node: NodeId, address: str) -> bool:
+        """Forget an address: another node answers there."""
+        known = self._known.get(node, {})
+        if known.pop(address, None) is None:
+            return False
+        self._count -= 1
+        if not known:
+            del self._known[node]
+        return True
+
+    def _put(self, one: KnownAddress) -> None:
+        node = NodeId(one.node)
+        known = self._known.setdefault(node, {})
+        self._count += known.pop(one.address, None) is None
+        known[one.address] = one
+        if len(known) > ADDRESSES_A_NODE_MAX:
+            self.forget(node, next(iter(known)))
+        elif self._count > ADDRESSES_MAX:
+            others = (each for known in self._known.values() for each in known.values() if each is not one)
+            oldest = min(others, key=lambda each: (each.worked, each.node, each.address))
+            self.forget(NodeId(oldest.node), oldest.address)

@@ -1,0 +1,383 @@
+"""The failure detector: which nodes are known, and which of them are alive.
+
+A table without I/O: it takes the monotonic time `now` (seconds) and what was heard, and returns whom to ping and what
+changed. In small networks, it has every quiet node pinged, and judges by silence. In networks of more than
+`Settings.direct_max` other nodes, it leaves those that take part to `capsa.core.peers.probes`: one is probed each second,
+and rumours tell who does not answer.
+
+To run many of these against each other, as the node does: call `tick` every half second, and carry out its `TickResult`.
+A ping takes `rumours(target)` along, and its answer `rumours(asker)`; the receiver gives each to `take`. Whatever comes
+from a node is also told to `heard`; a ping without an answer to `missed`. A node that is asked for help pings the
+target in the same way, and says whether it was reached, which the asker tells `helped`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from enum import StrEnum
+
+from msgspec import Struct, field
+
+from capsa.core.ids import NodeId, OwnerId
+from capsa.core.members.statements import NodeRecord
+from capsa.core.peers.doubts import Isolation
+from capsa.core.peers.probes import Prober
+from capsa.core.peers.rumours import Rumour
+from capsa.core.peers.suspicion import Ask, ProbeSettings
+
+
+class NodeState(StrEnum):
+    """The state of a node, by how long it has been silent."""
+
+    ALIVE = "alive"
+    SUSPECT = "suspect"
+    """Silent, or not heard so far."""
+    GONE = "gone"
+
+
+class Settings(Struct, frozen=True):
+    """Times in seconds."""
+
+    ping_after_s: float = 2.0
+    """A node quiet for this long is pinged, and again at this interval."""
+    suspect_after_s: float = 6.0
+    gone_after_s: float = 15.0
+    ping_gone_every_s: float = 10.0
+    """Notices a healed partition, or a node that comes back."""
+    absent_after_s: float = 12 * 3600.0
+    """Absence after which placement skips a node; home machines sleep."""
+    tick_gap_max_s: float = 60.0
+    """After a longer gap between ticks, this computer slept itself: the gap counts as no node's absence."""
+    direct_max: int = 32
+    """Up to so many other nodes, each quiet one is pinged: the quickest way, at a cost that grows with their number."""
+    probes: ProbeSettings = ProbeSettings()
+
+
+class StateChanged(Struct, frozen=True):
+    """A node has a new state."""
+
+    node: NodeId
+    state: NodeState
+
+
+class TickResult(Struct, frozen=True):
+    """The result of a tick: nodes to ping (dialling first where there is no session), and changes."""
+
+    pings: list[NodeId]
+    events: list[StateChanged]
+    asks: list[Ask] = []
+    """For whom to ask others, which may reach a node that did not answer this one."""
+
+
+class NodeView(Struct, frozen=True):
+    """A node as this one sees it; `seen_age_s` is None if it was never heard, `record` until one was learnt.
+
+    `known` is false as long as it was neither heard nor asked in vain since this node started.
+    """
+
+    node: NodeId
+    owner: OwnerId | None
+    state: NodeState
+    seen_age_s: float | None
+    record: NodeRecord | None
+    known: bool = True
+
+
+class _Node(Struct):
+    silent_since: float
+    record: NodeRecord | None = None
+    heard_at: float | None = None
+    state: NodeState = NodeState.SUSPECT
+    told: NodeState = NodeState.SUSPECT
+    """The state reported by the last tick."""
+    lost: bool = True
+    known: bool = False
+    pinged_at: float = field(default=float("-inf"))
+    able: bool = False
+    """Whether it said that it takes part in probing."""
+
+
+class Membership:
+    """The table of known nodes. Inputs change it at once; `tick` reports what changed since the last one."""
+
+    def __init__(
+        self,
+        me: NodeId,
+        settings: Settings | None = None,
+        absences: Mapping[NodeId, float] | None = None,
+        *,
+        seed: bytes = b"",
+        sign: Callable[[Rumour], Rumour] = lambda rumour: rumour,
+    ):
+        """Begin a table; `absences` are those that `absences()` returned before a restart.
+
+        `seed` is any entropy, for the order of probes. `sign` signs this node's rumours (default: it does not).
+        """
+        self._me = me
+        self._settings = settings or Settings()
+        self._entries: dict[NodeId, _Node] = {}
+        self._away: dict[NodeId, _Node] = {}
+        """Those that the last tick did not report as alive."""
+        self._silent: dict[NodeId, _Node] = {}
+        """Those that are judged by silence."""
+        self._heard_before: dict[NodeId, float] = {}
+        self._absences: dict[NodeId, float] = dict(absences or {})
+        self._ticked_at: float | None = None
+        self._prober = Prober(me, self._settings.probes, seed=seed, sign=sign)
+        self._probing = False
+        """Whether there are too many nodes to ping them all."""
+        self._isolation = Isolation()
+
+    @property
+    def probing(self) -> bool:
+        """Whether there are too many nodes to ping them all, as of the last tick."""
+        return self._probing
+
+    def is_probed(self, node: NodeId) -> bool:
+        """Whether a node is probed now and then; others are pinged whenever they are quiet."""
+        return node in self._prober
+
+    def recall(self, absences: Mapping[NodeId, float], heard_at: Mapping[NodeId, float]) -> None:
+        """Take up what was known before a restart: what `absences()` returned, and when nodes were last heard."""
+        self._absences.update(absences)
+        self._heard_before.update(heard_at)
+        for node, entry in self._entries.items():
+            entry.heard_at = entry.heard_at or heard_at.get(node)
+
+    def learn(self, node: NodeId, record: NodeRecord, now: float) -> None:
+        """Take in a verified node record; an older incarnation than the known one changes nothing.
+
+        This node's own tells others' rumours apart that are older.
+        """
+        if node == self._me:
+            self._prober.begin(OwnerId(record.owner), record.incarnation)
+            return
+        entry = self._node(node, now)
+        if entry.record is None or record.incarnation > entry.record.incarnation:
+            entry.record = record
+            if node in self._prober:
+                self._prober.add(node, OwnerId(record.owner), record.incarnation, now)
+            elif entry.state is not NodeState.ALIVE:
+                entry.pinged_at = float("-inf")  # it has just signed this: ping it at once
+
+    def heard(self, node: NodeId, now: float) -> None:
+        """Note that something authenticated came from a node: it is alive, and no longer absent."""
+        if node == self._me:
+            return
+        entry = self._node(node, now)
+        entry.heard_at = entry.silent_since = now
+        entry.lost = False
+        entry.known = True
+        self._absences.pop(node, None)
+        entry.state = NodeState.ALIVE
+        self._prober.heard(node, now)
+        self._isolation.heard(node, now)
+        if self._probing and entry.able:
+            self._probe(node, entry, now)
+
+    def able(self, node: NodeId, *, able: bool = True) -> None:
+        """Note whether a node said that it takes part in probing; others are pinged, however many there are."""
+        entry = self._entries.get(node)
+        if entry is None:
+            return
+        entry.able = able
+        if able and self._probing and entry.state is NodeState.ALIVE and entry.heard_at is not None:
+            self._probe(node, entry, entry.heard_at)
+        elif not able and node in self._prober:
+            self._prober.remove(node)
+            self._silent[node] = entry
+
+    def lost(self, node: NodeId, now: float) -> None:
+        """Note that the session with a node broke: it is asked at the next tick.
+
+        It is suspect until it answers; in a large network, once it does not.
+        """
+        entry = self._entries.get(node)
+        if node in self._prober:
+            self._prober.lost(node)
+        elif entry is not None and entry.state is NodeState.ALIVE:
+            entry.lost = True
+            entry.pinged_at = float("-inf")
+            entry.state = self._judge(node, entry, now)
+
+    def missed(self, node: NodeId) -> None:
+        """Note that a node was asked whether it is there, and did not answer."""
+        if (entry := self._entries.get(node)) is not None:
+            entry.known = True
+            self._prober.missed(node)
+
+    def helped(self, node: NodeId, *, reached: bool) -> None:
+        """Note the answer of a node that was asked to probe `node` (`TickResult.asks`): whether that one is there."""
+        self._prober.helped(node, reached)
+
+    def rumours(self, to: NodeId) -> tuple[Rumour, ...]:
+        """Return what to say along with a ping of a node that takes part in probing, or the answer to its ping."""
+        return self._prober.rumours(to)
+
+    def news(self, rumours: Iterable[Rumour]) -> list[Rumour]:
+        """Return those rumours that may change something, whose signatures are to be verified."""
+        return [rumour for rumour in rumours if self._prober.news(rumour)]
+
+    def take(self, rumours: Iterable[Rumour], now: float) -> None:
+        """Take in verified rumours, whoever passed them on."""
+        for rumour in rumours:
+            self._prober.take(rumour, now)
+
+    def forget(self, node: NodeId) -> None:
+        """Drop a node that is no longer a member; a repeat does nothing."""
+        for notes in (self._entries, self._absences, self._away, self._silent):
+            notes.pop(node, None)
+        self._prober.remove(node)
+
+    def tick(self, now: float, connected: Collection[NodeId] = ()) -> TickResult:
+        """Judge who does not answer; call this about once a second. Nodes that are connected cost less to probe."""
+        pings: list[NodeId] = []
+        events: list[StateChanged] = []
+        elapsed = 0.0 if self._ticked_at is None else now - self._ticked_at
+        self._choose_way(now)
+        asks = self._judge_probed(now, elapsed)
+        for node, entry in self._to_judge(now):
+            entry.state = self._judge(node, entry, now)
+            if entry.state is not entry.told:
+                entry.told = entry.state
+                events.append(StateChanged(node, entry.state))
+                if entry.state is NodeState.ALIVE:
+                    self._away.pop(node, None)
+                    self._absences.pop(node, None)  # it may have said so through others
+                else:
+                    self._away[node] = entry
+            if node not in self._prober and self._ping_due(entry, now):
+                pings.append(node)
+        if self._probing:
+            pings = [*self._first(pings), *self._prober.probes(now, connected)]
+            pings += [node for node in self._missing(now) if node not in pings]
+        for node in pings:
+            self._entries[node].pinged_at = now
+        self._count_absence(elapsed)
+        self._ticked_at = now
+        return TickResult(pings, events, asks)
+
+    def view(self, now: float) -> list[NodeView]:
+        """Return every known node except this one, by id."""
+        return [
+            NodeView(
+                node=node,
+                owner=OwnerId(entry.record.owner) if entry.record else None,
+                state=self._judge(node, entry, now),
+                seen_age_s=self._seen_age(node, entry, now),
+                record=entry.record,
+                known=entry.known,
+            )
+            for node, entry in sorted(self._entries.items())
+        ]
+
+    def absent(self) -> set[NodeId]:
+        """Return the nodes that placement skips: absent for `absent_after_s`, counted while others answered."""
+        return {node for node, seconds in self._absences.items() if seconds > self._settings.absent_after_s}
+
+    def absences(self) -> dict[NodeId, float]:
+        """Return the seconds of absence by node, to be kept across restarts."""
+        return dict(self._absences)
+
+    # --- judging
+
+    def _node(self, node: NodeId, now: float) -> _Node:
+        entry = self._entries.get(node)
+        if entry is None:
+            entry = self._entries[node] = _Node(silent_since=now, heard_at=self._heard_before.get(node))
+            self._silent[node] = self._away[node] = entry
+        return entry
+
+    def _judge(self, node: NodeId, entry: _Node, now: float) -> NodeState:
+        if node in self._prober:
+            if self._isolation.excludes(node) or self._prober.gone(node):
+                return NodeState.GONE
+            return NodeState.SUSPECT if self._prober.suspected(node) else NodeState.ALIVE
+        if self._probing and not entry.known:
+            return NodeState.SUSPECT  # there are too many to have asked it so far
+        silence, patience = now - entry.silent_since, self._patience()
+        if silence >= self._settings.gone_after_s * patience:
+            return NodeState.GONE
+        if silence >= self._settings.suspect_after_s * patience or entry.lost:
+            return NodeState.SUSPECT
+        return NodeState.ALIVE
+
+    def _seen_age(self, node: NodeId, entry: _Node, now: float) -> float | None:
+        if node in self._prober:
+            return now - self._prober.seen_at(node)
+        return None if entry.heard_at is None else now - entry.heard_at
+
+    def _to_judge(self, now: float) -> list[tuple[NodeId, _Node]]:
+        """Return those whose state may have changed: all, unless there are too many."""
+        if self._probing:
+            patience = self._settings.gone_after_s
+            self._isolation.judge(now, patience, silent=now - self._prober.heard_at >= patience)
+        if self._isolation or not self._probing:
+            return list(self._entries.items())
+        doubted = {node: self._entries[node] for node in self._prober.doubted}
+        some = {**self._silent, **self._away, **doubted}
+        return [(node, e) for node, e in some.items() if e.told is not NodeState.GONE or not self._prober.gone(node)]
+
+    def _count_absence(self, elapsed: float) -> None:
+        connected = len(self._away) < len(self._entries)
+        if not connected or not 0.0 < elapsed <= self._settings.tick_gap_max_s:
+            return
+        for node in self._away:
+            self._absences[node] = self._absences.get(node, 0.0) + elapsed
+
+    # --- pinging
+
+    def _ping_due(self, entry: _Node, now: float) -> bool:
+        settings, patience = self._settings, self._patience()
+        if entry.state is NodeState.GONE:
+            interval = settings.ping_gone_every_s * max(1.0, len(self._entries) / settings.direct_max)
+        else:
+            interval = settings.ping_after_s * patience
+        quiet = entry.lost or now - entry.silent_since >= settings.ping_after_s * patience
+        return quiet and now - entry.pinged_at >= interval
+
+    def _patience(self) -> float:
+        """Return how many times longer nodes may be silent, since too many of them have to be pinged."""
+        return max(1.0, len(self._silent) / self._settings.direct_max) if self._probing else 1.0
+
+    def _first(self, due: list[NodeId]) -> list[NodeId]:
+        """Return the part of those due that is pinged at once: each node begins with others."""
+        mine = int.from_bytes(self._me[:8], "big")
+        due.sort(key=lambda node: (self._entries[node].pinged_at, int.from_bytes(node[:8], "big") ^ mine))
+        return due[: max(1, self._settings.direct_max // 2)]
+
+    def _missing(self, now: float) -> list[NodeId]:
+        """Return some nodes to ask since this one may be cut off; not many, since silent addresses cost it sockets."""
+        since = now - self._settings.ping_gone_every_s
+        due = [node for node, entry in self._entries.items() if entry.pinged_at <= since and node in self._prober]
+        return self._first([node for node in due if self._isolation.is_missing(node)])[: self._settings.direct_max // 4]
+
+    # --- probing
+
+    def _choose_way(self, now: float) -> None:
+        """Ping all of a few nodes; probe one after the other if there are many."""
+        probing = len(self._entries) > self._settings.direct_max
+        if probing is self._probing:
+            return
+        self._probing = probing
+        for node, entry in self._entries.items():
+            if probing and entry.able and entry.state is NodeState.ALIVE:
+                self._probe(node, entry, now)
+            elif not probing and node in self._prober:
+                if entry.state is NodeState.ALIVE:
+                    entry.silent_since = max(entry.silent_since, now - self._settings.ping_after_s)
+                self._prober.remove(node)
+                self._silent[node] = entry
+
+    def _probe(self, node: NodeId, entry: _Node, now: float) -> None:
+        """Leave a node that was heard to the prober from now on."""
+        if entry.record is not None and node not in self._prober:
+            self._prober.add(node, OwnerId(entry.record.owner), entry.record.incarnation, now)
+            self._silent.pop(node, None)
+
+    def _judge_probed(self, now: float, elapsed: float) -> list[Ask]:
+        if not self._probing:
+            return []
+        if elapsed > self._settings.tick_gap_max_s:
+            self._prober.slept(elapsed)
+        return self._prober.judge(now)

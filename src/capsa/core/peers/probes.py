@@ -1,0 +1,394 @@
+"""Find out which of many nodes are there, at a cost for each node that does not grow with their number.
+
+SWIM (Das, Gupta, Motivala, 2002) with the refinements of Lifeguard (Dadgar, Phillips, Currey, 2018): each period, a
+node probes one other, in a random order that reaches all, though mostly one that is connected. If that one does not
+answer, some others are asked to try. If they do not reach it either, it is suspected, and a signed rumour says so. It
+is gone unless it answers in time, or says itself, signed and with a higher incarnation, that it is there. The more
+owners' nodes suspect it, the sooner.
+
+What differs, since a member may lie: others' word counts only from several owners; nobody but the node itself can say
+that it is there.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Callable, Collection
+from typing import Final
+
+from capsa.core.ids import NodeId, OwnerId
+from capsa.core.lots import Lots
+from capsa.core.peers.doubts import LastCalls
+from capsa.core.peers.rumours import RUMOURS_MAX, Rumour, RumourQueue
+from capsa.core.peers.suspicion import NEVER, VOICES, Ask, ProbedPeer, ProbeSettings, time_to_answer
+
+_SLOWNESS_MAX: Final = 7
+_AGAIN_AFTER: Final = 5
+"""Probes of others before that of a node which just failed to answer: maybe it was not its fault."""
+_ANY_EVERY: Final = 32
+"""Of so many probes, one goes to any node, connected or not."""
+
+
+class Prober:
+    """The machine: events and the monotonic time `now` go in, probes and judgements come out.
+
+    It judges the nodes that were added, each of which was heard since this node started. `sign` signs a rumour of this
+    node's (default: not at all, for simulations); those of others must be verified before `take` gets them.
+    """
+
+    def __init__(
+        self,
+        me: NodeId,
+        settings: ProbeSettings | None = None,
+        *,
+        seed: bytes = b"",
+        sign: Callable[[Rumour], Rumour] = lambda rumour: rumour,
+    ) -> None:
+        self._me = me
+        self._settings = settings or ProbeSettings()
+        self._lots = Lots(seed or me)
+        self._sign = sign
+        self._peers: dict[NodeId, ProbedPeer] = {}
+        self._owners: Counter[OwnerId] = Counter()
+        self._queue = RumourQueue()
+        self._order: deque[NodeId] = deque()
+        self._near_order: deque[NodeId] = deque()
+        """Of connected nodes."""
+        self._gone_order: deque[NodeId] = deque()
+        self._open: dict[NodeId, ProbedPeer] = {}
+        self._doubted: dict[NodeId, ProbedPeer] = {}
+        self._last_calls = LastCalls()
+        self._next_at = NEVER
+        self._turn = 0
+        self._heard_at = NEVER
+        self._owner: OwnerId | None = None
+        self._word: Rumour | None = None
+        self._accused = False
+        self._refuted_at = NEVER
+        self.incarnation = 0
+        """This node's own: that of its newest record, or of what it said since."""
+        self.slowness = 0
+        """How much this node doubts itself: 0 to 7. Its own probes take so many times longer."""
+
+    def __contains__(self, node: NodeId) -> bool:
+        return node in self._peers
+
+    def __len__(self) -> int:
+        return len(self._peers)
+
+    # --- who is known
+
+    def begin(self, owner: OwnerId, incarnation: int) -> None:
+        """Take this node's own owner, and an incarnation above all that it had, such as Unix time."""
+        self._owner = owner
+        if incarnation > self.incarnation:
+            self.incarnation = incarnation
+            self._speak()
+
+    def add(self, node: NodeId, owner: OwnerId, incarnation: int, now: float) -> None:
+        """Judge a node from now on that was just heard; of a known one, take a higher incarnation that it signed."""
+        peer = self._peers.get(node)
+        if peer is None:
+            self._peers[node] = ProbedPeer(owner, incarnation, heard_at=now)
+            self._owners[owner] += 1
+            self._order.insert(self._lots.draw(len(self._order) + 1), node)
+        elif incarnation > peer.incarnation:
+            peer.incarnation = incarnation
+            self._clear(node, peer)
+
+    def remove(self, node: NodeId) -> None:
+        """Judge a node no longer; a repeat does nothing."""
+        peer = self._peers.pop(node, None)
+        if peer is not None:
+            self._owners -= Counter((peer.owner,))
+            self._open.pop(node, None)
+            self._doubted.pop(node, None)
+            self._last_calls.end(node)
+            self._queue.drop(node)
+
+    # --- what is heard
+
+    def heard(self, node: NodeId, now: float) -> None:
+        """Note that something authenticated came from a node."""
+        self._heard_at = now
+        peer = self._peers.get(node)
+        if peer is None:
+            return
+        peer.heard_at, peer.missed = now, False
+        if peer.asked_at is not None:
+            self._close(node, peer)
+            self.slowness = max(0, self.slowness - 1)
+        if peer.failed_at is not None or peer.suspected_at is not None:
+            peer.failed_at = peer.suspected_at = None
+            peer.gone = False
+            self._last_calls.end(node)
+            if not peer.accusers:
+                self._doubted.pop(node, None)
+
+    def missed(self, node: NodeId) -> None:
+        """Note that a node did not answer, or the session with it broke: others are asked at the next tick."""
+        peer = self._peers.get(node)
+        if peer is not None and peer.asked_at is not None:
+            peer.missed = True
+
+    def lost(self, node: NodeId) -> None:
+        """Note that the session with a node broke: it is probed next."""
+        peer = self._peers.get(node)
+        if peer is not None and not peer.missed:
+            peer.missed = True
+            if peer.asked_at is None:
+                self._put_first(node, 0)
+
+    def helped(self, node: NodeId, reached: bool) -> None:
+        """Note what a node answered that was asked to probe another one: whether that one proved that it is there."""
+        peer = self._peers.get(node)
+        if peer is not None and peer.asked_at is not None:
+            peer.answers += 1
+            if reached:
+                self._close(node, peer)
+
+    def news(self, rumour: Rumour) -> bool:
+        """Whether a rumour may change anything: others need not be verified."""
+        node = NodeId(rumour.node)
+        if node == self._me:
+            if rumour.alive:  # signed before a restart that lost count
+                return rumour.incarnation >= self.incarnation and rumour != self._word
+            return rumour.incarnation <= self.incarnation
+        peer = self._peers.get(node)
+        if peer is None:
+            return False
+        if rumour.alive:
+            return rumour.incarnation > peer.incarnation
+        if rumour.incarnation < peer.incarnation:
+            return peer.word is not None
+        owner = self._owner_of(NodeId(rumour.by))
+        known = len(peer.accusers) >= VOICES or owner is None or owner in peer.accusers
+        return rumour.incarnation == peer.incarnation and not known
+
+    def take(self, rumour: Rumour, now: float) -> None:
+        """Take in a verified rumour, and pass it on if it is news."""
+        if not self.news(rumour):
+            return
+        node = NodeId(rumour.node)
+        if node == self._me:
+            self._defend(rumour)
+            return
+        peer = self._peers[node]
+        if rumour.alive:
+            peer.incarnation, peer.word = rumour.incarnation, rumour
+            self._clear(node, peer)
+            self._queue.add(rumour)
+        elif rumour.incarnation < peer.incarnation:
+            assert peer.word is not None
+            self._queue.add(peer.word)  # who says so has not heard that yet
+        else:
+            self._accuse(node, peer, rumour, now)
+
+    def rumours(self, to: NodeId) -> tuple[Rumour, ...]:
+        """Return what to say to a node along with the next probe or answer: first what it should defend itself from."""
+        peer = self._peers.get(to)
+        about = list(peer.accusers.values()) if peer is not None else []
+        if peer is not None and about and peer.word is not None:
+            about.append(peer.word)
+        if peer is not None and peer.suspected_at is not None:
+            return tuple(about)  # it hardly hears this, and others would count as told
+        others = self._queue.take(RUMOURS_MAX - len(about), len(self._peers) + 1)
+        return (*about, *(rumour for rumour in others if rumour not in about))
+
+    # --- judging
+
+    def gone(self, node: NodeId) -> bool:
+        """Whether a node is probed, and gone."""
+        peer = self._peers.get(node)
+        return peer is not None and peer.gone
+
+    def suspected(self, node: NodeId) -> bool:
+        """Whether a node is suspected, or gone."""
+        return self._peers[node].suspected_at is not None
+
+    def seen_at(self, node: NodeId) -> float:
+        """Return until when a node was there, as far as known: if nobody misses it, until this node heard anybody."""
+        peer = self._peers[node]
+        until = self._heard_at if peer.suspected_at is None else peer.suspected_at
+        return max(peer.heard_at, until)
+
+    @property
+    def doubted(self) -> list[NodeId]:
+        """The nodes that may be suspected or gone."""
+        return list(self._doubted)
+
+    @property
+    def heard_at(self) -> float:
+        """When anything was heard of anybody."""
+        return self._heard_at
+
+    def slept(self, seconds: float) -> None:
+        """Note that this computer slept: nobody is to blame for that time."""
+        self._heard_at += seconds
+        for node, peer in list(self._open.items()):
+            self._close(node, peer)
+        for peer in self._doubted.values():
+            peer.failed_at = None if peer.failed_at is None else peer.failed_at + seconds
+            peer.accused_at = None if peer.accused_at is None else peer.accused_at + seconds
+            peer.suspected_at = None if peer.suspected_at is None else peer.suspected_at + seconds
+
+    def judge(self, now: float) -> list[Ask]:
+        """Judge all that did not answer; return for whom others are to be asked. Call this about once a second."""
+        if self._accused and now - self._refuted_at >= self._settings.refute_every_s:
+            self._accused, self._refuted_at = False, now
+            self.incarnation += 1
+            self.slowness = min(_SLOWNESS_MAX, self.slowness + 1)
+            self._speak()
+        asks = [ask for node, peer in list(self._open.items()) if (ask := self._look_after(node, peer, now))]
+        for node, peer in self._doubted.items():
+            if not peer.gone:
+                self._doubt(node, peer, now)
+        return asks
+
+    def probes(self, now: float, connected: Collection[NodeId] = ()) -> list[NodeId]:
+        """Return whom to probe now: suspects whose time is nearly up; each period also one other, and one that is gone.
+
+        Mostly a connected one: a handshake takes fifty times the bytes of a probe, and each node is connected to some.
+        """
+        chosen = self._last_calls.due(now)
+        if now < self._next_at:
+            return chosen
+        self._next_at = now + self._settings.every_s * (1 + self.slowness)
+        self._turn += 1
+        node = self._next(self._near_order, connected, now) if self._turn % _ANY_EVERY else None
+        if (node := node or self._next(self._order, self._peers, now)) is not None:
+            peer = self._open[node] = self._peers[node]
+            peer.asked_at, peer.missed, peer.asked_others, peer.answers = now, False, False, 0
+            chosen.append(node)
+        if (node := self._next_gone()) is not None:
+            chosen.append(node)
+        return chosen
+
+    def _look_after(self, node: NodeId, peer: ProbedPeer, now: float) -> Ask | None:
+        assert peer.asked_at is not None
+        settings, patience = self._settings, 1 + self.slowness
+        waited = now - peer.asked_at
+        if not peer.asked_others and (peer.missed or waited >= settings.answer_s * patience):
+            peer.asked_others = True
+            through = self._helpers(node)
+            return Ask(node, through) if through else None
+        if waited >= (settings.answer_s + settings.helped_s) * patience:
+            self._failed(node, peer, now)
+        return None
+
+    def _failed(self, node: NodeId, peer: ProbedPeer, now: float) -> None:
+        """Suspect a node that neither this one nor others reached; if nobody at all was heard since, doubt oneself."""
+        assert peer.asked_at is not None
+        if not peer.answers:
+            self.slowness = min(_SLOWNESS_MAX, self.slowness + 1)
+        alone = self._heard_at <= peer.asked_at
+        self._close(node, peer)
+        if alone or peer.failed_at is not None:
+            return
+        peer.failed_at = now
+        self._doubted[node] = peer
+        self._put_first(node, _AGAIN_AFTER)
+        if self._owner is not None and self._owner not in peer.accusers and len(peer.accusers) < VOICES:
+            self._accuse(node, peer, self._sign(Rumour(node, peer.incarnation, self._me)), now)
+
+    def _accuse(self, node: NodeId, peer: ProbedPeer, rumour: Rumour, now: float) -> None:
+        owner = self._owner_of(NodeId(rumour.by))
+        assert owner is not None
+        peer.accusers[owner] = rumour
+        if peer.accused_at is None and len(peer.accusers) >= self._needed():
+            peer.accused_at = now
+        self._doubted[node] = peer
+        self._queue.add(rumour)
+
+    def _doubt(self, node: NodeId, peer: ProbedPeer, now: float) -> None:
+        """Decide whether a node is suspected, and whether its time is up."""
+        if peer.suspected_at is None:
+            believed = peer.accused_at is not None and now - peer.heard_at >= self._settings.recent_s
+            if peer.failed_at is None and not believed:
+                return
+            peer.suspected_at = now
+        time = time_to_answer(self._settings, len(peer.accusers), nodes=len(self._peers) + 1)
+        left = peer.suspected_at + time - now
+        peer.gone = left <= 0 if peer.failed_at is not None else self._last_calls.is_over(node, left, now)
+
+    def _clear(self, node: NodeId, peer: ProbedPeer) -> None:
+        """Believe a node's own signature: whatever was said of it before is over."""
+        self._close(node, peer)
+        peer.accusers = {}
+        peer.failed_at = peer.accused_at = peer.suspected_at = None
+        peer.gone = False
+        self._doubted.pop(node, None)
+        self._last_calls.end(node)
+        self._queue.drop(node)
+
+    def _close(self, node: NodeId, peer: ProbedPeer) -> None:
+        peer.asked_at = None
+        self._open.pop(node, None)
+
+    # --- this node itself
+
+    def _defend(self, rumour: Rumour) -> None:
+        if rumour.alive:
+            self.incarnation, self._accused = rumour.incarnation, True
+        elif rumour.incarnation == self.incarnation:
+            self._accused = True
+        elif self._word is not None:
+            self._queue.add(self._word)
+
+    def _speak(self) -> None:
+        self._word = self._sign(Rumour(self._me, self.incarnation, self._me))
+        self._queue.add(self._word)
+
+    # --- choosing
+
+    def _put_first(self, node: NodeId, place: int) -> None:
+        """Have a node probed soon, connected or not."""
+        for order in (self._order, self._near_order):
+            order.insert(min(place, len(order)), node)
+
+    def _next(self, order: deque[NodeId], nodes: Collection[NodeId], now: float) -> NodeId | None:
+        """Return the next in order of these that was not heard just now; all others in between are there."""
+        for _ in range(len(nodes)):
+            if not order:
+                order.extend(self._lots.shuffled(list(nodes)))
+            node = order.popleft()
+            peer = self._peers.get(node)
+            if peer is None or peer.gone or node in self._open:
+                continue
+            if node not in nodes and not peer.missed and peer.failed_at is None:
+                continue
+            if peer.missed or now - peer.heard_at >= self._settings.every_s:
+                return node
+        return None
+
+    def _next_gone(self) -> NodeId | None:
+        if not self._gone_order:
+            self._gone_order.extend(self._lots.shuffled([node for node, peer in self._doubted.items() if peer.gone]))
+        while self._gone_order:
+            node = self._gone_order.popleft()
+            if node in self._peers and self._peers[node].gone:
+                return node
+        return None
+
+    def _helpers(self, target: NodeId) -> tuple[NodeId, ...]:
+        """Return some nodes that are there, as far as is known."""
+        nodes = list(self._peers)
+        found: list[NodeId] = []
+        for _ in range(4 * self._settings.helpers):
+            node = nodes[self._lots.draw(len(nodes))]
+            if node != target and node not in self._doubted and node not in self._open and node not in found:
+                found.append(node)
+            if len(found) == self._settings.helpers:
+                break
+        return tuple(found)
+
+    def _needed(self) -> int:
+        """Return how many owners' nodes must suspect a node before this one believes it."""
+        owners = len(self._owners) + (self._owner is not None and self._owner not in self._owners)
+        return min(VOICES, owners)
+
+    def _owner_of(self, node: NodeId) -> OwnerId | None:
+        if node == self._me:
+            return self._owner
+        peer = self._peers.get(node)
+        return None if peer is None else peer.owner

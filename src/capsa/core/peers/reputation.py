@@ -1,0 +1,30 @@
+"""Decide whether the copies on a node count, by how well it kept what it had confirmed."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+
+BROKEN_MAX: Final = 3
+"""Audits that a node may fail, and still be trusted: a disk that is replaced fails one."""
+KEPT_WANTED: Final = 3
+"""Audits in a row that a node has to pass for its failures to be forgotten."""
+
+
+class Reputation(Struct, frozen=True, array_like=True):
+    """What audits of a node found: how many it failed, and how many it has passed since."""
+
+    broken: int = 0
+    kept: int = 0
+
+    @property
+    def trusted(self) -> bool:
+        """Whether its copies count."""
+        return self.broken < BROKEN_MAX
+
+    def audited(self, *, whole: bool) -> Reputation:
+        """Return the standing after another audit: `whole` if the node proved all blocks that it was asked for."""
+        if not whole:
+            return Reputation(min(self.broken + 1, BROKEN_MAX))
+        return Reputation(self.broken, self.kept + 1) if self.broken and self.kept + 1 < KEPT_WANTED else Reputation()

@@ -1,0 +1,167 @@
+"""Rumours: signed words on whether a node is there, and the messages by which nodes probe each other and pass them on.
+
+A node's own word proves that it is up. Another's word says that it did not answer, and counts for that owner alone.
+`capsa.core.peers.probes` decides what follows from them.
+"""
+
+from __future__ import annotations
+
+from itertools import chain, islice
+from typing import Annotated, Final, TypeAlias
+
+from msgspec import Meta, Struct
+
+from capsa.core.ids import NetworkId, NodeId
+from capsa.core.keys import Label, SigningKey, length_prefixed, verify
+from capsa.core.messages import Count, Id, Message
+from capsa.errors import SignatureError
+
+RUMOURS_MAX: Final = 12
+"""Rumours in one message: some 1,800 bytes."""
+_TIMES: Final = 4
+"""How often a rumour is passed on by each node, times the logarithm (base 10) of their number."""
+
+
+class Rumour(Struct, frozen=True, array_like=True):
+    """What `by` says and signs of a node in its incarnation: of itself that it is there, of another that it is not."""
+
+    node: Id
+    incarnation: Count
+    by: Id
+    signature: Annotated[bytes, Meta(max_length=64)] = b""
+
+    @property
+    def alive(self) -> bool:
+        """Whether the node itself says that it is there."""
+        return self.by == self.node
+
+
+Rumours: TypeAlias = Annotated[tuple[Rumour, ...], Meta(max_length=RUMOURS_MAX)]
+ProbeNonce: TypeAlias = Annotated[bytes, Meta(min_length=16, max_length=16)]
+Proof: TypeAlias = Annotated[bytes, Meta(max_length=64)]
+
+
+class ProbePing(Message, frozen=True, array_like=True):
+    """Ask whether a node is there; if another one wants to know, to prove it under its nonce. Answer: `ProbePong`."""
+
+    code = 64
+    rumours: Rumours = ()
+    nonce: Annotated[bytes, Meta(max_length=16)] = b""
+
+
+class ProbePong(Message, frozen=True, array_like=True):
+    """Rumours in return, and the proof if one was asked for."""
+
+    code = 65
+    rumours: Rumours = ()
+    proof: Proof = b""
+
+
+class ProbeFor(Message, frozen=True, array_like=True):
+    """Ask a node to probe another one, which did not answer the sender. The reply is `ProbedFor`."""
+
+    code = 66
+    target: Id
+    nonce: ProbeNonce
+
+
+class ProbedFor(Message, frozen=True, array_like=True):
+    """Whether the target answered, and its proof; empty if it is of a version that gives none."""
+
+    code = 67
+    reached: bool
+    proof: Proof = b""
+
+
+PROBE_MESSAGES: tuple[type[Message], ...] = (ProbePing, ProbePong, ProbeFor, ProbedFor)
+
+
+def sign_rumour(device: SigningKey, network: NetworkId, rumour: Rumour) -> Rumour:
+    """Return a rumour with the signature of `rumour.by`, whose key this is."""
+    return Rumour(rumour.node, rumour.incarnation, rumour.by, device.sign(_message(network, rumour)))
+
+
+def is_genuine(network: NetworkId, rumour: Rumour) -> bool:
+    """Whether the node that a rumour names said it."""
+    return _is_signed(rumour.by, _message(network, rumour), rumour.signature)
+
+
+def prove_there(device: SigningKey, network: NetworkId, nonce: bytes) -> bytes:
+    """Sign a nonce of 16 bytes that a node drew which could not reach this one; 64 bytes."""
+    return device.sign(length_prefixed(Label.SIGN_RUMOUR.encode(), network, nonce, b""))
+
+
+def is_there(node: NodeId, network: NetworkId, nonce: bytes, proof: bytes) -> bool:
+    """Whether a node signed this nonce: it was there after the nonce was drawn."""
+    return _is_signed(node, length_prefixed(Label.SIGN_RUMOUR.encode(), network, nonce, b""), proof)
+
+
+def _message(network: NetworkId, rumour: Rumour) -> bytes:
+    """Four parts, of which no signed value of another kind has as many, nor a proof an empty one."""
+    incarnation = rumour.incarnation.to_bytes(8, "big")
+    return length_prefixed(Label.SIGN_RUMOUR.encode(), network, rumour.node, incarnation)
+
+
+def _is_signed(by: bytes, message: bytes, signature: bytes) -> bool:
+    try:
+        verify(by, message, signature)
+    except SignatureError:
+        return False
+    return True
+
+
+class RumourQueue:
+    """What is still to be passed on: each rumour to some nodes, those told least first."""
+
+    def __init__(self) -> None:
+        self._by_times: list[dict[tuple[bytes, bytes], Rumour]] = [{}]
+        """Those told so many times."""
+        self._about: dict[bytes, dict[bytes, int]] = {}
+        """How often each was told, by whom it is about and who says it."""
+
+    def __len__(self) -> int:
+        return sum(map(len, self._about.values()))
+
+    def add(self, rumour: Rumour) -> None:
+        """Pass on a rumour, from the start; a node's own newer word replaces what others said of it."""
+        if rumour.alive:
+            self.drop(NodeId(rumour.node))
+        self._remove(rumour.node, rumour.by)
+        self._put(rumour, 0)
+
+    def drop(self, node: NodeId) -> None:
+        """Pass on nothing more about a node."""
+        for by in list(self._about.get(node, ())):
+            self._remove(node, by)
+
+    def take(self, count: int, nodes: int) -> list[Rumour]:
+        """Return at most `count` rumours for one of `nodes` nodes, and count them as told once more."""
+        chosen = list(islice(chain.from_iterable(told.values() for told in self._by_times), count))
+        limit = times_told(nodes)
+        for rumour in chosen:
+            times = self._remove(rumour.node, rumour.by) + 1
+            if times < limit:
+                self._put(rumour, times)
+        return chosen
+
+    def _put(self, rumour: Rumour, times: int) -> None:
+        while len(self._by_times) <= times:
+            self._by_times.append({})
+        self._by_times[times][rumour.node, rumour.by] = rumour
+        self._about.setdefault(rumour.node, {})[rumour.by] = times
+
+    def _remove(self, node: bytes, by: bytes) -> int:
+        """Remove a rumour, if it is here; return how often it was told."""
+        sayers = self._about.get(node, {})
+        times = sayers.pop(by, None)
+        if times is None:
+            return 0
+        if not sayers:
+            del self._about[node]
+        del self._by_times[times][node, by]
+        return times
+
+
+def times_told(nodes: int) -> int:
+    """Return how often one node passes on a rumour in a network of so many."""
+    return _TIMES * len(str(nodes))

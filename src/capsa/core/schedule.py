@@ -1,0 +1,248 @@
+"""Decide when a folder is to be kept: by its schedule, after changes, and again after a failure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from datetime import UTC, datetime, timedelta, tzinfo
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.core.files.mirror import MirrorLimit
+from capsa.core.snapshots.rules import KeepRules
+from capsa.core.text.quantities import count_of
+
+DAY: Final = 86400
+EVERY_SECONDS: Final = (60, 366 * DAY)
+"""The shortest and the longest time between two rounds."""
+QUIET_S: Final = 5.0
+"""How long nothing may have changed before a folder, or a file in it, is read: it may be half written."""
+_RESTLESS_S: Final = 600.0
+"""A folder that is never quiet is read after this time: all but the files that change just then."""
+BUSY_S: Final = 3600.0
+"""A file that never stops changing, such as a log, is read as it is after this time."""
+LOOK_THROUGH_S: Final = 2700.0
+"""A watched folder is looked through this often, whatever its watcher says: no system reports every change. The rest of
+the hour is for waiting and storing."""
+_WATCHED_S: Final = 3600.0
+"""Changes of a watched folder are to be stored within this time."""
+_REST_FACTOR: Final = 5
+"""After a round, there is none for so many times as long as it took: large folders take long to look through."""
+_RETRY_S: Final = 60.0
+_RETRY_S_MAX: Final = 3600.0
+_SNAPSHOT_S: Final = 3600.0
+"""Between snapshots because of changes, there is this time for each folder that is watched: all make one an hour."""
+
+
+class FolderRule(Struct, frozen=True):
+    """A folder to keep under a key: `every` so many seconds, or `at` so many minutes after local midnight.
+
+    With `watch`, changes are stored soon, and those that were not noticed within the hour. `named` is whether the owner
+    chose the key. `exclude` takes patterns of gitignore(5). With `mirror`, what is gone leaves the current view.
+    """
+
+    folder: str
+    key: str
+    every: int = DAY
+    at: int | None = None
+    watch: bool = False
+    exclude: tuple[str, ...] = ()
+    one_file_system: bool = False
+    named: bool = False
+    mirror: MirrorLimit | None = None
+
+
+def next_time(rule: FolderRule, kept: float, zone: tzinfo | None = None) -> float:
+    """Return when a folder that was `kept` at some time is due again (Unix seconds); `zone` is the system's if None."""
+    if rule.at is None:
+        return kept + rule.every
+    local = datetime.fromtimestamp(kept, UTC).astimezone(zone)
+    if zone is None:
+        local = local.replace(tzinfo=None)  # then the rules of the system's zone hold for other days, too
+    then = local.replace(hour=rule.at // 60, minute=rule.at % 60, second=0, microsecond=0, fold=0)
+    return (then if then.timestamp() > kept else then + timedelta(days=1)).timestamp()
+
+
+def is_due(rule: FolderRule, kept: float, now: float, zone: tzinfo | None = None) -> bool:
+    """Whether a folder is to be kept now. `kept` is 0 if it never was; a time to come is that of a wrong clock."""
+    return not 0 < kept <= now or now >= next_time(rule, kept, zone)
+
+
+class FolderHistory(Struct, frozen=True):
+    """What became of a folder: `kept` is when the last round began that stored it, 0 if none did (Unix seconds).
+
+    It had so many `files` then, and so many more `failed`, the first of them by this `failure`. `problem` says why the
+    last round stored nothing; `locked`: because the owner's keys were. `since` is when its node first heard of it.
+
+    The last `snapshot` was made by the round that began then, and something may have `changed` since. `kept_back` says
+    why there was none, or why what is gone at home is still in the current view.
+    """
+
+    since: float = 0.0
+    kept: float = 0.0
+    files: int = 0
+    failed: int = 0
+    problem: str = ""
+    locked: bool = False
+    failure: str = ""
+    folder: str = ""
+    snapshot: float = 0.0
+    changed: bool = False
+    kept_back: str = ""
+
+
+def may_snapshot(
+    rule: FolderRule, history: FolderHistory, now: float, *, watched: int, zone: tzinfo | None = None
+) -> bool:
+    """Whether a round that begins now may make a snapshot: as scheduled, though not often, or because of changes.
+
+    `watched` folders share what there is for changes.
+    """
+    last = history.snapshot
+    if not 0 < last <= now:
+        return True
+    if now >= next_time(rule, last, zone) and (rule.at is not None or now >= last + _SNAPSHOT_S):
+        return True
+    return rule.watch and now >= last + _SNAPSHOT_S * watched
+
+
+def history_of(rule: FolderRule, histories: Mapping[str, FolderHistory], now: float) -> FolderHistory:
+    """Return what became of a folder; nothing yet if its key was that of another folder before."""
+    known = histories.get(rule.key)
+    return known if known and known.folder == rule.folder else FolderHistory(now, folder=rule.folder)
+
+
+def is_overdue(rule: FolderRule, history: FolderHistory, now: float, zone: tzinfo | None = None) -> bool:
+    """Whether a folder should have been stored again, and was not; without a known reason, a day is granted."""
+    due = next_time(rule, history.kept, zone) if history.kept else history.since
+    if rule.watch and history.kept:
+        due = min(due, history.kept + _WATCHED_S)
+    return now >= due + (0 if history.problem else DAY)
+
+
+def describe_gap(rule: FolderRule, history: FolderHistory, now: float, zone: tzinfo | None = None) -> str:
+    """Say since when an overdue folder has not been stored, and why: `Photos not backed up since Tuesday: …`."""
+    if not history.kept:
+        unread = "the node is still at it, or was not restarted since the folder was added"
+        return f"{rule.key} was never backed up: {history.problem or unread}"
+    why = history.problem or "the node did not run, or is still at it"
+    day = datetime.fromtimestamp(history.kept, UTC).astimezone(zone)
+    return f"{rule.key} not backed up since {day:{'%A' if 0 <= now - history.kept < 6 * DAY else '%Y-%m-%d'}}: {why}"
+
+
+def describe_slower(reason: str) -> str:
+    """Say what it means that changes of a folder may go unnoticed, and why they may."""
+    return f"changes are stored within an hour, not at once: {reason}"
+
+
+def describe_failures(rule: FolderRule, history: FolderHistory) -> str:
+    """Say how many files of a folder the last round could not store, and why the first; or what else it left undone."""
+    if not history.failed:
+        return f"{rule.key}: {history.kept_back}" if history.kept_back else ""
+    return f"{count_of(history.failed, 'file')} of {rule.key} not backed up: {history.failure}"
+
+
+class Run(Struct, frozen=True):
+    """One look at a folder: as in `FolderHistory`; `busy` files were changing, and are left to the next round.
+
+    `snapshot` is whether one was made; `changed` is what is so since.
+    """
+
+    files: int = 0
+    failed: int = 0
+    busy: int = 0
+    problem: str = ""
+    locked: bool = False
+    failure: str = ""
+    snapshot: bool = False
+    changed: bool = False
+    kept_back: str = ""
+
+    def after(self, history: FolderHistory, began: float) -> FolderHistory:
+        """Return the history with this round, which `began` at that time."""
+        if self.problem:
+            return replace(history, problem=self.problem, locked=self.locked)
+        return FolderHistory(
+            history.since,
+            began,
+            self.files + self.busy,
+            self.failed,
+            failure=self.failure,
+            folder=history.folder,
+            snapshot=began if self.snapshot else history.snapshot,
+            changed=self.changed,
+            kept_back=self.kept_back,
+        )
+
+
+class RunOrder(Struct, frozen=True):
+    """What a round is to do for a home: files that changed within the last `quiet_s` seconds are left out.
+
+    It may make a `snapshot`, and have the current view follow the folder. Then those snapshots of the folder are
+    forgotten that no rule in `forget` keeps.
+    """
+
+    home: str
+    rule: FolderRule
+    history: FolderHistory
+    quiet_s: float
+    snapshot: bool = False
+    forget: KeepRules = KeepRules()
+
+
+class Pace(Struct, frozen=True):
+    """What a folder waits for. All times are of a clock that never jumps."""
+
+    first_change: float | None = None
+    last_change: float | None = None
+    """The changes that no round has seen."""
+    busy_since: float | None = None
+    """Since when each round had to leave out a file that was changing."""
+    rest_until: float = 0.0
+    failures: int = 0
+    look_at: float = math.inf
+    """When a watched folder is looked through even if no change was noticed."""
+
+    def changed(self, now: float) -> Pace:
+        """Note a change."""
+        return replace(self, first_change=now if self.first_change is None else self.first_change, last_change=now)
+
+    def returned(self, now: float) -> Pace:
+        """Note that the folder is watched anew: if rounds failed, it may have been away, and is tried at once."""
+        return (replace(self, rest_until=now) if self.failures else self).changed(now)
+
+    def begun(self) -> Pace:
+        """Note that a round begins, which sees all changes so far."""
+        return replace(self, first_change=None, last_change=None)
+
+    def ended(self, began: float, now: float, *, busy: bool) -> Pace:
+        """Note that a round ended; `busy` files changed just then, and are still to be read."""
+        rest = min(max(QUIET_S, _REST_FACTOR * (now - began)), _RESTLESS_S)
+        since = (now if self.busy_since is None else self.busy_since) if busy else None
+        look_at = max(began + LOOK_THROUGH_S, now + rest)
+        after = replace(self, busy_since=since, rest_until=now + rest, failures=0, look_at=look_at)
+        return after.changed(now) if busy else after
+
+    def failed(self, now: float) -> Pace:
+        """Note that a round stored nothing, or not all; it is tried again, ever less often."""
+        rest = min(_RETRY_S * 2 ** min(self.failures, 10), _RETRY_S_MAX)
+        return replace(
+            self.changed(now), rest_until=now + rest, failures=self.failures + 1, look_at=now + LOOK_THROUGH_S
+        )
+
+    def next_round(self) -> float | None:
+        """Return when the folder is to be read because of changes; None if there were none."""
+        if self.first_change is None or self.last_change is None:
+            return None
+        return max(self.rest_until, min(self.last_change + QUIET_S, self.first_change + _RESTLESS_S))
+
+    def next_look(self) -> float:
+        """Return when a watched folder is to be read: because of changes, or because some may not have been noticed."""
+        changed = self.next_round()
+        return self.look_at if changed is None else min(changed, self.look_at)
+
+    def quiet_s(self, now: float) -> float:
+        """Return how long a file must not have changed to be read now."""
+        return 0.0 if self.busy_since is not None and now - self.busy_since >= BUSY_S else QUIET_S

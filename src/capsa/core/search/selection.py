@@ -1,0 +1,197 @@
+"""Select lines of the index: by name, type, date, size, and whether they are still in the catalog's current view."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from enum import StrEnum
+from math import inf
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.names import SEPARATOR
+from capsa.core.files.pages import Kind
+from capsa.core.search.lines import UNKNOWN, Part
+from capsa.core.search.patterns import Pattern
+
+KINDS: Final = {"file": Kind.FILE, "link": Kind.LINK, "folder": Kind.FOLDER}
+
+
+class Scope(StrEnum):
+    """Which versions of a key are looked at."""
+
+    NEWEST = "newest"
+    """The newest of each key, removed or not."""
+    CURRENT = "current"
+    """The current one of each key that has one."""
+    DELETED = "deleted"
+    """The newest of each key that has no current one."""
+    ALL = "all"
+
+
+class Query(Struct, frozen=True):
+    """What is looked for among some `keys`; all of it must be true of a version.
+
+    `type` is a kind, a media type such as `image/jpeg`, or a half of one: `image`, `pdf`. `newer` and `older` bound the
+    time of the file, in Unix seconds, and `larger` and `smaller` its size in bytes, these excluded.
+    """
+
+    pattern: Pattern | None = None
+    scope: Scope = Scope.NEWEST
+    keys: KeyRange = KeyRange()
+    type: str = ""
+    newer: float | None = None
+    older: float | None = None
+    larger: int | None = None
+    smaller: int | None = None
+
+    @property
+    def finds_folders(self) -> bool:
+        """Whether folders are told that have no entry of their own, but files in them."""
+        bounds = (self.newer, self.older, self.larger, self.smaller)
+        return (
+            self.pattern is not None
+            and self.type in ("", "folder")
+            and self.scope is not Scope.DELETED
+            and bounds == (None,) * len(bounds)
+        )
+
+
+class Hit(Struct, frozen=True, gc=False):
+    """A version that was found; or, with a key that ends with `/`, a folder that has files.
+
+    `rank` is its place among the versions of the key: first those that are not `removed`, each the newest first.
+    """
+
+    key: str
+    kind: int
+    media_type: str = ""
+    size: int = 0
+    mtime_ns: int = 0
+    removed: bool = False
+    rank: int = 0
+
+
+class Selector:
+    """Selects from one part after the other, in the order of their keys."""
+
+    def __init__(self, query: Query) -> None:
+        self._query = query
+        only_folders = query.pattern is not None and query.pattern.only_folders
+        self._kind = Kind.FOLDER if only_folders else KINDS.get(query.type, Kind.FILE if query.type else None)
+        self._types: set[int] | None = None if not query.type or query.type in KINDS else set()
+        self._types_known = 0
+        self._sizes = (-1 if query.larger is None else query.larger, inf if query.smaller is None else query.smaller)
+        self._times = (
+            -inf if query.newer is None else query.newer * 1e9,
+            inf if query.older is None else query.older * 1e9,
+        )
+        self._seen = ""
+        """The last key whose folders were looked at."""
+
+    def select(self, part: Part, types: Sequence[str]) -> list[Hit]:
+        """Return what is found in a part; `types` are the media types that its rows refer to."""
+        if self._types is not None:
+            wanted = self._query.type
+            for place in range(self._types_known, len(types)):
+                if wanted in (types[place], *types[place].split("/")):
+                    self._types.add(place)
+            self._types_known = len(types)
+        pattern = self._query.pattern
+        return self._by_facts(part, types) if pattern is None else self._by_name(part, types, pattern)
+
+    def _by_facts(self, part: Part, types: Sequence[str]) -> list[Hit]:
+        (above, below), (after, before) = self._sizes, self._times
+        lines = [
+            line
+            for line, (_, kind, _, place, size, time) in enumerate(part.all_facts())
+            if above < size < below
+            and after < time < before
+            and self._kind in (None, kind)
+            and (self._types is None or place in self._types)
+        ]
+        if not lines:
+            return []
+        keys, found = part.text.split("\n"), list[Hit]()
+        for line in lines:
+            first = line
+            while not keys[first]:
+                first -= 1
+            if keys[first] in self._query.keys:
+                found += self._hit(part, types, keys[first], line, line - first)
+        return found
+
+    def _by_name(self, part: Part, types: Sequence[str], pattern: Pattern) -> list[Hit]:
+        text = pattern.fold(part.text) if pattern.capitals else part.plain
+        keys = None if part.text.isascii() else part.text.split("\n")  # whose places are those of the folded text
+        with_folders, every = self._query.finds_folders, self._query.scope is Scope.ALL
+        found = list[Hit]()
+        for line, start, end, at in _candidates(text, pattern.literal):
+            folded = text[start:end]
+            fits = pattern.fits(folded)
+            in_folder = with_folders and at < folded.rfind(SEPARATOR)
+            if not fits and not in_folder:
+                continue
+            key = part.text[start:end] if keys is None else keys[line]
+            if key not in self._query.keys:
+                continue
+            if in_folder and not part.facts(line)[0]:
+                found += [Hit(folder, Kind.FOLDER) for folder in self._folders(key, pattern)]
+            if fits:
+                for place in range(line, line + 1 + (_repeats(text, end) if every else 0)):
+                    found += self._hit(part, types, key, place, place - line)
+        return found
+
+    def _hit(self, part: Part, types: Sequence[str], key: str, line: int, rank: int) -> tuple[Hit, ...]:
+        """Return the version on a line if it is looked for."""
+        state, kind, _, place, size, time = part.facts(line)
+        scope = self._query.scope
+        if (
+            state & UNKNOWN
+            or (rank and scope is not Scope.ALL)
+            or (state and scope is Scope.CURRENT)
+            or (not state and scope is Scope.DELETED)
+            or self._kind not in (None, kind)
+            or (self._types is not None and place not in self._types)
+            or not self._sizes[0] < size < self._sizes[1]
+            or not self._times[0] < time < self._times[1]
+        ):
+            return ()
+        return (Hit(key, kind, types[place], size, time, bool(state), rank),)
+
+    def _folders(self, key: str, pattern: Pattern) -> Iterator[str]:
+        """Yield the folders of a key that fit, but for those that were looked at before."""
+        seen, self._seen = self._seen, key
+        end = key.find(SEPARATOR)
+        while end >= 0:
+            folder = key[: end + 1]
+            new = not seen.startswith(folder) and folder in self._query.keys
+            if new and pattern.fits(pattern.fold(key[:end])):
+                yield folder
+            end = key.find(SEPARATOR, end + 1)
+
+
+def _candidates(text: str, literal: str) -> Iterator[tuple[int, int, int, int]]:
+    """Yield each line with a key that has the literal: its number, where it begins and ends, and where the literal is.
+
+    Looking for a plain text first takes a tenth of the time of an expression that begins with anything.
+    """
+    line = last = place = 0
+    while (place := text.find(literal, place)) >= 0:
+        start = text.rfind("\n", 0, place) + 1
+        end = text.find("\n", place)
+        end = len(text) if end < 0 else end
+        if start < end:
+            line += text.count("\n", last, start)
+            last = start
+            yield line, start, end, place - start
+        place = end + 1
+
+
+def _repeats(text: str, end: int) -> int:
+    """Return how many empty lines follow the one that ends here: further versions of the same key."""
+    place = end
+    while place < len(text) and text[place] == "\n":
+        place += 1
+    return place - end - (place < len(text))

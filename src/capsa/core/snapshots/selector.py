@@ -1,0 +1,155 @@
+"""Find the snapshot that a person means by its name, a day or a time."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from datetime import tzinfo
+from itertools import pairwise
+from typing import Final, Protocol, TypeVar
+
+from capsa.core.snapshots.moments import EXAMPLES, parse_moment, show_moment
+from capsa.core.text.times import rfc3339
+from capsa.errors import NotFoundError, UsageError
+
+_LATEST: Final = ("latest", "newest", "now")
+_DAY: Final = 86400
+_SHOWN: Final = 5
+_CLOCK: Final = re.compile("(?i):|[0-9]t[0-9]| ago$")
+_SECOND: Final = re.compile("(?i):[0-9]{2}:[0-9]{2}|t[0-9]{6}")
+
+
+class Dated(Protocol):
+    """What is known of a snapshot: when it was `created` (Unix seconds), and the `prefix` that it shows, maybe all.
+
+    A device counts its snapshots of a prefix by their `number`, whatever its clock does.
+    """
+
+    @property
+    def name(self) -> str: ...
+    @property
+    def created(self) -> float: ...
+    @property
+    def prefix(self) -> str: ...
+    @property
+    def device(self) -> bytes: ...
+    @property
+    def number(self) -> int: ...
+
+
+S = TypeVar("S", bound=Dated)
+
+
+def means_now(text: str) -> bool:
+    """Whether a text means the catalog as it is, rather than a snapshot."""
+    return text.strip().lower() == "now"
+
+
+def check_snapshot_name(name: str) -> None:
+    """Refuse a name with `UsageError` if it means another snapshot each day, and so would hide that."""
+    if " ".join(name.split()).lower() in (*_LATEST, "today", "yesterday"):
+        raise UsageError(f"{name!r} means whatever snapshot is the newest then.", "Choose another name.")
+
+
+def find_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, zone: tzinfo | None = None) -> list[S]:
+    """Return the snapshots that together show the `asked` key or prefix as it was at a time, the oldest first.
+
+    A day or a time means the newest that were made up to its end: one that shows all, and those of folders in it that
+    are newer. A name means the newest snapshot that is called so; one that fits exactly wins. Where all is `asked` for,
+    a name means all that its snapshot shows. Raises `NotFoundError` if there is none, `UsageError` if the text may mean
+    two days.
+    """
+    if not snapshots:
+        raise NotFoundError("There are no snapshots yet.", "'capsa snapshot' makes one.")
+    name = " ".join(text.split())
+    latest = name.lower() in _LATEST  # whatever snapshots are called
+    named = [one for one in snapshots if not latest and one.name in (text, name)]
+    until = None if named or latest else parse_moment(text, now, zone)
+    if not named and until is None and not latest:
+        named = [one for one in snapshots if one.name and " ".join(one.name.split()).lower() == name.lower()]
+    if not named and until is None and not latest:
+        raise NotFoundError(
+            f"No snapshot is called {text!r}, and it is no day or time.", _near(name, snapshots, EXAMPLES)
+        )
+    if named:
+        if showing := [one for one in named if shows(one, asked) or not asked]:
+            return [_newest(showing)]
+        raise _not_shown(text, named, asked)
+    showing = [one for one in snapshots if shows(one, asked) or f"{one.prefix}/".startswith(asked)]
+    if not showing:
+        raise _not_shown("", snapshots, asked)
+    if until is None:  # those of a clock that was ahead are found by their names and dates
+        return _newest_of_each([one for one in showing if one.created < now + _DAY] or showing)
+    if not (old := [one for one in showing if one.created < until]):
+        first = min(showing, key=lambda one: one.created)
+        made = show_moment(first.created, zone) + (f": {first.name!r}" if first.name else "")
+        raise NotFoundError(f"No snapshot of {asked or 'all files'} is as old as {text!r}.", f"The first is of {made}.")
+    return _newest_of_each(old)
+
+
+def _newest_of_each(snapshots: Sequence[S]) -> list[S]:
+    """Return the newest snapshot of each folder, without those that a newer one of a folder above tells more of."""
+    by_prefix = {one.prefix: one for one in sorted(snapshots, key=_age)}
+    newest = sorted(by_prefix.values(), key=_age)
+    return [one for at, one in enumerate(newest, 1) if not any(shows(later, one.prefix) for later in newest[at:])]
+
+
+def find_exactly(text: str, snapshots: Sequence[S], now: float, zone: tzinfo | None = None) -> S:
+    """Return the one snapshot of this name, or that was made in this minute or second: it is to be forgotten.
+
+    Raises `NotFoundError` if there is none, `UsageError` if there are several.
+    """
+    found = [one for one in snapshots if one.name and one.name in (text, " ".join(text.split()))]
+    if not found and (until := parse_moment(text, now, zone)) is not None:
+        if not _CLOCK.search(text):
+            raise UsageError(
+                f"{text!r} is a day, not a snapshot.", "Write a name or time: 'capsa snapshots' lists them."
+            )
+        seconds = 1 if _SECOND.search(text) else 60
+        found = [one for one in snapshots if until - seconds <= one.created < until]
+    if not found:
+        raise NotFoundError(f"No snapshot is called {text!r}, or was made at that time.", _near(text, snapshots))
+    if len(found) > 1:
+        times = ", ".join(sorted({rfc3339(one.created) for one in found})[:_SHOWN])
+        raise UsageError(f"{text!r} means {len(found)} snapshots.", f"Add --prefix, or write the time: {times}.")
+    return found[0]
+
+
+def shows(snapshot: Dated, asked: str) -> bool:
+    """Whether a snapshot shows all that may be below a key or prefix."""
+    prefix = snapshot.prefix.rstrip("/")
+    return not prefix or f"{asked.rstrip('/')}/".startswith(f"{prefix}/")
+
+
+def _newest(snapshots: Sequence[S]) -> S:
+    return max(snapshots, key=_age)
+
+
+def _age(snapshot: Dated) -> tuple[float, int]:
+    return snapshot.created, snapshot.number
+
+
+def _near(name: str, snapshots: Sequence[Dated], days: str = "") -> str:
+    alike = {one.name: _likeness(one.name, name) for one in snapshots if one.name}
+    near = " or ".join(map(repr, sorted((one for one in alike if alike[one] > 0.5), key=alike.__getitem__)[-3:][::-1]))
+    return (
+        f"Did you mean {near}?"
+        if near
+        else "'capsa snapshots' lists them." + (f" Write days like {days}." if days else "")
+    )
+
+
+def _likeness(*names: str) -> float:
+    """Return which part of the pairs of letters two names share (Dice's coefficient)."""
+    one, other = ({f"{a}{b}" for a, b in pairwise(f" {name[:100].lower()} ")} for name in names)
+    return 2 * len(one & other) / (len(one) + len(other))
+
+
+def _not_shown(name: str, snapshots: Sequence[Dated], asked: str) -> NotFoundError:
+    prefixes = sorted({one.prefix.rstrip("/") for one in snapshots})
+    shown = ", ".join(prefixes[:_SHOWN]) + (", …" if len(prefixes) > _SHOWN else "")
+    if name:
+        return NotFoundError(f"The snapshot {name!r} does not show {asked or 'all files'}.", f"It shows {shown}.")
+    if asked:
+        return NotFoundError(f"No snapshot shows {asked}.", f"There are some of {shown}.")
+    return NotFoundError("No snapshot shows all files.", f"Name what you want to see: there are some of {shown}.")

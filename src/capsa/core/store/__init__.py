@@ -1,0 +1,1 @@
+"""A node's store: the format of `segments`, and what is deleted, compacted, scrubbed or refused."""

@@ -1,0 +1,67 @@
+"""Decide when the claims of owners end who are no longer members.
+
+They are kept for a while, so that an owner who is let in again finds all files. The time counts from when this node
+itself noted that the owner is out, by a clock that other owners confirmed both then and at the end; a node whose clock
+nobody confirms counts the time for which it runs. So no clock that jumps ends a claim early.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from typing import Final
+
+import msgspec
+
+from capsa.core.ids import OwnerId
+from capsa.core.members.statements import Hash32, Seconds
+
+KEPT_SECONDS: Final = 30 * 24 * 3600.0
+
+
+class FormerMember(msgspec.Struct, frozen=True, array_like=True):
+    """An owner who is no longer a member, but has claims here.
+
+    `since` is the Unix time at which a confirmed clock first found them out, 0 for never; `up_seconds` is for how long
+    this node has run since; `ended` says whether their claims count as released.
+    """
+
+    owner: Hash32
+    since: Seconds = 0
+    up_seconds: float = 0.0
+    ended: bool = False
+
+
+class FormerMembers(msgspec.Struct, frozen=True, array_like=True):
+    """All of them, as `state.db` keeps them."""
+
+    owners: tuple[FormerMember, ...] = ()
+
+
+def judge(
+    known: Iterable[FormerMember],
+    outsiders: Collection[OwnerId],
+    *,
+    now: float,
+    confirmed: bool,
+    passed_s: float,
+    kept_s: float = KEPT_SECONDS,
+) -> tuple[FormerMember, ...]:
+    """Return what to note of `outsiders`, who have claims here and are no members.
+
+    `confirmed` says whether other owners confirm the clock that shows `now`; `passed_s` is for how long this node has
+    run since the last time. Whoever is not among `outsiders` is forgotten, so that the next time counts anew.
+    """
+    before = {OwnerId(one.owner): one for one in known}
+    return tuple(
+        _judge_one(before.get(owner), owner, now if confirmed else None, passed_s, kept_s)
+        for owner in sorted(outsiders)
+    )
+
+
+def _judge_one(
+    before: FormerMember | None, owner: OwnerId, now: float | None, passed_s: float, kept_s: float
+) -> FormerMember:
+    since = before.since if before else 0
+    up_s = before.up_seconds + max(0.0, passed_s) if before else 0.0
+    is_over = up_s >= kept_s or (now is not None and 0 < since <= now - kept_s)
+    return FormerMember(owner, since or int(now or 0), up_s, is_over or (before is not None and before.ended))

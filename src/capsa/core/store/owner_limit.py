@@ -1,0 +1,61 @@
+"""Decide how much a node keeps for one other owner, so that a heavy user leaves space for the others.
+
+The operator may set a limit. Without one, an owner may use any space that is free, since unused space helps nobody.
+Once space gets scarce, the rest is left to those who use less than an equal share, or less than they keep in return.
+Nothing that is stored is deleted because of a limit.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from capsa.core.messages import PAYLOAD_SIZE_MAX
+from capsa.core.text.quantities import parse_percent, parse_size
+from capsa.errors import UsageError
+
+FAIR: Final = "fair"
+"""The setting that means no fixed limit."""
+SCARCE_PERCENT: Final = 80
+"""How much of the capacity is used when space gets scarce."""
+
+
+def parse_limit(text: str) -> int | str:
+    """Return the bytes in a size, a share of the capacity such as `25%` in its plain form, or `fair`; `UsageError`."""
+    plain = text.strip().lower()
+    if plain == FAIR:
+        return FAIR
+    try:
+        if plain.endswith("%"):
+            if (percent := parse_percent(plain)) <= 100:
+                return f"{percent}%"
+        elif (size := parse_size(plain)) or not re.search("[1-9]", plain):  # 0.25 is a share, rather than no byte
+            return size
+    except UsageError:
+        pass
+    raise UsageError(f"{text!r} is not a limit.", "Write it like 200GB, 25% or fair.")
+
+
+def limit_in_bytes(limit: int | str | None, capacity: int) -> int | None:
+    """Return what a parsed limit allows one owner; None for a fair share."""
+    if isinstance(limit, str) and limit != FAIR:
+        return capacity * parse_percent(limit) // 100
+    return limit if isinstance(limit, int) else None
+
+
+def is_scarce(*, capacity: int, used: int) -> bool:
+    """Whether little is left of the space for others."""
+    return used * 100 >= capacity * SCARCE_PERCENT
+
+
+def fair_share(*, capacity: int, used: int, owners: int, kept_by: int) -> int:
+    """Return the bytes that one owner may use of the space for others, as things are.
+
+    `used` are the bytes used by all `owners` who store here, and `kept_by` those that this owner keeps in return.
+    """
+    return max(capacity // max(1, owners), kept_by) if is_scarce(capacity=capacity, used=used) else capacity
+
+
+def is_reached(size: int, limit: int) -> bool:
+    """Whether an owner of whom `size` bytes are kept gets next to nothing more."""
+    return limit - size < min(PAYLOAD_SIZE_MAX, limit // 100 + 1)

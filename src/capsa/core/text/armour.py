@@ -1,0 +1,154 @@
+"""Text armour: encode caps, contact cards and invites as text that people can copy, print and paste.
+
+The form is `<scheme>:<base32 of the data and a 4-byte checksum>`. The checksum finds typing errors, and the end of an
+armoured text within another; it proves nothing. `capsa.core.files.caps` and `capsa.core.members.cards` decode the data.
+"""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Iterator
+from itertools import accumulate
+from typing import Final
+
+from blake3 import blake3
+
+from capsa.core.ids import to_base32
+from capsa.core.keys import Label, length_prefixed
+from capsa.core.text.markup import readings
+from capsa.errors import UsageError
+
+SCHEME_CAP: Final = "capsa-cap"
+SCHEME_CARD: Final = "capsa-card"
+SCHEME_INVITE: Final = "capsa-invite"
+CHECKSUM_SIZE: Final = 4
+
+SCHEMES: Final = (SCHEME_CAP, SCHEME_CARD, SCHEME_INVITE)
+
+_NOUNS: Final = {SCHEME_CAP: "a cap", SCHEME_CARD: "a contact card", SCHEME_INVITE: "an invite"}
+_CHECKED: Final = {scheme: length_prefixed(Label.TEXT_CHECKSUM.encode(), scheme.encode()) for scheme in _NOUNS}
+"""The input of a checksum in front of the data."""
+
+_BEGINNING: Final = re.compile(
+    r"(?<![^\W_])capsa\W{0,4}[-\u2010-\u2015\u2212]\W{0,4}(cap|card|invite)[\W_]{0,4}:", re.IGNORECASE
+)
+"""A scheme, maybe broken at its dash, or with the dash of a word processor."""
+_PIECE: Final = re.compile(r"[a-z0-9]+", re.ASCII | re.IGNORECASE)
+_MEANT_LENGTH: Final = 16
+"""With fewer letters behind it, a scheme within a text is only mentioned."""
+_DIGITS: Final = re.compile("[^a-z2-7]")
+_MISREAD: Final = (str.maketrans("018", "olb"), str.maketrans("018", "oib"))
+"""Digits that base32 does not have, and the letters that they are mistaken for (RFC 4648, section 3.4)."""
+_WORK_MAX: Final = 32 * 1024 * 1024
+"""Bytes hashed to find the ends of the armoured texts in one text: enough for a long one in pieces."""
+
+
+def armour(scheme: str, data: bytes) -> str:
+    """Encode `data` as one line of text, in lower case, that begins with the scheme."""
+    assert scheme in _NOUNS
+    return f"{scheme}:{to_base32(data + _checksum(scheme, data))}"
+
+
+def has_scheme(scheme: str, text: str) -> bool:
+    """Whether an armoured text of this scheme is meant: `text` begins like one, or holds more than its scheme."""
+    return any(
+        not _PIECE.search(text, 0, begins) or len("".join(_pieces(text[ends:stops], _MEANT_LENGTH))) >= _MEANT_LENGTH
+        for begins, ends, stops in _places(scheme, text)
+    )
+
+
+def unarmour(scheme: str, text: str, *, size_max: int) -> bytes:
+    """Return the data of the one armoured text of this scheme in `text`, as `find_armoured` finds it.
+
+    Raises `UsageError` if there is none, a mistyped one, one of another scheme, or several that differ.
+    """
+    found = find_armoured(scheme, text, size_max=size_max)
+    if len(found) > 1:
+        raise UsageError(f"Expected {_NOUNS[scheme]}, but this text has {len(found)} different ones.", "Give only one.")
+    return found[0]
+
+
+def find_armoured(scheme: str, text: str, *, size_max: int) -> tuple[bytes, ...]:
+    """Return the data of all whole armoured texts of this scheme in `text`, each once.
+
+    Raises `UsageError` if there is none. Text around them is ignored, and so are capitals, signs and white space
+    within: people quote, wrap, retype and mail them. Ignores texts with more than `size_max` bytes of data. Takes
+    linear time.
+    """
+    for reading in readings(text):
+        if found := tuple(dict.fromkeys(_whole(scheme, reading, size_max))):
+            return found
+    noun = _NOUNS[scheme]
+    if any(_places(scheme, text)):
+        raise UsageError(f"This is {noun} with characters missing or mistyped.", "Copy all of it again.")
+    for other, other_noun in _NOUNS.items():
+        if has_scheme(other, text):
+            raise UsageError(f"This is {other_noun}, not {noun}.", f"Give {noun}; it begins with {scheme}:.")
+    raise UsageError(f"This is not {noun}.", f"One begins with {scheme}:.")
+
+
+def _checksum(scheme: str, data: bytes) -> bytes:
+    return blake3(_CHECKED[scheme] + length_prefixed(data)).digest()[:CHECKSUM_SIZE]
+
+
+def _places(scheme: str, text: str) -> Iterator[tuple[int, int, int]]:
+    """Yield where each mention of this scheme begins and ends, and where the next scheme begins."""
+    before: re.Match[str] | None = None
+    for found in (*_BEGINNING.finditer(text), None):
+        if before is not None and f"capsa-{before[1].lower()}" == scheme:
+            yield before.start(), before.end(), len(text) if found is None else found.start()
+        before = found
+
+
+def _pieces(text: str, length_max: int) -> list[str]:
+    """Return the first runs of letters and digits, until they are longer than this together."""
+    pieces: list[str] = []
+    length = 0
+    for found in _PIECE.finditer(text):
+        pieces.append(found[0].lower())
+        length += len(found[0])
+        if length > length_max:
+            break
+    return pieces
+
+
+def _whole(scheme: str, text: str, size_max: int) -> Iterator[bytes]:
+    """Yield the data behind each mention of the scheme whose checksum is right."""
+    length_max = _length(size_max + CHECKSUM_SIZE)
+    work = _WORK_MAX
+    for _, begins, ends in _places(scheme, text):
+        pieces = _pieces(text[begins:ends], length_max)
+        stops = [length for length in accumulate(map(len, pieces)) if length <= length_max]
+        for data in _beginnings("".join(pieces), stops):
+            work -= len(data)
+            if work < 0:
+                return
+            if data[-CHECKSUM_SIZE:] == _checksum(scheme, data[:-CHECKSUM_SIZE]):
+                yield data[:-CHECKSUM_SIZE]
+                break
+
+
+def _beginnings(body: str, stops: list[int]) -> Iterator[bytes]:
+    """Yield the data that the text up to each of these places encodes, if it is canonical base32."""
+    for letters in dict.fromkeys((body, *(body.translate(table) for table in _MISREAD))):
+        strange = _DIGITS.search(letters)
+        known = letters[: strange.start() if strange else None]
+        data = base64.b32decode(known.upper() + "A" * (-len(known) % 8))
+        for stop in stops:
+            if stop > len(known):
+                break
+            size = stop * 5 // 8
+            if size >= CHECKSUM_SIZE and _length(size) == stop and not _rest(data, stop):
+                yield data[:size]
+
+
+def _length(size: int) -> int:
+    """Return how many characters of base32 so many bytes take."""
+    return (8 * size + 4) // 5
+
+
+def _rest(data: bytes, stop: int) -> int:
+    """Return the bits of the last character up to `stop` that belong to no byte; in canonical base32 they are zero."""
+    size, bits = divmod(stop * 5, 8)
+    return data[size] >> (8 - bits) if bits else 0

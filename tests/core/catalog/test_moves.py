@@ -1,0 +1,59 @@
+"""What the catalog notes of moves, and the bound on renames."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.core.catalog.entries import Dot, RemovalEntry, VersionEntry, encode_entry, read_entry
+from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.moves import RENAMES_MAX, Route, Step, former_roots, note_of, plan_step, removals_of
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.pages import Kind
+from capsa.errors import RefusedError
+
+VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "moves.json").read_text())
+DEVICE = b"d" * 32
+VERSION = VersionEntry(
+    *("a", Dot(DEVICE, 1, 0), 1, Kind.FILE, 0, "text/plain", 0),
+    *(bytes(range(32)), bytes(32), bytes(16), bytes(32), 1, 0, 0),
+)
+
+
+def removal(dots):
+    return RemovalEntry("a", Dot(DEVICE, 2, 0), 2, dots)
+
+
+def test_these_bytes_are_written():
+    [moved] = removals_of(Step("a", "b", (VERSION,), (VERSION,)))
+    note = note_of(VERSION.root, [b"2" * 32, b"1" * 32])
+    assert [encode_entry(removal(dots)).hex() for dots in (moved, note)] == [
+        one["entry"] for one in VECTORS["removals"][:2]
+    ]
+
+
+@pytest.mark.parametrize("vector", VECTORS["removals"], ids=lambda vector: vector["what"])
+def test_these_bytes_are_read(vector):
+    view = KeyView.of("a", [VERSION, read_entry(bytes.fromhex(vector["entry"]))])
+    formers = [root.hex() for root in former_roots(view, VERSION)]
+    assert (not view.versions, view.has_moved(VERSION), formers) == (vector["ends"], vector["moved"], vector["formers"])
+
+
+def test_a_version_is_renamed_only_as_often_as_its_caps_can_be_kept():
+    def plan(renames, target):
+        note = removal(note_of(VERSION.root, [number.to_bytes(32, "big") for number in range(1, renames + 1)]))
+        return plan_step(Route("a", target, move=True), KeyView.of("a", [VERSION, note]), KeyStatus(), 0)
+
+    assert plan(RENAMES_MAX - 1, "b").carried == plan(RENAMES_MAX, "folder/a").carried == (VERSION,)
+    with pytest.raises(RefusedError, match="renamed 256 times"):
+        plan(RENAMES_MAX, "b")
+
+
+def test_an_older_version_that_is_retained_keeps_the_file_in_its_place_until_its_time():
+    view = KeyView.of("a", [replace(VERSION, retain_until=100), replace(VERSION, dot=Dot(DEVICE, 2, 0), lamport=2)])
+    with pytest.raises(RefusedError, match="retained"):
+        plan_step(Route("a", "b", move=True), view, KeyStatus(), 99)
+    assert len(plan_step(Route("a", "b", move=True), view, KeyStatus(), 100).carried) == 2

@@ -1,0 +1,77 @@
+"""Features: which of a device's statements counts, and for whom a newer form waits."""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+import pytest
+
+from capsa.core.gossip.sync import Gossip
+from capsa.core.ids import NodeId
+from capsa.core.members.features import FEATURES, nodes_without, said_features
+from capsa.core.members.roster import Roster
+from capsa.core.members.statements import FEATURES_MAX, revoke, say_features
+from capsa.core.messages import Sync
+from capsa.core.signatures import Signed, encode_signed, sign
+from tests.core.cast import Cast
+
+CAST = Cast("ann")
+CAST.bring("ann", "ben")
+ANN, BEN = CAST.node("ann"), CAST.node("ben")
+
+
+def says(name: str, created: int, *features: str) -> Signed:
+    return say_features(CAST.device(name), CAST.network, names=features, created=created)
+
+
+def test_the_newest_statement_of_each_device_counts_in_any_order() -> None:
+    said = [says("ann", 1, "a"), says("ann", 3, "b", "a"), says("ann", 2), says("ben", 1, "c")]
+    for order in permutations([*CAST.statements, *said][-5:]):
+        assert {node: body.names for node, body in said_features(order).items()} == {ANN: ("a", "b"), BEN: ("c",)}
+
+
+def test_two_statements_of_one_second_count_alike_everywhere() -> None:
+    said = [says("ann", 1, "a"), says("ann", 1, "b")]
+    assert said_features(said) == said_features(said[::-1])
+
+
+@pytest.mark.parametrize(
+    ("can", "waited_for"),
+    [
+        ({}, [ANN, BEN]),
+        ({ANN: ("new",)}, [BEN]),
+        ({ANN: ("new",), BEN: ("old",)}, [BEN]),
+        ({ANN: ("old", "new"), BEN: ("new",), NodeId(bytes(32)): ()}, []),
+    ],
+    ids=["nobody has said anything", "one", "another feature", "all who must read it"],
+)
+def test_a_newer_form_waits_for_all_who_must_read_it(
+    can: dict[NodeId, tuple[str, ...]], waited_for: list[NodeId]
+) -> None:
+    assert nodes_without("new", [ANN, BEN], can) == sorted(waited_for)
+
+
+def test_a_later_statement_of_features_is_read_and_one_that_cannot_be_is_passed_on_among_the_statements() -> None:
+    """Nodes of capsa 0.1.0 know no such kind, and pass on all of it there."""
+    gossip = Gossip(encode_signed(CAST.founding), Roster.evaluate)
+    gossip.absorb(Sync(statements=tuple(map(encode_signed, CAST.statements))))
+    further = sign(CAST.device("ann"), "features", CAST.network, b"\x93\x91\xa3new\x05\xa4more")
+    unread = sign(CAST.device("ben"), "features", CAST.network, b"\x93\x05\x05\x05")
+    learned = gossip.absorb(Sync(others=(encode_signed(further), encode_signed(unread))))
+    assert set(learned.news().statements) == {encode_signed(further), encode_signed(unread)}
+    assert {node: body.names for node, body in said_features(gossip.statements()).items()} == {ANN: ("new",)}
+
+
+def test_what_a_device_said_it_can_goes_with_it() -> None:
+    """Nodes of capsa 0.1.0 keep unknown kinds of present members alone: they would be told again and again."""
+    gossip = Gossip(encode_signed(CAST.founding), Roster.evaluate)
+    gossip.absorb(Sync(statements=tuple(map(encode_signed, [*CAST.statements, says("ben", 1, "new")]))))
+    assert set(said_features(gossip.statements())) == {BEN}
+    out = revoke(CAST.key("ben"), CAST.network, subject=BEN, created=1)
+    gossip.absorb(Sync(statements=(encode_signed(out),)))
+    assert not said_features(gossip.statements())
+
+
+def test_what_this_version_can_fits_a_statement() -> None:
+    assert 0 < len(FEATURES) <= FEATURES_MAX
+    assert len(set(FEATURES)) == len(FEATURES)

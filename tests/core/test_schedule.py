@@ -1,0 +1,160 @@
+"""When folders are kept: on a clock of our own."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from capsa.core.schedule import (
+    BUSY_S,
+    DAY,
+    QUIET_S,
+    FolderHistory,
+    FolderRule,
+    Pace,
+    Run,
+    describe_failures,
+    describe_gap,
+    history_of,
+    is_due,
+    is_overdue,
+    may_snapshot,
+    next_time,
+)
+
+BERLIN = ZoneInfo("Europe/Berlin")
+HOUR = 3600
+DAILY = FolderRule("/photos", "photos")
+AT_NIGHT = FolderRule("/photos", "photos", at=3 * 60)
+
+
+def berlin(*moment: int) -> float:
+    return datetime(*moment, tzinfo=BERLIN).timestamp()  # type: ignore[arg-type, misc]
+
+
+@pytest.mark.parametrize(
+    ("kept", "due"),
+    [
+        ((2026, 12, 1, 2, 59), (2026, 12, 1, 3, 0)),
+        ((2026, 12, 1, 3, 0), (2026, 12, 2, 3, 0)),
+        ((2026, 12, 31, 12, 0), (2027, 1, 1, 3, 0)),
+        ((2026, 10, 24, 12, 0), (2026, 10, 25, 3, 0)),  # a day of 25 hours
+        ((2026, 3, 28, 12, 0), (2026, 3, 29, 3, 0)),  # a day of 23 hours
+    ],
+)
+def test_a_time_of_day_is_that_on_the_wall(kept: tuple[int, ...], due: tuple[int, ...]) -> None:
+    assert next_time(AT_NIGHT, berlin(*kept), BERLIN) == berlin(*due)
+
+
+def test_what_was_missed_is_done_once_and_a_clock_that_jumps_neither_floods_nor_starves() -> None:
+    now = berlin(2026, 12, 20, 12)
+    for rule in (DAILY, AT_NIGHT):
+        assert is_due(rule, 0, now, BERLIN)
+        assert is_due(rule, now - 9 * DAY, now, BERLIN)
+        assert not is_due(rule, now - 1, now, BERLIN)
+        ahead = now + 365 * DAY  # it was kept while the clock was a year ahead
+        assert is_due(rule, ahead, now, BERLIN)
+        assert not is_due(rule, now, now + 1, BERLIN)
+
+
+def test_a_folder_is_read_when_it_is_quiet_and_one_that_never_is_now_and_then() -> None:
+    pace = Pace()
+    assert pace.next_round() is None
+    pace = pace.changed(100.0).changed(103.0)
+    assert pace.next_round() == 103.0 + QUIET_S
+    for second in range(104, 2000):
+        pace = pace.changed(float(second))
+    assert pace.next_round() == 700.0
+    assert pace.begun().next_round() is None
+
+
+def test_what_changes_during_a_round_is_for_the_next_which_leaves_time_for_others() -> None:
+    pace = Pace().changed(0.0).begun().changed(12.0).ended(10.0, 20.0, busy=False)
+    assert pace.next_round() == 70.0
+
+
+def test_a_file_that_never_stops_changing_is_read_after_an_hour() -> None:
+    pace, now = Pace(), 0.0
+    while pace.quiet_s(now):
+        assert now <= BUSY_S + 60
+        pace = pace.begun().ended(now, now + 1, busy=True)
+        when = pace.next_round()
+        assert when is not None
+        now = when
+    assert now >= BUSY_S
+    assert pace.ended(now, now, busy=False).quiet_s(now) == QUIET_S
+
+
+def test_a_failure_is_tried_again_ever_less_often() -> None:
+    pace, now, tries = Pace(), 0.0, 0
+    while now < DAY:
+        pace, tries = pace.begun().failed(now), tries + 1
+        now = pace.next_round() or 0.0
+    assert 24 < tries < 40
+    assert pace.ended(now, now, busy=False).failures == 0
+
+
+def test_a_failed_round_changes_nothing_but_the_reason() -> None:
+    before = FolderHistory(1.0, 50.0, 7)
+    after = Run(problem="it is empty").after(before, 60.0)
+    assert after == FolderHistory(1.0, 50.0, 7, problem="it is empty")
+    assert Run(8, 1, 1).after(after, 70.0) == FolderHistory(1.0, 70.0, 9, 1)
+
+
+def test_who_asks_is_told_since_when_a_folder_was_not_stored_and_why() -> None:
+    tuesday = berlin(2026, 12, 15, 20)
+    locked = FolderHistory(1.0, tuesday, 7, problem="run 'capsa unlock'", locked=True)
+    assert not is_overdue(DAILY, locked, tuesday + 23 * HOUR, BERLIN)
+    assert is_overdue(DAILY, locked, tuesday + 24 * HOUR, BERLIN)
+    gap = describe_gap(DAILY, locked, tuesday + 3 * DAY, BERLIN)
+    assert gap == "photos not backed up since Tuesday: run 'capsa unlock'"
+    assert "2026-12-15" in describe_gap(DAILY, locked, tuesday + 9 * DAY, BERLIN)
+    working = FolderHistory(1.0, tuesday, 7)
+    assert not is_overdue(DAILY, working, tuesday + 47 * HOUR, BERLIN)
+    assert is_overdue(DAILY, working, tuesday + 48 * HOUR, BERLIN)
+    new = FolderHistory(tuesday)
+    assert not is_overdue(DAILY, new, tuesday + 60, BERLIN)
+    assert "never" in describe_gap(DAILY, new, tuesday, BERLIN)
+
+
+def test_files_that_cannot_be_stored_are_told_until_a_round_stores_them() -> None:
+    some = Run(8, 2, failure="photos/sea cannot be read: Permission denied").after(FolderHistory(1.0), 60.0)
+    assert describe_failures(DAILY, some) == (
+        "2 files of photos not backed up: photos/sea cannot be read: Permission denied"
+    )
+    assert describe_failures(DAILY, Run(10).after(some, 70.0)) == ""
+
+
+def test_a_folder_that_takes_over_a_key_was_not_stored_yet() -> None:
+    stored = Run(8).after(history_of(DAILY, {}, 1.0), 60.0)
+    assert history_of(DAILY, {"photos": stored}, 70.0) == stored
+    moved = FolderRule("/mnt/photos", "photos")
+    assert history_of(moved, {"photos": stored}, 70.0) == FolderHistory(70.0, folder="/mnt/photos")
+
+
+@pytest.mark.gate
+def test_folders_that_always_change_make_one_snapshot_an_hour_together_and_one_each_at_night() -> None:
+    rules = [FolderRule(f"/{number}", str(number), at=3 * 60, watch=True) for number in range(10)]
+    now = midnight = berlin(2026, 12, 21)
+    histories = [FolderHistory(snapshot=midnight - HOUR * number) for number in range(10)]
+    made: list[tuple[float, int]] = []
+    while now < midnight + 2 * DAY:
+        for place, rule in enumerate(rules):
+            if may_snapshot(rule, histories[place], now, watched=10, zone=BERLIN):
+                histories[place] = Run(1, snapshot=True).after(histories[place], now)
+                made.append((now, place))
+        now += 60
+    assert len(made) <= 2 * (24 + 10)
+    for night in (midnight, midnight + DAY):
+        assert {place for when, place in made if when == night + 3 * HOUR} == set(range(10))
+
+
+def test_a_short_schedule_makes_one_snapshot_an_hour_and_a_clock_that_was_ahead_holds_up_none() -> None:
+    often = FolderRule("/photos", "photos", every=60)
+    made = FolderHistory(snapshot=1000.0)
+    assert [may_snapshot(often, made, now, watched=0) for now in (10.0, 1060.0, 1000.0 + HOUR)] == [True, False, True]
+    changed = Run(1, changed=True).after(made, 2000.0)
+    assert (changed.snapshot, changed.changed) == (1000.0, True)
+    assert Run(1, snapshot=True).after(changed, 3000.0) == FolderHistory(kept=3000.0, files=1, snapshot=3000.0)

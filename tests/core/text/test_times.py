@@ -1,0 +1,77 @@
+"""Times: written as RFC 3339 has it, and read so."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsa.core.text.times import parse_time, rfc3339
+from capsa.errors import UsageError
+
+
+@pytest.mark.parametrize(
+    ("time", "text"),
+    [
+        (0, "1970-01-01T00:00:00Z"),
+        (-0.5, "1969-12-31T23:59:59Z"),
+        (1700000000.9, "2023-11-14T22:13:20Z"),
+        (-(2**63) / 1e9, "1677-09-21T00:12:43Z"),
+        (-1e15, "0001-01-01T00:00:00Z"),
+        (1e15, "9999-12-31T23:59:59Z"),
+    ],
+)
+def test_times_are_rfc_3339(time: float, text: str) -> None:
+    assert rfc3339(time) == text
+
+
+@pytest.mark.parametrize(
+    ("text", "time"),
+    [
+        ("1970-01-01", 0),
+        ("2036-01-31", 2085350400),
+        ("2036-01-31T18:00:00Z", 2085415200),
+        ("2036-01-31T18:00:00+02:00", 2085408000),
+        ("2036-01-31T18:00:00.5Z", 2085415200),
+        ("0001-01-01T00:00:00Z", -62135596800),
+        ("9999-12-31", 253402214400),
+        ("31.01.2036", 2085350400),
+        ("31-1-2036", 2085350400),
+        ("1/31/2036", 2085350400),
+        ("2036/1/31", 2085350400),
+        (" 02.02.2036 ", 2085523200),
+    ],
+)
+def test_times_are_read(text: str, time: int) -> None:
+    assert parse_time(text) == time
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "",
+        "now",
+        "2036",
+        "2036-13-01",
+        "2036-02-30",
+        "31.01.36",
+        "31.13.2036",
+        "2036-01-31T18:00:00",
+        "12036-01-31",
+        "2036-01-3\u0661",
+    ],
+)
+def test_what_is_no_time_is_refused(text: str) -> None:
+    with pytest.raises(UsageError):
+        parse_time(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "asked"),
+    [
+        ("01.02.2036", "2036-02-01 or 2036-01-02"),
+        ("1/2/2036", "2036-02-01 or 2036-01-02"),
+        ("2036-01-31T18:00", "zone"),
+    ],
+)
+def test_a_time_that_may_mean_another_is_asked_about(text: str, asked: str) -> None:
+    with pytest.raises(UsageError, match=asked):
+        parse_time(text)
