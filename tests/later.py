@@ -12,7 +12,7 @@ import time
 from mmap import ACCESS_READ, mmap
 from pathlib import Path
 
-from capsa.node.runtime import SystemClock
+from capsa.api.runtime import SystemClock
 
 VARIABLE = "LATER"
 _SECONDS = struct.Struct("q")

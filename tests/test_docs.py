@@ -25,7 +25,7 @@ from capsa.errors import CapsaError
 from capsa.faces.cli.manual.pages import ENVIRONMENT
 from capsa.faces.cli.parser import parse
 from capsa.faces.http.routes import OPERATIONS
-from capsa.node.state import State
+from capsa.node.state.tables import State
 from capsa.stores.tables import schema
 
 ROOT = Path(__file__).parents[1]

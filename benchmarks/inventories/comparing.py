@@ -14,16 +14,16 @@ import apsw
 
 from benchmarks.inventories.filling import NETWORK, OWNER
 from benchmarks.telling import mb, tell
+from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import PEER_MESSAGES, GetSums, Message
 from capsa.core.wire.envelope import Codec, Type
 from capsa.core.wire.frames import HEADER_SIZE
 from capsa.core.wire.records import RECORD_OVERHEAD
-from capsa.node.comparing import Comparing
-from capsa.node.runtime import SystemClock, SystemEntropy, ThreadWorkers
+from capsa.node.copies.inventory_comparer import InventoryComparer
+from capsa.node.copies.inventory_sums import InventorySums
 from capsa.node.settings import Timing
-from capsa.node.summing import Summing
 from capsa.stores.disk import SystemDisk
 from capsa.stores.segments import SegmentStore
 
@@ -34,7 +34,7 @@ _HOLDER: Final = NodeId(b"\x02" * 32)
 class _Line:
     """The way between both nodes, which counts the bytes of messages."""
 
-    def __init__(self, holder: Summing) -> None:
+    def __init__(self, holder: InventorySums) -> None:
         self._holder = holder
         self._codec = Codec(PEER_MESSAGES)
         self.sent = 0
@@ -87,9 +87,9 @@ async def _compare(folder: Path, blocks: int) -> None:
     await segments.open()
     before = _memory("VmRSS")
     config = cast(Any, SimpleNamespace(network=NETWORK, timing=Timing()))
-    holder = Summing(config, storage=cast(Any, SimpleNamespace(segments=segments)), rate=math.inf)
+    holder = InventorySums(config, storage=cast(Any, SimpleNamespace(segments=segments)), rate=math.inf)
     line, home = _Line(holder), _Home(disk.database("parts.db", durable=False))
-    comparing = Comparing(
+    comparing = InventoryComparer(
         config,
         storage=cast(Any, SimpleNamespace(store=home, segments=home)),
         peers=cast(Any, SimpleNamespace(links=line, features=line)),

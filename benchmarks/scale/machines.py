@@ -24,7 +24,7 @@ from capsa.core.peers.failure_detector import Membership, NodeState
 from capsa.core.peers.rumours import RUMOURS_MAX, ProbedFor, ProbeFor, ProbePing, ProbePong, Rumour
 from capsa.net.pool import SESSIONS_MAX
 from capsa.node.gossip import FANOUT
-from capsa.node.probing import IDLE_MAX, IDLE_SECONDS, NONCE_SIZE
+from capsa.node.peers.prober import IDLE_MAX, IDLE_SECONDS, NONCE_SIZE
 from capsa.node.settings import Timing
 
 LATENCY_S: Final = (0.0005, 0.08)

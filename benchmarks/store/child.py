@@ -19,7 +19,7 @@ from typing import Any, Final, TypeAlias
 from benchmarks.store import care, filling, reading
 from benchmarks.store.blocks import Blocks
 from benchmarks.telling import mb
-from capsa.node.runtime import SystemClock, SystemEntropy, ThreadWorkers
+from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.stores.disk import SystemDisk
 from capsa.stores.segments import SegmentStore
 

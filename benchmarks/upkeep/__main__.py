@@ -25,7 +25,7 @@ from benchmarks.processes import telling_failures
 from benchmarks.telling import load, tell
 from benchmarks.workloads.small import FILE_SIZE, make_tree
 from capsa.core.text.quantities import parse_size
-from capsa.node.scrubbing import FIRST_SECONDS
+from capsa.node.store.scrubber import FIRST_SECONDS
 
 _WITHOUT: Final = "benchmarks.upkeep.without"
 

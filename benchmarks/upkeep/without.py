@@ -6,21 +6,21 @@ import asyncio
 import sys
 
 from capsa.faces.cli import main
-from capsa.node.collection import Collector
-from capsa.node.holders import HolderWatch
-from capsa.node.last_copies import LastCopies
-from capsa.node.mending import BlockRepairer
-from capsa.node.moving import Moving
-from capsa.node.offloading import Offloader
-from capsa.node.orphan_watch import OrphanWatch
-from capsa.node.orphans import OrphanRepair
-from capsa.node.refill import Refiller
-from capsa.node.scrubbing import Scrubber
-from capsa.node.summing import Summing
+from capsa.node.copies.audit import Auditor
+from capsa.node.copies.inventory_sums import InventorySums
+from capsa.node.copies.last_copies import LastCopies
+from capsa.node.copies.offload import Offloader
+from capsa.node.copies.orphan_audit import OrphanAuditor
+from capsa.node.copies.orphans import OrphanRepair
+from capsa.node.copies.rebalancer import Rebalancer
+from capsa.node.store.block_repair import BlockRepairer
+from capsa.node.store.collector import Collector
+from capsa.node.store.refill import Refiller
+from capsa.node.store.scrubber import Scrubber
 
 UPKEEP = (
-    *(Collector, HolderWatch, LastCopies, BlockRepairer, Moving, Offloader),
-    *(OrphanWatch, OrphanRepair, Refiller, Scrubber, Summing),
+    *(Collector, Auditor, LastCopies, BlockRepairer, Rebalancer, Offloader),
+    *(OrphanAuditor, OrphanRepair, Refiller, Scrubber, InventorySums),
 )
 
 

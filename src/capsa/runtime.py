@@ -1,4 +1,4 @@
-"""What surroundings give to a node: time, randomness and threads. The real ones are in `capsa.node.runtime`.
+"""What surroundings give to a node: time, randomness and threads. The real ones are in `capsa.api.runtime`.
 
 Intervals and deadlines come from the event loop (`loop.time()`, `asyncio.timeout`), which the simulated world replaces;
 `Clock` is only the wall clock. `capsa.stores.disk` has the disk.

@@ -8,12 +8,12 @@ from functools import partial
 
 from capsa.api import nodes
 from capsa.faces.cli import main
-from capsa.node import standings
+from capsa.node.peers import reputation
 from capsa.testing.world.lying.lies import Lie
 from capsa.testing.world.lying.node import LyingNode
 
 if __name__ == "__main__":
     lies = {Lie.FALSE_ACKNOWLEDGEMENT, Lie.FALSE_HAVE}
-    vars(standings)["_TOLD_SECONDS"] = 0.0  # it logs each time that it is told of missing blocks, not once a day
+    vars(reputation)["_TOLD_SECONDS"] = 0.0  # it logs each time that it is told of missing blocks, not once a day
     vars(nodes)["Node"] = partial(LyingNode, lies=lies, chance=random.Random(0))
     sys.exit(main())

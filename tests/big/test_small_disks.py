@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
+from capsa.api.runtime import SystemEntropy, ThreadWorkers
 from capsa.core.ids import OwnerId
 from capsa.errors import DiskError, NoSpaceError
 from capsa.faces.cli.demo.processes import run
-from capsa.node.runtime import SystemEntropy, ThreadWorkers
 from capsa.stores.disk import SystemDisk
 from capsa.stores.segments import SegmentStore
 from capsa.stores.wrappers.quota import SpaceGuard
@@ -146,7 +146,7 @@ def test_a_segment_of_somebody_else(everybodys: Path) -> None:
     script = """
 import asyncio, os, sys
 from pathlib import Path
-from capsa.node.runtime import SystemEntropy, ThreadWorkers
+from capsa.api.runtime import SystemEntropy, ThreadWorkers
 from capsa.stores.disk import SystemDisk
 from capsa.stores.segments import SegmentStore
 from capsa.testing.store_cast import TestClock, claim_id, ids_of, make_blocks, running

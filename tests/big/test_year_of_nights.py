@@ -14,8 +14,8 @@ from typing import Any, Final
 
 import pytest
 
+from capsa.api.runtime import SystemClock
 from capsa.faces.cli.demo.processes import NodeProcess, command, stop_all
-from capsa.node.runtime import SystemClock
 from tests.big.changing_folder import ChangingFolder, Held, Seen, look
 from tests.faces.cli.inprocess import run_well
 from tests.faces.cli.networks import until_alive

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
+from capsa.api.runtime import ThreadWorkers
 from capsa.client.bins.restoring import RestoreRequest
 from capsa.client.gets.restore import Order, Restored, Restorer, selected
 from capsa.client.puts.jobs import PutOptions, Stored
 from capsa.client.puts.walk import walk
 from capsa.core.files.restore_paths import Selection
-from capsa.node.runtime import ThreadWorkers
 from tests.client.test_repeats import LONG_AGO_NS, Folder, Later, put
 from tests.node.network import SMALL, Client, live, noise
 from tests.variants import few

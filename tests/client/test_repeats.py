@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from capsa.api.runtime import SystemClock
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import BATCH_FILES, Job, Preview, PutOptions, Stored
 from capsa.client.puts.sources import FileSource, FolderSource, LinkSource, Source, StreamSource
 from capsa.core.files.pages import Kind
 from capsa.errors import NotFoundError, RefusedError
-from capsa.node.refill import Refiller
-from capsa.node.runtime import SystemClock
+from capsa.node.store.refill import Refiller
 from tests.node.network import Client, live, noise, until, write
 
 LONG_AGO_NS = 1_600_000_000_000_000_123

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from blake3 import blake3
 
+from capsa.api.runtime import ThreadWorkers
 from capsa.client.gets.restore import Order, Restored, Restorer
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.encryption import seal
@@ -26,7 +27,6 @@ from capsa.core.files.tree import (
 from capsa.core.ids import BlockId, ClaimId, NodeId, block_id
 from capsa.core.keys import Label
 from capsa.errors import NotFoundError
-from capsa.node.runtime import ThreadWorkers
 from tests.node.network import SMALL
 
 SECRET = bytes(range(32))

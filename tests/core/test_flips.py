@@ -1,7 +1,7 @@
 """What is signed, sealed, or given away as text, with a bit flipped: refused, wherever that bit is.
 
 Statements, node records, heads, claim parts and receipts are flipped in the tests of their modules, the handshake's
-payload in those of `capsa.node.identity`, records in those of the session, segments in those of the stores.
+payload in those of `capsa.node.members.identity`, records in those of the session, segments in those of the stores.
 """
 
 from __future__ import annotations

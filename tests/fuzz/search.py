@@ -11,7 +11,7 @@ import atheris
 
 from capsa.errors import CapsaError
 
-with atheris.instrument_imports(include=["capsa.core", "capsa.net", "capsa.node.identity", "capsa.stores"]):
+with atheris.instrument_imports(include=["capsa.core", "capsa.net", "capsa.node.members.identity", "capsa.stores"]):
     from tests.fuzz.targets import TARGETS
 
 

@@ -11,7 +11,7 @@ import apsw
 from capsa.core.ids import NodeId
 from capsa.core.store.collection import Allowance
 from capsa.node.settings import Timing
-from capsa.node.state import State
+from capsa.node.state.tables import State
 from capsa.runtime import Lane
 from capsa.testing.store_cast import TestClock
 

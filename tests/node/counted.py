@@ -8,7 +8,7 @@ from capsa.core.claims import ClaimItem, ClaimPart, ReleaseNote, make_part, make
 from capsa.core.copies.repair import HolderStatus
 from capsa.core.ids import ClaimId, NetworkId, NodeId, block_id
 from capsa.core.keys import Ed25519Key
-from capsa.node.claims.copies import Confirmation, Copies
+from capsa.node.state.copies import CopyRecords, HeldBlocks
 
 _KEY: Final = Ed25519Key(bytes(32))
 _NETWORK: Final = NetworkId(bytes(32))
@@ -24,11 +24,11 @@ def part_of(*items: tuple[ClaimId, int], number: int = 0, copies: int = 2) -> Cl
     return make_part(_KEY, _NETWORK, NodeId(bytes(32)), number, claims)
 
 
-def have_copies(copies: Copies, claim: ClaimId, durable: int, wanted: int, *, number: int = 0) -> bytes:
+def have_copies(copies: CopyRecords, claim: ClaimId, durable: int, wanted: int, *, number: int = 0) -> bytes:
     """Let the part of a claim with this number have so many copies, the home's own counted; the part's digest."""
     part = part_of((claim, 1), number=number, copies=wanted - 1)
     present = dict.fromkeys(_OTHERS, HolderStatus.PRESENT)
-    confirmed = {node: Confirmation(1, place < durable - 1) for place, node in enumerate(_OTHERS)}
+    confirmed = {node: HeldBlocks(1, place < durable - 1) for place, node in enumerate(_OTHERS)}
     copies.expect(part, present)
     copies.note(part.digest, confirmed, present, 1.0)
     return part.digest

@@ -13,6 +13,7 @@ from typing import TypeVar
 
 import apsw
 
+from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.members.secrets import SECRET_MESSAGES
@@ -40,10 +41,9 @@ from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.net.transports.tcp import TcpTransport
-from capsa.node.identity import Identity
-from capsa.node.membership import Members
-from capsa.node.runtime import SystemClock, SystemEntropy, ThreadWorkers
-from capsa.node.state import State
+from capsa.node.members.identity import Identity
+from capsa.node.members.membership import Members
+from capsa.node.state.tables import State
 from capsa.runtime import Lane
 from tests.node.network import ROOMY, Network
 

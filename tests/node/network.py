@@ -15,6 +15,8 @@ from pathlib import Path
 
 from blake3 import blake3
 
+from capsa.api.home.folder import Credentials, Home, HomeContents
+from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.client.current import Owner
 from capsa.client.files import Files
 from capsa.client.gets.reading import Reader
@@ -38,9 +40,7 @@ from capsa.net.transports.tcp import TcpTransport
 from capsa.net.transports.unix import UnixTransport
 from capsa.net.transports.ws import WebSocketTransport
 from capsa.node.app import Node, Ready
-from capsa.node.ending import Ending
-from capsa.node.home import Credentials, Home, HomeContents
-from capsa.node.runtime import SystemClock, SystemEntropy, ThreadWorkers
+from capsa.node.control.shutdown import Shutdown
 from capsa.node.settings import NodeConfig, Timing
 from capsa.runtime import Clock
 from capsa.stores.disk import Disk, SystemDisk
@@ -303,7 +303,7 @@ class Network:
         assert seen is not None
         return seen
 
-    def ending(self, name: str) -> Ending:
+    def ending(self, name: str) -> Shutdown:
         """Where a running node is asked to end."""
         return self._running[name].node.ending
 

@@ -11,10 +11,10 @@ import apsw
 
 from capsa.core.signatures import Signed, encode_signed
 from capsa.net.identity import Peer, Role
-from capsa.node.identity import Identity
-from capsa.node.membership import Members
+from capsa.node.members.identity import Identity
+from capsa.node.members.membership import Members
 from capsa.node.settings import NodeConfig
-from capsa.node.state import State
+from capsa.node.state.tables import State
 from capsa.testing.store_cast import TestClock
 from tests.core.cast import seed
 from tests.core.genuine import CAST, NETWORK

@@ -16,7 +16,7 @@ from capsa.net.identity import SharedSecret
 from capsa.net.pool import VERSION, Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
-from capsa.node.relaying import Relaying
+from capsa.node.peers.relays import Relays
 from capsa.testing.sessions import MESSAGES, echo
 from tests.net.cast import NETWORK, SECRET, CountedEntropy, device
 
@@ -32,7 +32,7 @@ class Member:
         self.seen: list[Message] = []
         self.payloads = bytearray()
         entropy = CountedEntropy(name)
-        self.relaying = Relaying(self.node, limit=limit, pool=lambda: self.pool, entropy=entropy)
+        self.relaying = Relays(self.node, limit=limit, pool=lambda: self.pool, entropy=entropy)
         boot = entropy.take(16)
         self.pool = Pool(
             {transport.scheme: transport, self.relaying.transport.scheme: self.relaying.transport},

@@ -9,16 +9,16 @@ from pathlib import Path
 import apsw
 import pytest
 
+from capsa.api.runtime import ThreadWorkers
 from capsa.core.gossip.values import digest_of
 from capsa.core.keys import DeviceKey
 from capsa.core.members import statement_set
 from capsa.core.members.statements import NodeRecord, record
 from capsa.core.messages import Sync
 from capsa.core.signatures import encode_signed, sign
-from capsa.node.membership import Members
-from capsa.node.runtime import ThreadWorkers
+from capsa.node.members.membership import Members
 from capsa.node.settings import NodeConfig
-from capsa.node.state import State
+from capsa.node.state.tables import State
 from tests.node.network import Network
 
 

@@ -18,7 +18,7 @@ from capsa.core.messages import Claim, Claimed, GetPart, Ping, Pong, Put, Releas
 from capsa.core.signatures import encode_signed, sign
 from capsa.errors import CapsaError, FormatError, NotMemberError
 from capsa.net.identity import Peer
-from capsa.node.serving import Serving
+from capsa.node.peer_handlers import PeerHandlers
 from tests.node.liar import Liar, lying
 from tests.node.network import Network, live, noise, until, write
 
@@ -136,7 +136,7 @@ async def test_a_request_is_judged_by_todays_roster_whatever_the_handshake_said(
     retired = []
     session = SimpleNamespace(peer=Peer(NodeId(bytes(32)), None, admitted=True), retire=lambda: retired.append(True))
     peers = Mock(members=SimpleNamespace(roster=SimpleNamespace(owner_of=lambda node: None)))
-    serving = Serving(Mock(), storage=Mock(), peers=peers, copying=Mock())
+    serving = PeerHandlers(Mock(), storage=Mock(), peers=peers, copying=Mock())
     with pytest.raises(NotMemberError):
         await serving.handle(session, Ping(), memoryview(b""))  # type: ignore[arg-type]
     assert retired

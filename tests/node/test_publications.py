@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.core.catalog.pages import PageRef
 from capsa.core.control.members import PublishStatements, StatementsPublished
 from capsa.core.ids import BlockId, ClaimId
@@ -37,8 +38,7 @@ from capsa.net.base import Transport
 from capsa.net.pool import VERSION, Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
-from capsa.node.identity import Identity
-from capsa.node.runtime import SystemClock, SystemEntropy
+from capsa.node.members.identity import Identity
 from tests.node.liar import Liar, Lie, lying
 from tests.node.network import FAST, PATIENCE_SECONDS, Client, Network, live, secret_of, until
 

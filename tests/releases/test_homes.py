@@ -14,12 +14,12 @@ from typing import Any, Final
 import pytest
 
 from capsa import Client
+from capsa.api.home.folder import Home
 from capsa.client.phrases import phrase_of, read_phrase
 from capsa.core.members.cards import format_card, make_card, parse_card
 from capsa.faces.cli import main
 from capsa.faces.cli.demo.processes import NodeProcess, Outcome, stop_all
 from capsa.faces.cli.exits import Exit
-from capsa.node.home import Home
 from tests.releases.capsas import TODAY, until
 from tests.releases.homes import BEN, DESKTOP, LAPTOP, RELEASES, lay_out, manifest, tree
 

@@ -11,7 +11,7 @@ from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import keep_small
 from capsa.core.claims import ClaimItem, page_claim
 from capsa.core.ids import block_id
-from capsa.node import allowance
+from capsa.node.store import allowance
 from capsa.testing.world.members import TIMING, Circle
 from capsa.testing.world.world import simulate
 from tests.scenarios.test_devices import settle_again

@@ -12,7 +12,7 @@ from capsa.client.recovery import Recovered
 from capsa.client.removal import Removed
 from capsa.core.ids import BlockId
 from capsa.errors import NotFoundError
-from capsa.node.fetching import Fetcher
+from capsa.node.blocks.fetcher import Fetcher
 from capsa.testing.world.inspection import holdings
 from capsa.testing.world.members import Circle, Desk
 from capsa.testing.world.world import World, simulate

@@ -17,8 +17,8 @@ from capsa.core.control.status import Status, StatusReply
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.messages import Message
 from capsa.errors import CapsaError, NotFoundError
-from capsa.node.fetching import Fetcher
-from capsa.node.replication import Replicator
+from capsa.node.blocks.fetcher import Fetcher
+from capsa.node.copies.replicator import Replicator
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.inspection import copy_disk, holdings
 from capsa.testing.world.lying.lies import Lie

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from capsa.core.control.status import Holders, HoldersReply
 from capsa.core.ids import BlockId
-from capsa.node import orphans
+from capsa.node.copies import orphans
 from capsa.testing.world.inspection import forget_block
 from capsa.testing.world.members import TIMING, Circle
 from capsa.testing.world.world import World, simulate

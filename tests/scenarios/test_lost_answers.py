@@ -9,7 +9,7 @@ import pytest
 from capsa.core.gossip.sync import Learned
 from capsa.core.messages import Admit, Admitted
 from capsa.net.identity import Peer
-from capsa.node.admission import Admissions
+from capsa.node.members.admission import Admissions
 from capsa.testing.world.members import PEER_PORT, Circle
 from capsa.testing.world.world import World, simulate
 

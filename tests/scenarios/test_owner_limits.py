@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 
 from capsa.core.control.status import Balance, BalanceLine, BalanceReply, Status, StatusReply
-from capsa.node import allowance
+from capsa.node.store import allowance
 from capsa.testing.world.members import Circle
 from capsa.testing.world.world import World, simulate
 

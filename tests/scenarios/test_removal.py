@@ -16,7 +16,7 @@ from capsa.core.catalog.view import KeyView
 from capsa.core.control.commands import Copies, CopiesReply
 from capsa.core.ids import ClaimId
 from capsa.errors import CapsaError, LostConnectionError, NotFoundError
-from capsa.node.state import State
+from capsa.node.state.tables import State
 from capsa.testing.world.inspection import copy_disk, holdings
 from capsa.testing.world.members import TIMING, Circle, Desk
 from capsa.testing.world.world import Host, World, simulate

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from capsa.client.puts.jobs import PutOptions
 from capsa.core.claims import ReleaseNote
 from capsa.core.ids import ClaimId
-from capsa.node.state import State
+from capsa.node.state.tables import State
 from capsa.testing.world.members import TIMING, Circle
 from capsa.testing.world.world import Host, World, simulate
 from tests.scenarios.test_removal import claim_of, claims_at, remove

@@ -13,7 +13,7 @@ from capsa.core.control.commands import Done, EndClaims
 from capsa.core.members.features import RETENTION
 from capsa.core.messages import Hello
 from capsa.net.session import Session
-from capsa.node.peers import Peers
+from capsa.node.peers.stack import PeerStack
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.test_departures import NAMES, REPAIR_AFTER, Members
@@ -67,15 +67,15 @@ def test_an_outdated_node_is_sent_nothing_that_was_released(monkeypatch: pytest.
 
     async def main(world: World) -> None:
         members = Members(world, NAMES[:5], copies=2)
-        outdated, greet = members.circle.members["eve"].device.node, Peers._greet
+        outdated, greet = members.circle.members["eve"].device.node, PeerStack._greet
 
-        def greet_without(peers: Peers, session: Session) -> Hello:
+        def greet_without(peers: PeerStack, session: Session) -> Hello:
             hello = greet(peers, session)
             if peers.members._config.node != outdated:
                 return hello
             return replace(hello, features=tuple(one for one in hello.features if one != RETENTION))
 
-        monkeypatch.setattr(Peers, "_greet", greet_without)
+        monkeypatch.setattr(PeerStack, "_greet", greet_without)
         await members.circle.gather()
         film = await put_and_release(members)
         before = held(members, "eve") & film

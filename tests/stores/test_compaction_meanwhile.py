@@ -12,7 +12,7 @@ from typing import ParamSpec, TypeVar
 
 import pytest
 
-from capsa.node.runtime import ThreadWorkers
+from capsa.api.runtime import ThreadWorkers
 from capsa.runtime import Lane
 from capsa.stores.base import BlockStore
 from capsa.stores.disk import SystemDisk, SystemFile

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.node.runtime import ThreadWorkers
+from capsa.api.runtime import ThreadWorkers
 from capsa.stores.disk import SystemDisk
 from capsa.testing.store_care import CARE_CHECKS
 from capsa.testing.store_cast import StoreRig

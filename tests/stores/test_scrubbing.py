@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from capsa.api.runtime import ThreadWorkers
 from capsa.core.ids import BlockId
 from capsa.core.store.segments import RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE, record_size
 from capsa.errors import DiskError
-from capsa.node.runtime import ThreadWorkers
 from capsa.stores.base import BlockStore, Scrubbed
 from capsa.stores.disk import SystemDisk
 from capsa.stores.log import segment_name

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
+from capsa.api.runtime import ThreadWorkers
 from capsa.core.ids import ClaimId, block_id
 from capsa.errors import CapsaError, RefusedError
-from capsa.node.runtime import ThreadWorkers
 from capsa.stores.base import PENDING_SECONDS, BlockStore
 from capsa.stores.disk import SystemDisk
 from capsa.stores.index import Index

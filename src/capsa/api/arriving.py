@@ -9,8 +9,8 @@ from contextlib import asynccontextmanager
 from threading import Condition
 from typing import Final
 
+from capsa.api.runtime import ThreadWorkers
 from capsa.errors import ChangedError
-from capsa.node.runtime import ThreadWorkers
 
 AHEAD_MAX: Final = 4 * 1024 * 1024
 """Bytes that may have arrived before they are stored."""

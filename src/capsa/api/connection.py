@@ -10,9 +10,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
 
+from capsa.api.home.folder import Home
 from capsa.api.renewing import Renewals
 from capsa.api.room import Room
 from capsa.api.running_node import RETRY_SECONDS, START_SECONDS, join_node, link_to_node
+from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.client.contents import Contents
 from capsa.client.current import CurrentContents, Owner, read_contents
 from capsa.client.link import PATIENCE_SECONDS, HomeLink
@@ -22,8 +24,6 @@ from capsa.core.ids import BlockId
 from capsa.core.keys import OwnerKeys
 from capsa.errors import HomeInUseError, RefusedError, leading
 from capsa.net.session import Session
-from capsa.node.home import Home
-from capsa.node.runtime import SystemClock, SystemEntropy, ThreadWorkers
 
 if TYPE_CHECKING:
     from capsa.client.files import Files

@@ -8,11 +8,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from capsa.api.home.folder import Home
 from capsa.api.running_node import RETRY_SECONDS, START_SECONDS, join_node
 from capsa.core.control.commands import End, Greeted
 from capsa.errors import HomeInUseError, LostConnectionError, RefusedError, UnknownKindError
 from capsa.net.session import Session
-from capsa.node.home import Home
 
 END_SECONDS: Final = 60.0
 """Within which a node that was asked to end has ended, on however slow a disk: a healthy one takes less than 5."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from capsa.api.home.folder import Home
 from capsa.core.text.typed_paths import with_tilde
 from capsa.errors import UsageError
-from capsa.node.home import Home
 
 __all__ = ["Home", "home_folder"]
 

@@ -15,8 +15,10 @@ from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from capsa.api.connection import connect_home
+from capsa.api.home.folder import Credentials, Home, HomeContents
 from capsa.api.homes import home_folder
 from capsa.api.results import NewHome, RecoveredHome
+from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.client.link import HomeLink
 from capsa.client.phrases import phrase_of, read_phrase
 from capsa.client.recovery import Recovered
@@ -31,8 +33,6 @@ from capsa.core.members.cards import ContactCard, Invite, parse_card_or_invite, 
 from capsa.core.signatures import encode_signed
 from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError, UnreachableError, UsageError
-from capsa.node.home import Credentials, Home, HomeContents
-from capsa.node.runtime import SystemClock, SystemEntropy
 
 T = TypeVar("T")
 

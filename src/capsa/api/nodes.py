@@ -17,8 +17,10 @@ from capsa.api.addresses import WILDCARDS, advertised_addresses, listen_addresse
 from capsa.api.browsers.listening import tell_address
 from capsa.api.builds import this_build
 from capsa.api.diary import logged_life
+from capsa.api.home.folder import Home
 from capsa.api.homes import home_folder
 from capsa.api.running_node import RETRY_SECONDS, join_node
+from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.api.settings import HomeSettings, check_relay, read_settings
 from capsa.core.keys import Label
 from capsa.core.members.statements import check_name
@@ -32,8 +34,6 @@ from capsa.net.throttle import limit_transports
 from capsa.net.transports.table import PORT, make_transports
 from capsa.net.transports.unix import UnixTransport
 from capsa.node.app import Node, Ready
-from capsa.node.home import Home
-from capsa.node.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.node.settings import RELAY, REPAIR_AFTER_SECONDS, REPAIR_PERCENT, NodeConfig, Timing
 from capsa.stores.borrowing import BorrowingDisk
 from capsa.stores.compaction import CARE_RATE

@@ -14,8 +14,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from capsa.api.home.folder import Home
 from capsa.errors import from_os_error
-from capsa.node.home import Home
 
 _DATABASES: Final = ("state.db", "store/index.db")
 _ADDED: Final = ("", "-wal")

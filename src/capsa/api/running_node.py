@@ -7,13 +7,13 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
+from capsa.api.home.folder import Home
 from capsa.client.link import HomeLink
 from capsa.core.control.commands import COMMAND_MESSAGES, Greet, Greeted
 from capsa.errors import DeadlineError, HomeInUseError, ProtocolError, UnreachableError
 from capsa.net.local import connect
 from capsa.net.session import Session
 from capsa.net.transports.unix import UnixTransport
-from capsa.node.home import Home
 
 START_SECONDS: Final = 30.0
 """Within which a node that was started answers."""

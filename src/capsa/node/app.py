@@ -22,13 +22,13 @@ from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.lan import Discovery
 from capsa.net.local import CommandServer
 from capsa.net.session import Handler, Session
-from capsa.node.care import Care
-from capsa.node.control import Control
-from capsa.node.copying import Copying
-from capsa.node.ending import Ending
-from capsa.node.outlook import Lookout
-from capsa.node.peers import Peers
-from capsa.node.serving import Serving
+from capsa.node.control.server import Control
+from capsa.node.control.shutdown import Shutdown
+from capsa.node.copies.replication import Replication
+from capsa.node.maintenance import Maintenance
+from capsa.node.observer import NodeObserver
+from capsa.node.peer_handlers import PeerHandlers
+from capsa.node.peers.stack import PeerStack
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
 from capsa.runtime import Clock, Entropy, Workers
@@ -64,9 +64,9 @@ class Node:
         self._workers = workers
         self._discovery = discovery
         self._commands: CommandServer | None = None
-        self._lookout: Lookout | None = None
+        self._lookout: NodeObserver | None = None
         self._boot = entropy.take(16)
-        self.ending = Ending()
+        self.ending = Shutdown()
         """The owner's request to end it, which who runs this node heeds."""
 
     async def run(self, ready: Callable[[Ready], None] = lambda ready: None) -> None:
@@ -85,7 +85,7 @@ class Node:
 
     async def _run(self, storage: Storage, ready: Callable[[Ready], None]) -> None:
         config, clock, entropy, workers = self._config, self._clock, self._entropy, self._workers
-        peers = Peers(
+        peers = PeerStack(
             config,
             storage=storage,
             transports=self._between_nodes(),
@@ -97,9 +97,9 @@ class Node:
             entropy=entropy,
         )
         await peers.open()
-        copying = Copying(config, storage=storage, peers=peers, workers=workers, clock=clock, entropy=entropy)
+        copying = Replication(config, storage=storage, peers=peers, workers=workers, clock=clock, entropy=entropy)
         await copying.open()
-        care = Care(config, storage=storage, peers=peers, copying=copying, workers=workers, clock=clock)
+        care = Maintenance(config, storage=storage, peers=peers, copying=copying, workers=workers, clock=clock)
         control = Control(
             config,
             storage=storage,
@@ -110,8 +110,8 @@ class Node:
             clock=clock,
             ending=self.ending,
         )
-        self._lookout = Lookout(config, storage=storage, peers=peers, copying=copying, care=care)
-        serving = Serving(config, storage=storage, peers=peers, copying=copying)
+        self._lookout = NodeObserver(config, storage=storage, peers=peers, copying=copying, care=care)
+        serving = PeerHandlers(config, storage=storage, peers=peers, copying=copying)
         commands = self._commands = CommandServer(control.handle, COMMAND_MESSAGES, on_close=control.closed)
 
         async with asyncio.TaskGroup() as group:

@@ -22,11 +22,11 @@ from capsa.core.signatures import encode_signed
 from capsa.errors import CapsaError, NotMemberError
 from capsa.net.pool import JOINER_SECONDS, Pool
 from capsa.net.session import Session
-from capsa.node.links import Links
-from capsa.node.membership import Members
-from capsa.node.probing import Probing
+from capsa.node.members.membership import Members
+from capsa.node.peers.links import Links
+from capsa.node.peers.prober import Prober
 from capsa.node.settings import NodeConfig
-from capsa.node.state import State
+from capsa.node.state.tables import State
 from capsa.runtime import Clock, Entropy, Lane, Workers
 
 _log = logging.getLogger(__name__)
@@ -63,7 +63,7 @@ class Gossiper:
         self._workers = workers
         self._clock = clock
         self._entropy = entropy
-        self.probing = Probing(config, pool=pool, members=members, links=links, entropy=entropy)
+        self.probing = Prober(config, pool=pool, members=members, links=links, entropy=entropy)
         self._news: asyncio.Queue[tuple[Sync, NodeId | None]] = asyncio.Queue()
         self._telling: set[NodeId] = set()
         self._late: set[NodeId] = set()

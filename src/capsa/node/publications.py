@@ -35,9 +35,9 @@ from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
 from capsa.node.gossip import FANOUT
-from capsa.node.membership import Members
+from capsa.node.members.membership import Members
 from capsa.node.settings import NodeConfig
-from capsa.node.state import State
+from capsa.node.state.tables import State
 from capsa.runtime import Entropy, Lane, Workers
 
 _log = logging.getLogger(__name__)

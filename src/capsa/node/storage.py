@@ -7,9 +7,9 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
 from capsa.errors import CapsaError, NoSpaceError
-from capsa.node.emptied import note_loss
 from capsa.node.settings import NodeConfig
-from capsa.node.state import STATE_NAME, State
+from capsa.node.state.emptied import note_loss
+from capsa.node.state.tables import STATE_NAME, State
 from capsa.runtime import Clock, Entropy, Lane, Workers
 from capsa.stores.disk import Disk
 from capsa.stores.segments import SegmentStore

@@ -14,8 +14,8 @@ from threading import Event
 import pytest
 
 from capsa.api.keeping.alarms import Alarms
+from capsa.api.runtime import ThreadWorkers
 from capsa.core.health.alarms import Problem
-from capsa.node.runtime import ThreadWorkers
 
 pytestmark = pytest.mark.steady
 

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, cast
 
+from capsa.api.runtime import ThreadWorkers
 from capsa.client.contents import Contents
 from capsa.client.finding.index import NameIndex
 from capsa.client.gaps import GapLog
@@ -15,7 +16,6 @@ from capsa.core.ids import BlockId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.search.lines import UNKNOWN, Part, Row
 from capsa.core.search.selection import Hit, Query, Selector
-from capsa.node.runtime import ThreadWorkers
 from tests.core.catalog.samples import Shelf
 
 KEYS = OwnerKeys.from_entropy(bytes(32))

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from capsa.api.runtime import ThreadWorkers
 from capsa.client.finding import index
 from capsa.client.finding.index import FOLDER, NameIndex
 from capsa.core.catalog.entries import Entry, VersionEntry
@@ -17,7 +18,6 @@ from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT, Kind
 from capsa.core.ids import NodeId
 from capsa.core.search.patterns import parse_pattern
 from capsa.core.search.selection import Hit, Query, Scope
-from capsa.node.runtime import ThreadWorkers
 from tests.client.finding.catalogs import KEYS, Catalogs, find, lines, scanned
 from tests.core.catalog.samples import DESKTOP, LAPTOP, longer, removal, version
 from tests.variants import some

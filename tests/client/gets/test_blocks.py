@@ -7,11 +7,11 @@ from contextlib import closing
 
 import pytest
 
+from capsa.api.runtime import ThreadWorkers
 from capsa.client.gets.blocks import PAGES_KEPT_MAX, PageCache
 from capsa.client.gets.reading import Reader
 from capsa.core.files.caps import Cap
 from capsa.errors import IntegrityError
-from capsa.node.runtime import ThreadWorkers
 from tests.client.vault import Vault
 from tests.node.network import SMALL, noise
 

@@ -8,6 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from capsa.api.runtime import ThreadWorkers
 from capsa.client.gets.part_file import part_path
 from capsa.client.gets.reading import Reader
 from capsa.core.catalog.entries import VersionEntry
@@ -16,7 +17,6 @@ from capsa.core.encryption import seal, unseal
 from capsa.core.files.pages import BlockRef, parse_root
 from capsa.core.ids import block_id
 from capsa.core.keys import Label
-from capsa.node.runtime import ThreadWorkers
 from tests.client.vault import SECRET, Vault
 from tests.node.network import SMALL, noise
 

@@ -23,7 +23,7 @@ from capsa.errors import NotFoundError
 from capsa.net.base import Transport
 from capsa.net.rpc import Answer, Reply
 from capsa.net.session import Session
-from capsa.node import putting
+from capsa.node.control import puts
 from tests.node.liar import lying
 from tests.node.network import Client, Network, job_of, live, noise, until, write
 from tests.node.wires import Meter
@@ -163,7 +163,7 @@ async def test_holders_get_batches_of_the_size_that_the_home_asks_for(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, batch: int
 ) -> None:
     """The file has two claim parts, between which a batch may lie."""
-    monkeypatch.setattr(putting, "batch_at", lambda *_: batch)
+    monkeypatch.setattr(puts, "batch_at", lambda *_: batch)
     batches: Counter[int] = Counter()
     async with live(tmp_path, "ann", copies=1) as network:
         bob = Counting(network, "bob")

@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from capsa.api.home.folder import Home
 from capsa.core.keystore.key_file import Hardness, OpenKeystore, SealedKeystore
 from capsa.faces.cli import main
-from capsa.node.home import Home
 
 LIGHT = Hardness(memory_kib=8, passes=1, lanes=1)
 """The least that Argon2 can be asked for."""

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 from mnemonic import Mnemonic
 
+from capsa.api.home.folder import Home
 from capsa.api.homes import home_folder
 from capsa.core.keys import Ed25519Key, OwnerKeys
 from capsa.core.members.cards import Invite, format_card, format_invite, make_card
 from capsa.core.members.statements import found, invite, network_id
 from capsa.faces.cli import main
-from capsa.node.home import Home
 from tests.faces.cli.inprocess import Capsa
 
 COMMANDS = (*(["invite"], ["card"], ["up"], ["put", "x"], ["get", "x"], ["ls"], ["info", "x"], ["peers"], ["status"]),)

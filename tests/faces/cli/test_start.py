@@ -14,13 +14,13 @@ import pytest
 
 from capsa.api import connection, running_node
 from capsa.api.connection import HomeConnection
+from capsa.api.home.folder import Home
 from capsa.api.settings import HomeSettings
 from capsa.client.puts.jobs import PutOptions, Stored
 from capsa.core.control.status import Status, StatusReply
 from capsa.errors import HomeError, HomeInUseError
 from capsa.faces.cli.start import at_home, run_node
 from capsa.node.app import Ready
-from capsa.node.home import Home
 from tests.faces.cli.inprocess import Capsa
 from tests.node.network import job_of, live, noise, write
 

@@ -72,7 +72,7 @@ MEMBERS: Final[tuple[Mutant, ...]] = (
         "whoever shows an old proof of membership is let in",
         {Invariant.REVOKED_OUT},
         Edit(
-            "node/identity.py",
+            "node/members/identity.py",
             """
             owner = None if roster.keeps_out(claimed, statements) else roster.supposing(statements).owner_of(node)
 """,
@@ -116,7 +116,7 @@ MEMBERS: Final[tuple[Mutant, ...]] = (
         "copies on revoked nodes count",
         {Invariant.REPLICATED},
         Edit(
-            "node/attendance.py",
+            "node/peers/liveness.py",
             """
                 member=roster.owner_of(view.node) is not None,
                 alive=view.state is NodeState.ALIVE or not (view.known or absent_s),
@@ -134,7 +134,7 @@ MEMBERS: Final[tuple[Mutant, ...]] = (
         "an old secret of the network opens full sessions",
         {Invariant.NOTHING_OLD},
         Edit(
-            "node/secrets.py",
+            "node/members/secrets.py",
             """
         if SECRETS in features:
             return Standing.OUTDATED

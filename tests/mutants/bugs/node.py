@@ -15,7 +15,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "a receipt promises what is not here",
         GONE,
         Edit(
-            "node/serving.py",
+            "node/peer_handlers.py",
             """
         held = await self._held(asked)
 """,
@@ -28,7 +28,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "a receipt is given for a claim that is not kept",
         {Invariant.COPIES_EXIST},
         Edit(
-            "node/serving.py",
+            "node/peer_handlers.py",
             """
             await self._guests.claim(part)
         except NoSpaceError as refusal:
@@ -46,7 +46,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "nobody makes the copies of a home that is gone",
         {Invariant.REPAIRED},
         Edit(
-            "node/shortages.py",
+            "node/copies/shortages.py",
             """
             chosen = receivers(preferred, wanted=wanted[index], holders=holders, takers=takers)
 """,
@@ -60,7 +60,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "a made-up proof of having a block is believed",
         {Invariant.COPIES_EXIST},
         Edit(
-            "node/proving.py",
+            "node/blocks/prover.py",
             """
                 (held if await self._holds(proof, node, block, here, nonce) else differing).append(index)
 """,
@@ -74,7 +74,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "what is short of copies is never completed",
         {Invariant.REPLICATED},
         Edit(
-            "node/replication.py",
+            "node/copies/replicator.py",
             """
         return digest not in self._replicating and bool(takers - self._asked.get(digest, set()))
 """,
@@ -87,7 +87,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "copies that are left for later are not noted",
         {Invariant.REPLICATED},
         Edit(
-            "node/replication.py",
+            "node/copies/replicator.py",
             """
         await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._attendance.holders())
         self.wake()
@@ -101,7 +101,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "whatever is asked about has all its copies",
         {Invariant.COPIES_COUNTED},
         Edit(
-            "node/putting.py",
+            "node/control/puts.py",
             """
             tuple(max(0, one.durable - gone) for one, gone in zip(found, own, strict=True)),
 """,
@@ -114,7 +114,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "a lost store is not refilled",
         {Invariant.REPLICATED, Invariant.READS_BACK},
         Edit(
-            "node/refill.py",
+            "node/store/refill.py",
             """
                 if await self._is_due():
                     await self._refill()
@@ -129,7 +129,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "a release is told to nobody else",
         {Invariant.REPLICATED},
         Edit(
-            "node/releases.py",
+            "node/copies/releases.py",
             """
         nodes = (*self._members.others(), self._config.node)
 """,
@@ -155,7 +155,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "a head's number is handed out twice",
         {Invariant.HEADS_GROW},
         Edit(
-            "node/state.py",
+            "node/state/tables.py",
             """
         self.set_value(key, number.to_bytes(8, "big"))
         return number
@@ -169,7 +169,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "two commands hold the head lock at once",
         {Invariant.READS_BACK, Invariant.HEADS_GROW},
         Edit(
-            "node/headlock.py",
+            "node/control/head_lock.py",
             """
         await self._lock.acquire()
         self._holder = session
@@ -179,7 +179,7 @@ NODE: Final[tuple[Mutant, ...]] = (
 """,
         ),
         Edit(
-            "node/headlock.py",
+            "node/control/head_lock.py",
             """
         return self._holder is session
 """,
@@ -188,7 +188,7 @@ NODE: Final[tuple[Mutant, ...]] = (
 """,
         ),
         Edit(
-            "node/headlock.py",
+            "node/control/head_lock.py",
             """
             self._holder = None
             self._lock.release()
@@ -215,7 +215,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "others' heads are forgotten in a restart, and with them a fork",
         {Invariant.FORKS_TOLD},
         Edit(
-            "node/state.py",
+            "node/state/tables.py",
             """
         self.database.each("INSERT OR IGNORE INTO heads VALUES(?,?)", list(heads))
 """,
@@ -227,7 +227,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "a cancellation is swallowed",
         {Invariant.ALIVE},
         Edit(
-            "node/replication.py",
+            "node/copies/replicator.py",
             """
                     await self._wake.wait()
             except TimeoutError:
@@ -242,7 +242,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "each ping leaves a task behind",
         {Invariant.BOUNDED},
         Edit(
-            "node/probing.py",
+            "node/peers/prober.py",
             """
         reply = await session.call(ProbePing(self._members.table.rumours(node), nonce), timeout=timeout)
         self.heard(session)

@@ -14,10 +14,10 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from capsa.api.browsers.address import HTTP_PORT, HttpAddress
+from capsa.api.home.folder import Home
 from capsa.api.running_node import join_node
+from capsa.api.runtime import SystemEntropy
 from capsa.errors import RefusedError, from_os_error
-from capsa.node.home import Home
-from capsa.node.runtime import SystemEntropy
 from capsa.runtime import Entropy
 from capsa.stores.ownership import write_file
 

@@ -10,13 +10,13 @@ from typing import Final
 
 from capsa.api.doctor import home_checks
 from capsa.api.doctor.network_checks import check_network, look_at_process
+from capsa.api.home.access import check_access
+from capsa.api.home.folder import FORMAT, Home
 from capsa.api.nodes import default_listen
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.home import Process, check_files, check_permissions, check_process
 from capsa.core.health.diagnosis.machine import DiskFacts, check_capacity, check_clock, check_disk
 from capsa.errors import CapsaError, HomeError
-from capsa.node.access import check_access
-from capsa.node.home import FORMAT, Home
 
 _CLOCK: Final = "clock"
 

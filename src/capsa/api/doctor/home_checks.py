@@ -16,6 +16,8 @@ from typing import Final
 import apsw
 
 from capsa.api.builds import this_build
+from capsa.api.home.access import user_name
+from capsa.api.home.folder import Home
 from capsa.api.settings import HomeSettings, read_settings
 from capsa.core.health.diagnosis import home as judge
 from capsa.core.health.diagnosis import machine, network
@@ -25,9 +27,7 @@ from capsa.errors import CapsaError, HomeError, RefusedError, UsageError
 from capsa.net.tls import TlsFiles
 from capsa.net.transports.table import try_listening
 from capsa.net.transports.tcp import why_not
-from capsa.node.access import user_name
-from capsa.node.home import Home
-from capsa.node.state import VERSION as STATE_VERSION
+from capsa.node.state.tables import VERSION as STATE_VERSION
 from capsa.stores.disk import check_shared_memory
 
 DATABASE_SECONDS: Final = 3.0

@@ -15,6 +15,7 @@ from capsa.api.builds import this_build
 from capsa.api.connection import HomeConnection, connect_home
 from capsa.api.doctor.home_checks import newest_file
 from capsa.api.gaps import find_gaps
+from capsa.api.home.folder import Home
 from capsa.api.node_status import ask_peers
 from capsa.api.running_node import link_to_node
 from capsa.client.link import HomeLink
@@ -30,7 +31,6 @@ from capsa.core.ids import format_id
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, HomeError, HomeInUseError, UnknownKindError
-from capsa.node.home import Home
 
 ANSWER_SECONDS: Final = 3.0
 """Within which the home's node says that it is there."""

@@ -8,8 +8,8 @@ from functools import partial
 from pathlib import Path
 from typing import TypeAlias
 
-from capsa.node.home import Home
-from capsa.node.runtime import SystemEntropy
+from capsa.api.home.folder import Home
+from capsa.api.runtime import SystemEntropy
 from capsa.stores.disk import SystemDisk
 from capsa.stores.recovering.rebuilding import Rebuilt, rebuild, segments_size
 

@@ -14,17 +14,17 @@ from typing import Final
 
 import msgspec
 
+from capsa.api.home.folder import Home
 from capsa.api.keeping.records import read_troubles, write_troubles
 from capsa.api.keeping.status import kept_folders
 from capsa.api.keys.unlocking import VARIABLE
 from capsa.api.node_status import NodeStatus, ask_status
 from capsa.api.running_node import link_to_node
+from capsa.api.runtime import SystemClock
 from capsa.core.health.alarms import Alarm, Problem, judge, unheard
 from capsa.core.text.quantities import count_of
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError
-from capsa.node.home import Home
-from capsa.node.runtime import SystemClock
 from capsa.runtime import Lane, Workers
 
 LOOK_S: Final = 300.0

@@ -14,11 +14,13 @@ from typing import Final, TypeAlias
 import msgspec
 from msgspec.structs import replace
 
+from capsa.api.home.folder import Home
 from capsa.api.keeping.noticing import notice_changes
 from capsa.api.keeping.processes import end_process, read_result, start_python
 from capsa.api.keeping.records import KeptRecords, read_records, write_records
 from capsa.api.keys.unlocking import ask_how_long
 from capsa.api.running_node import link_to_node
+from capsa.api.runtime import SystemClock
 from capsa.core.schedule import (
     LOOK_THROUGH_S,
     FolderHistory,
@@ -33,8 +35,6 @@ from capsa.core.schedule import (
 )
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError
-from capsa.node.home import Home
-from capsa.node.runtime import SystemClock
 from capsa.runtime import Clock, Lane, Workers
 
 LOOK_S: Final = 30.0

@@ -11,11 +11,11 @@ from contextlib import closing, contextmanager
 from importlib import import_module
 from typing import Final, Protocol, TypeAlias
 
+from capsa.api.home.folder import Home
 from capsa.core.ids import format_id, from_base32, to_base32
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.errors import CapsaError, RefusedError
 from capsa.installation import how_to_add
-from capsa.node.home import Home
 
 _SERVICE: Final = "capsa"
 

@@ -9,6 +9,8 @@ from functools import partial
 from typing import Final, TypeAlias
 
 from capsa.api.connection import Unlock
+from capsa.api.home.folder import Home
+from capsa.api.runtime import SystemEntropy, ThreadWorkers
 from capsa.client.link import HomeLink
 from capsa.core.control.commands import (
     KEYS_SECONDS_MAX,
@@ -24,8 +26,6 @@ from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.key_file import SALT_SIZE, Keystore, OpenKeystore, SealedKeystore
 from capsa.core.keystore.passphrases import passphrases_in
 from capsa.errors import LockedError, UnknownKindError
-from capsa.node.home import Home
-from capsa.node.runtime import SystemEntropy, ThreadWorkers
 from capsa.runtime import Lane, Workers
 
 VARIABLE: Final = "CAPSA_PASSPHRASE"

@@ -1,7 +1,7 @@
 """Decide which copies of a claim's blocks count, and how many copies the claim has.
 
 Facts go in (who gave a receipt or a proof for which blocks, and how long each holder has been silent), copies come
-out. `capsa.node.claims.copies` keeps the facts, `capsa.node.holders` renews them, and `capsa.node.replication` makes
+out. `capsa.node.state.copies` keeps the facts, `capsa.node.copies.audit` renews them, and `capsa.node.copies.replicator` makes
 the missing copies.
 """
 

@@ -1,7 +1,7 @@
 """Decide which blocks of a claim part lack copies, and which nodes they are sent to.
 
 Facts go in (who proved to hold which block, who should, who can be reached), a plan comes out;
-`capsa.node.replication` carries it out. Blocks are named by their index within the part (`ClaimPart.blocks`).
+`capsa.node.copies.replicator` carries it out. Blocks are named by their index within the part (`ClaimPart.blocks`).
 """
 
 from __future__ import annotations

@@ -175,7 +175,7 @@ def test_a_port_that_is_taken(home: Path, ask: Callable[[Path], Told]) -> None:
 
 
 def test_a_process_that_holds_the_home_and_is_silent(home: Path, ask: Callable[[Path], Told]) -> None:
-    from capsa.node.home import Home
+    from capsa.api.home.folder import Home
 
     with Home.open(home).locked():
         code, checks, _ = ask(home)

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
+from capsa.api.home.folder import Home
 from capsa.faces.cli import main
-from capsa.node.home import Home
 from tests.faces.cli.inprocess import run
 from tests.faces.cli.networks import Network
 

@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
+from capsa.api.home.folder import Home
 from capsa.core.keystore.key_file import STANDARD, SealedKeystore
 from capsa.errors import HomeError
 from capsa.faces.cli import main
-from capsa.node.home import Home
 from tests.faces.cli.lockers import LIGHT, make_locked
 
 SECRET = "correct horse"

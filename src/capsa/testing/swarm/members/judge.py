@@ -13,7 +13,7 @@ from capsa.core.members.statements import Revocation, digest, read_statement
 from capsa.core.peers.failure_detector import NodeState
 from capsa.core.signatures import Signed, encode_signed
 from capsa.net.session import Session
-from capsa.node.peers import Peers
+from capsa.node.peers.stack import PeerStack
 from capsa.testing.swarm.members.cast import Cast
 from capsa.testing.swarm.members.watched import WatchedNode
 from capsa.testing.swarm.violations import Invariant, violated
@@ -64,7 +64,7 @@ class Judge:
             self._check_outsiders(home, peers.members.roster)
         self._note_heads(here)
 
-    def _inside(self, home: str) -> Peers | None:
+    def _inside(self, home: str) -> PeerStack | None:
         """Return what a home's running node knows."""
         return self._cast.window.peers(home) if self._cast.runs(home) else None
 
@@ -83,7 +83,7 @@ class Judge:
             if now - self._out_since.get((node, session.peer.node), now) > _ENDING_SECONDS:
                 violated(Invariant.REVOKED_OUT, f"{home} has a session with {session.remote}, and knows better")
 
-    def _check_openings(self, home: str, peers: Peers) -> None:
+    def _check_openings(self, home: str, peers: PeerStack) -> None:
         """Check that no session was opened in full with a secret that its node knew to be old."""
         node, sessions = self._number(home), frozenset(peers.pool.sessions.values())
         older, known = self._before.get(node, ((), sessions))
@@ -99,7 +99,7 @@ class Judge:
             self._nodes.append(node)
         return self._nodes.index(node)
 
-    def _check_records(self, home: str, peers: Peers) -> None:
+    def _check_records(self, home: str, peers: PeerStack) -> None:
         node = self._number(home)
         for record in peers.members.records():
             self._values[record.signed] = None
@@ -115,7 +115,7 @@ class Judge:
             if roster.is_member(owner) and knower not in unsure:
                 violated(Invariant.NO_STRANGER, f"{home} takes one for a member whom {knower} had to refuse")
 
-    def _note_heads(self, here: Iterable[tuple[str, Peers]]) -> None:
+    def _note_heads(self, here: Iterable[tuple[str, PeerStack]]) -> None:
         """Note up to which head all members know each home's."""
         known: list[tuple[str, dict[NodeId, int]]] = []
         for home, peers in here:

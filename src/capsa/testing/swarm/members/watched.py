@@ -11,7 +11,7 @@ from capsa.core.wire.envelope import Codec
 from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.session import Handler, Session
 from capsa.node.app import Node
-from capsa.node.peers import Peers
+from capsa.node.peers.stack import PeerStack
 from capsa.node.settings import NodeConfig
 from capsa.testing.world.members import Member
 
@@ -26,7 +26,7 @@ class WatchedNode(Node):
         """Addresses of nodes that opened a session as members', and were known to be none."""
 
     @property
-    def peers(self) -> Peers | None:
+    def peers(self) -> PeerStack | None:
         """Return what it knows of others; None before it has begun."""
         return None if self._lookout is None else self._lookout._peers
 
@@ -69,7 +69,7 @@ class Window:
         """Return a home's node, which must have been started once."""
         return self._nodes[home]
 
-    def peers(self, home: str) -> Peers | None:
+    def peers(self, home: str) -> PeerStack | None:
         """Return what a home's node knows of others; None if it never got so far."""
         return self._nodes[home].peers if home in self._nodes else None
 

@@ -1,0 +1,346 @@
+"""A home: the folder that holds an installation's keys, settings and store.
+
+    home.json        format version, network, owner, node, name; written last, so that a home is whole or absent
+    keys/device      the device key's seed          keys/network   the network secret
+    keys/owner.json  the keystore: the owner's entropy, open or sealed under a passphrase
+    capsa.toml       remembered options of `up`     state.db       what cannot be rebuilt
+    papers           the statements and addresses that the home was made with
+    store/           segments and index             lock, control.sock
+    names/           the index of names: it may be deleted
+    kept.json        when folders that the node keeps by itself were stored
+    http.token       the secret of programs that use HTTP, and http.address, where the node answers
+
+Everything secret has mode 0600 in folders of mode 0700.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import json
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from msgspec import Struct
+
+from capsa.api.home.access import access_error, check_access
+from capsa.core.encoding import decode, encode
+from capsa.core.ids import NetworkId, NodeId, OwnerId, format_id, from_base32, parse_id, to_base32
+from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
+from capsa.core.keystore.key_file import KEYSTORE_SIZE_MAX, Keystore, OpenKeystore, SealedKeystore, parse_keystore
+from capsa.errors import (
+    DiskError,
+    FormatError,
+    HomeError,
+    HomeInUseError,
+    LockedError,
+    NoSpaceError,
+    RefusedError,
+    UsageError,
+)
+
+FORMAT = 1
+_FILE_SIZE_MAX = 1024 * 1024
+_KEYSTORE = "keys/owner.json"
+_UNFINISHED = {"keys", "store", "papers", "capsa.toml"}
+"""What may lie in a folder that is to become a home: remains of an attempt, and settings written before."""
+_NO_LOCKS = (errno.ENOLCK, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL)
+"""What network disks say that know no locks."""
+_NUMBER_SIZE_MAX = 20
+_PATH_SIZE_MAX = 480
+"""Bytes. SQLite opens nothing whose whole path, with the name of a database and what it adds, is longer than 512."""
+_RESTORE = "Restore the file from a backup of this home, or make a new home with the recovery words."
+
+
+class Credentials(msgspec.Struct, frozen=True, array_like=True):
+    """Signed statements that prove (or, for a joiner, will prove) membership, and addresses of members."""
+
+    statements: tuple[bytes, ...]
+    addresses: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class HomeContents:
+    """What a home is made of; without a `sealed` keystore the owner's entropy lies there in the open."""
+
+    network: NetworkId
+    secret: bytes
+    entropy: bytes
+    device_seed: bytes
+    name: str
+    credentials: Credentials
+    sealed: SealedKeystore | None = None
+
+
+class Home(Struct, frozen=True):
+    """An existing home; `device` and `secret` are read when asked for, the owner's keys only by commands."""
+
+    root: Path
+    network: NetworkId
+    owner: OwnerId
+    node: NodeId
+    name: str
+
+    @classmethod
+    def create(cls, root: Path, new: HomeContents) -> Home:
+        """Lay out a home in `root`; `RefusedError` if one is there already, `HomeError` if none can be there."""
+        # Imported here and below, since a command that only looks into a home needs no store.
+        from capsa.stores.ownership import make_folder, write_file
+
+        _check_path(root)
+        owner, device = OwnerKeys.from_entropy(new.entropy), DeviceKey(new.device_seed)
+        facts = {
+            "format": FORMAT,
+            "network": format_id(new.network),
+            "owner": format_id(owner.owner),
+            "node": format_id(device.node),
+            "name": new.name,
+        }
+        try:
+            make_folder(root)
+            _make_private(root)
+            with _folder_locked(root, fcntl.LOCK_EX):  # two who make one home must not mix their keys
+                if cls.exists(root):
+                    raise RefusedError(f"There is already a home in {root}.", "Choose another folder with --home.")
+                make_folder(root / "keys")
+                make_folder(root / "store")
+                write_file(root / "keys" / "device", to_base32(new.device_seed).encode())
+                write_file(root / "keys" / "network", to_base32(new.secret).encode())
+                write_file(root / _KEYSTORE, (new.sealed or OpenKeystore(new.entropy)).encode())
+                write_file(root / "papers", encode(new.credentials))
+                write_file(root / "home.json", json.dumps(facts, indent=1).encode())
+        except OSError as error:
+            if error.errno in (errno.ENOSPC, errno.EDQUOT):
+                raise NoSpaceError(
+                    f"The disk is full, and {root} cannot be created.", "Free some space, or use --home."
+                ) from None
+            raise HomeError(
+                f"The home {root} cannot be created: {error.strerror}.", "Choose another with --home."
+            ) from None
+        return cls(root, new.network, owner.owner, device.node, new.name)
+
+    @staticmethod
+    def exists(root: Path) -> bool:
+        """Whether a home is in `root`, sound or not; `HomeError` if this user may not look."""
+        try:
+            return (root / "home.json").exists()
+        except PermissionError:
+            raise access_error(root, [root / "home.json"]) from None
+
+    @classmethod
+    def open(cls, root: Path) -> Home:
+        """The home in `root`; `HomeError` if it is absent, damaged or of a newer format."""
+        _check_path(root)
+        facts = _read_json(root, "home.json")
+        try:
+            if int(facts["format"]) > FORMAT:
+                raise HomeError(f"The home {root} was made by a newer capsa.", "Update capsa on this computer.")
+            return cls(
+                root,
+                NetworkId(parse_id(facts["network"])),
+                OwnerId(parse_id(facts["owner"])),
+                NodeId(parse_id(facts["node"])),
+                str(facts["name"]),
+            )
+        except (AttributeError, KeyError, TypeError, ValueError, UsageError):
+            raise HomeError(
+                f"The home {root} is damaged: home.json cannot be read.", "Restore it from a backup."
+            ) from None
+
+    @property
+    def socket(self) -> str:
+        """Where the home's node serves commands."""
+        return f"unix:{self.root / 'control.sock'}"
+
+    def credentials(self) -> Credentials:
+        """What the home was made with."""
+        try:
+            return decode(Credentials, _read(self.root, "papers"), size_max=_FILE_SIZE_MAX)
+        except (OSError, FormatError):
+            raise HomeError(
+                f"The home {self.root} is damaged: its file 'papers' cannot be read.", "Restore it from a backup."
+            ) from None
+
+    def device(self) -> DeviceKey:
+        return DeviceKey(_read_secret(self.root, "keys/device", ENTROPY_SIZE))
+
+    def secret(self) -> bytes:
+        """The network secret, 32 bytes."""
+        return _read_secret(self.root, "keys/network", 32)
+
+    def keystore(self) -> Keystore:
+        """The keystore, unopened; raises what `parse_keystore` raises."""
+        try:
+            return parse_keystore(_read(self.root, _KEYSTORE, KEYSTORE_SIZE_MAX + 1))
+        except OSError as error:
+            raise HomeError(
+                f"The keystore {self.root / _KEYSTORE} cannot be read: {error.strerror}.", _RESTORE
+            ) from None
+
+    def owner_keys(self, passphrase: str | None = None) -> OwnerKeys:
+        """The owner's keys; `LockedError` if they need another passphrase. Takes a while where they need one."""
+        keystore = self.keystore()
+        if isinstance(keystore, OpenKeystore):
+            return OwnerKeys.from_entropy(keystore.reveal(self.owner))
+        if passphrase is None:
+            raise LockedError("The keys of this home are locked.", "Give the passphrase.")
+        return OwnerKeys.from_entropy(keystore.reveal(self.owner, passphrase))
+
+    def replace_keystore(self, before: Keystore, after: Keystore) -> None:
+        """Put `after` in the place of `before`, durably: whatever happens, one of them lies there, whole.
+
+        Raises `RefusedError` if it is not `before` any more, which changes nothing.
+        """
+        from capsa.stores.ownership import write_file
+
+        with _folder_locked(self.root / "keys", fcntl.LOCK_EX):
+            if self.keystore() != before:
+                raise RefusedError("The passphrase was changed by another command meanwhile.", "Try again.")
+            write_file(self.root / _KEYSTORE, after.encode())
+
+    def _forget_draft(self) -> None:
+        """Remove what a killed change of the keystore left behind: it may hold keys that are locked by now."""
+        with suppress(OSError), _folder_locked(self.root / "keys", fcntl.LOCK_EX | fcntl.LOCK_NB):
+            for draft in (self.root / "keys").glob("*.new"):
+                draft.unlink()
+
+    @property
+    def holder(self) -> int | None:
+        """The process that held the lock last; None if that is unknown."""
+        try:
+            return int(_read(self.root, "lock", _NUMBER_SIZE_MAX))
+        except (HomeError, OSError, ValueError):
+            return None
+
+    def is_held(self) -> bool:
+        """Whether a process holds the home's lock."""
+        try:
+            with (self.root / "lock").open("rb") as file:
+                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+        except OSError:  # never locked, or on a disk that cannot lock files
+            return False
+        return False
+
+    @contextmanager
+    def locked(self, *, until_exit: bool = False) -> Iterator[None]:
+        """Hold the home's lock: one process a home talks to the network. `HomeInUseError` if another has it,
+        `HomeError` if this user may not use all of the home. With `until_exit` it is held until the process ends.
+        """
+        from capsa.stores.ownership import open_or_create
+
+        try:
+            descriptor = open_or_create(self.root / "lock")
+        except PermissionError:
+            raise access_error(self.root, [self.root / "lock"]) from None
+        except OSError as error:
+            if error.errno != errno.EROFS:
+                raise
+            raise DiskError(
+                f"The disk of the home {self.root} is mounted read-only.",
+                "Mount it for writing again. The system log shows whether the disk failed.",
+            ) from None
+        try:
+            try:
+                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except OSError as error:
+                if error.errno in _NO_LOCKS:
+                    raise HomeError(
+                        f"The disk of the home {self.root} cannot lock files, so two nodes could damage the home.",
+                        "Move the home to a disk of this computer.",
+                    ) from None
+                if not isinstance(error, BlockingIOError):
+                    raise
+                holder = _read_number(descriptor)
+                who = f"process {holder}" if holder else "another process"
+                hint = "Wait until it ends. 'capsa stop' ends a node."
+                raise HomeInUseError(f"The home {self.root} is in use by {who}.", hint) from None
+            check_access(self.root)
+            _write_number(descriptor, os.getpid())
+            self._forget_draft()
+            if until_exit:
+                os.dup(descriptor)  # a lock lasts until its last descriptor is closed
+            yield
+        finally:
+            os.close(descriptor)
+
+
+def _check_path(root: Path) -> None:
+    """Raise `HomeError` where the databases of a home could not be opened."""
+    path, hint = os.fsencode(root), "Choose another with --home."
+    if len(path) > _PATH_SIZE_MAX:
+        raise HomeError(
+            f"The path {root} is too long for a home: it has {len(path)} bytes, and {_PATH_SIZE_MAX} are allowed.", hint
+        )
+    try:
+        path.decode()
+    except UnicodeDecodeError:
+        raise HomeError(f"The path {root} is not UTF-8, so it cannot be a home.", hint) from None
+
+
+def _make_private(root: Path) -> None:
+    """A folder for this user alone; one that other things lie in keeps its permissions."""
+    if not {path.name for path in root.iterdir()} - _UNFINISHED:
+        with suppress(OSError):  # a memory stick has no permissions, as 'capsa doctor' tells
+            root.chmod(0o700)
+
+
+@contextmanager
+def _folder_locked(folder: Path, how: int) -> Iterator[None]:
+    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        fcntl.flock(descriptor, how)
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def _read_number(descriptor: int) -> int | None:
+    text = os.pread(descriptor, _NUMBER_SIZE_MAX, 0).strip()
+    return int(text) if text.isdigit() else None
+
+
+def _write_number(descriptor: int, number: int) -> None:
+    """For people to read: a disk that has no room for it is no reason to fail."""
+    with suppress(OSError):
+        os.pwrite(descriptor, f"{number:>{_NUMBER_SIZE_MAX}}".encode(), 0)
+
+
+def _read(root: Path, name: str, size_max: int = _FILE_SIZE_MAX) -> bytes:
+    try:
+        with (root / name).open("rb") as file:
+            return file.read(size_max)
+    except PermissionError:
+        raise access_error(root, [root / name]) from None
+
+
+def _read_json(root: Path, name: str) -> dict[str, Any]:
+    try:
+        value = json.loads(_read(root, name))
+    except FileNotFoundError:
+        hint = "Make one with 'capsa init', 'capsa join' or 'capsa recover', or name another with --home."
+        raise HomeError(f"There is no home in {root}.", hint) from None
+    except (OSError, ValueError):
+        raise HomeError(f"The home {root} is damaged: {name} cannot be read.", "Restore it from a backup.") from None
+    if not isinstance(value, dict):
+        raise HomeError(f"The home {root} is damaged: {name} is not a JSON object.", "Restore it from a backup.")
+    return value
+
+
+def _read_secret(root: Path, name: str, size: int) -> bytes:
+    try:
+        return _exactly(from_base32(_read(root, name).decode().strip()), size)
+    except (OSError, ValueError):
+        raise HomeError(f"The key file {name} of this home cannot be read.", "Restore it from a backup.") from None
+
+
+def _exactly(data: bytes, size: int) -> bytes:
+    if len(data) != size:
+        raise ValueError("wrong length")
+    return data

@@ -1,0 +1,89 @@
+"""Store and send the blocks of puts that stream in, and know which of them are on their way."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterable, Sequence
+
+from capsa.core.ids import BlockId, Buffer, ClaimId
+from capsa.errors import LostConnectionError, leading
+from capsa.node.blocks.sender import BlockSender
+from capsa.node.blocks.transfers import TransferTotals
+from capsa.node.settings import NodeConfig
+from capsa.node.storage import Storage
+from capsa.runtime import TaskOwner
+from capsa.stores.base import BlockStore
+
+
+class Arrivals(TaskOwner):
+    """Blocks that a put brings: they are kept here, and go to their holders at the same time."""
+
+    def __init__(
+        self, config: NodeConfig, *, storage: Storage, sending: BlockSender, transfers: TransferTotals
+    ) -> None:
+        self._config = config
+        self._store = storage.puts
+        self._records = storage.records
+        self._sending = sending
+        self._transfers = transfers
+        self._on_their_way: dict[BlockId, asyncio.Future[None]] = {}
+
+    def new(self, missing: Collection[BlockId]) -> set[BlockId]:
+        """Those of the blocks missing here that are not on their way already, for a command that was interrupted."""
+        return {block for block in missing if block not in self._on_their_way}
+
+    async def keep(
+        self,
+        claim: ClaimId,
+        copies: int,
+        blocks: Sequence[tuple[BlockId, Buffer]],
+        new: Sequence[tuple[BlockId, Buffer]],
+        *,
+        record: bool = False,
+    ) -> None:
+        """Store blocks here, pending under `claim`, and send the new ones to their picks at the same time.
+
+        A `record` is stored here beyond what bounds other blocks. It goes on to its end when the caller is cancelled,
+        so that what was sent is never here unknown.
+        """
+        if self._tasks is None:  # `run` owns what is on its way
+            raise LostConnectionError("This node is stopping.", "Run the command again.")
+        done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        for block, _ in new:
+            self._on_their_way[block] = done
+        here = self._records if record else self._store
+        self._tasks.create_task(self._carry(done, here, claim, copies, blocks, new))
+        await self.wait(block for block, _ in blocks)
+        await asyncio.shield(done)
+
+    async def _carry(
+        self,
+        done: asyncio.Future[None],
+        here: BlockStore,
+        claim: ClaimId,
+        copies: int,
+        blocks: Sequence[tuple[BlockId, Buffer]],
+        new: Sequence[tuple[BlockId, Buffer]],
+    ) -> None:
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self._keep_here(here, claim, blocks))
+                group.create_task(self._sending.spread(claim, copies, new))
+        except ExceptionGroup as errors:
+            done.set_exception(leading(errors))
+            done.exception()  # looked at, whether or not the caller still waits
+        else:
+            done.set_result(None)
+        finally:
+            for block, _ in new:
+                if self._on_their_way.get(block) is done:
+                    del self._on_their_way[block]
+
+    async def _keep_here(self, here: BlockStore, claim: ClaimId, blocks: Sequence[tuple[BlockId, Buffer]]) -> None:
+        with self._transfers.copying(self._config.node, blocks):
+            await here.put(claim, blocks)
+
+    async def wait(self, blocks: Iterable[BlockId]) -> None:
+        """Wait for those blocks that are on their way, however that ends."""
+        if awaited := {self._on_their_way[block] for block in blocks if block in self._on_their_way}:
+            await asyncio.wait(awaited)

@@ -1,0 +1,291 @@
+"""Fetch a block: from this store, else from its holders in the order of placement, else from any node that has it.
+
+`Find` is the broadcast of last resort: it reaches holders that nobody can compute, such as the home that put a
+block, or a node that stood in for an absent holder.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from itertools import chain
+
+from capsa.core.batches import BlockBatch, batched, unpack
+from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId, block_id
+from capsa.core.messages import PAYLOAD_SIZE_MAX, Find, Found, Get, GetSeveral, Got, GotSeveral
+from capsa.errors import (
+    CapsaError,
+    DeadlineError,
+    DiskError,
+    IntegrityError,
+    NoSpaceError,
+    NotFoundError,
+    ProtocolError,
+    UnreachableError,
+)
+from capsa.net.session import Session
+from capsa.node.blocks.placement import Placement
+from capsa.node.blocks.transfers import TransferTotals
+from capsa.node.members.membership import Members
+from capsa.node.peers.links import Links
+from capsa.node.settings import Timing
+from capsa.stores.base import BlockStore, first_of
+
+_AT_ONCE = 2
+_GATHERED_AT_ONCE = 8
+_DIAL_AGAIN_SECONDS = 30.0
+"""How long `gather` does not wait again for nodes that it dialled in vain: every command may ask."""
+_SOUGHT_MAX = 65_536
+_NO_CLAIM = ClaimId(bytes(CLAIM_ID_SIZE))
+_log = logging.getLogger(__name__)
+
+
+class Fetcher:
+    """Finds blocks. Every byte that comes from a peer is checked against the block's id."""
+
+    def __init__(
+        self,
+        store: BlockStore,
+        members: Members,
+        links: Links,
+        placement: Placement,
+        transfers: TransferTotals,
+        timing: Timing,
+    ) -> None:
+        self._store = store
+        self._members = members
+        self._links = links
+        self._placement = placement
+        self._transfers = transfers
+        self._timing = timing
+        self._dial_again_at = float("-inf")
+        self._sought = set[BlockId]()
+        """Blocks for which `gather` dialled in vain. From then on it asks those within reach: who returns, connects."""
+
+    async def fetch(self, block: BlockId, *, keep: bool = False, size: int = 0) -> Buffer:
+        """The block's bytes, from this store if it has them.
+
+        With `keep` it has them from then on, for as long as what nobody claims is kept. `size` is about how many there
+        are, where that is known. A copy here that has rotted is replaced. Raises `NotFoundError` when everybody was
+        asked and nobody has it, `UnreachableError` when somebody who may have it could not be asked, `DiskError` when
+        this store has it, cannot read it now, and nobody else gives it.
+        """
+        try:
+            return await self._store.get(block)
+        except NotFoundError:
+            found = await self.fetch_remote(block, size)
+            if keep:
+                await self._keep([(block, found)])
+            return found
+        except IntegrityError:
+            found = await self.fetch_remote(block, size)
+            await self._keep([(block, found)])  # the part that claims it is still here
+            return found
+        except DiskError:  # this machine is overstrained; others need not be
+            with suppress(NotFoundError, UnreachableError):
+                return await self.fetch_remote(block, size)
+            raise
+
+    async def _keep(self, blocks: BlockBatch) -> None:
+        try:
+            await self._store.put(_NO_CLAIM, blocks)
+        except (NoSpaceError, DiskError) as error:
+            _log.warning("a block from another node could not be stored: %s", error.message)
+
+    async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, Buffer]:
+        """Small blocks, as many as one message carries: those here, and those that their first holders give at once.
+
+        Each of the others is to be fetched by itself, which tries harder.
+        """
+        here = await self._store.get_several(blocks, PAYLOAD_SIZE_MAX)
+        asked: defaultdict[NodeId, list[BlockId]] = defaultdict(list)
+        if left := [block for block in blocks if block not in here]:
+            with suppress(DiskError):  # a store that cannot tell has none of them
+                left = await self._store.missing(left)
+            for block in left:
+                for node in self._placement.readers(block)[:1]:
+                    asked[node].append(block)
+        async with asyncio.TaskGroup() as group:
+            gave = [group.create_task(self._get_several(node, some)) for node, some in asked.items()]
+        return first_of(chain(here.items(), *(task.result() for task in gave)), PAYLOAD_SIZE_MAX)
+
+    async def gather(self, blocks: Sequence[BlockId]) -> tuple[list[BlockId], bool]:
+        """Fetch and keep those small blocks that are not here; return those that no node gave, and if all answered."""
+        left = await self._store.missing(blocks)
+        while left and (found := await self.fetch_several(left)):
+            await self._keep(list(found.items()))
+            left = [block for block in left if block not in found]
+        if not left:
+            return [], True
+        now, answered = asyncio.get_running_loop().time, set[NodeId]()
+        left = await self._gather_from(self._links.within_reach(), left, answered)
+        silent = [node for node in self._members.others() if node not in answered]
+        if left and silent and now() >= self._dial_again_at and not self._sought.issuperset(left):
+            left = await self._gather_from(silent, left, answered)
+            if left:
+                self._dial_again_at = now() + _DIAL_AGAIN_SECONDS
+                self._sought = {*left, *(self._sought if len(self._sought) < _SOUGHT_MAX else ())}
+        return left, answered.issuperset(self._members.others())
+
+    async def _gather_from(
+        self, nodes: Iterable[NodeId], blocks: Sequence[BlockId], answered: set[NodeId]
+    ) -> list[BlockId]:
+        """Keep what these nodes have of some blocks, and return the rest; note who `answered` for all of these."""
+        finders = await self._find_several(nodes, blocks)
+        answered.update(finders)
+        left: list[BlockId] = []
+
+        async def get(block: BlockId) -> None:
+            having, without = [node for node, has in finders.items() if block in has], set[NodeId]()
+            if (found := await self._get_first(having, block, 0, without)) is not None:
+                await self._keep([(block, found)])
+                return
+            left.append(block)
+            for node in set(having) - without:  # the next blocks are not to wait for it again
+                answered.discard(node)
+                finders.pop(node, None)
+
+        for some in batched(blocks, _GATHERED_AT_ONCE):
+            async with asyncio.TaskGroup() as group:
+                for block in some:
+                    group.create_task(get(block))
+        return left
+
+    async def fetch_remote(self, block: BlockId, size: int = 0) -> Buffer:
+        """The block's bytes from another node; `size` and what is raised are those of `fetch`."""
+        nodes, without = self._placement.readers(block), set[NodeId]()
+        found = await self._get_first(nodes, block, size, without)
+        if found is None:
+            found = await self._get_first(await self._find(block, set(nodes), without), block, size, without)
+        if found is not None:
+            return found
+        silent = len(set(self._members.others()) - without)
+        if silent:
+            raise UnreachableError(
+                f"No node that answers has a block that is needed; {silent} of the network's nodes could not be asked.",
+                "Try again when more nodes are running.",
+            )
+        raise NotFoundError(
+            "No node of the network has a block that is needed.",
+            "It was removed or is lost. Ask the person who stored the file.",
+        )
+
+    async def _get_first(
+        self, nodes: Sequence[NodeId], block: BlockId, size: int, without: set[NodeId]
+    ) -> Buffer | None:
+        """The block from the first of these nodes that has it; None if none has. `without` are those that said so.
+
+        They are asked in order, the next one when one fails, or is silent for `hedge` seconds. No more than
+        `_AT_ONCE` are asked at once, for where our own line is slow all seem silent; but one more each time that
+        nothing came for as long as a transfer may take.
+        """
+        left, at_once = iter(nodes), _AT_ONCE
+        asked: dict[asyncio.Task[Buffer | None], NodeId] = {}
+        async with asyncio.TaskGroup() as group:
+            try:
+                while True:
+                    node = next(left, None) if len(asked) < at_once else None
+                    if node is not None:
+                        asked[group.create_task(self._get(node, block, size, without))] = node
+                    if not asked:
+                        return None
+                    full = len(asked) == at_once
+                    patience = self._timing.transfer if full else self._timing.hedge
+                    done, _ = await asyncio.wait(asked, timeout=patience, return_when=asyncio.FIRST_COMPLETED)
+                    if full and not done:
+                        at_once += 1
+                    for task in done:
+                        node = asked.pop(task)
+                        if (found := task.result()) is not None:
+                            for outrun in asked.values():
+                                if nodes.index(outrun) < nodes.index(node):
+                                    self._links.distrust(outrun)  # the next block is not to wait for it again
+                            return found
+            finally:
+                for task in asked:
+                    task.cancel()
+
+    async def _get(self, node: NodeId, block: BlockId, size: int, without: set[NodeId]) -> Buffer | None:
+        """The block from one node; None if it has no right bytes to give."""
+        try:
+            session = await self._links.session(node)
+            with self._transfers.asking(node):
+                timeout = self._timing.transfer
+                reply = await session.call(Get(block), timeout=timeout, while_moving=True, answer_size=size)
+        except (IntegrityError, NotFoundError):  # a copy there that has rotted is none
+            without.add(node)
+            return None
+        except DeadlineError:
+            _log.debug("node %s did not answer when asked for a block", node.hex()[:8])
+            self._links.distrust(node)
+            return None
+        except CapsaError as error:
+            _log.debug("node %s did not send a block: %s", node.hex()[:8], error.message)
+            return None
+        if isinstance(reply.body, Got) and block_id(reply.payload) == block:
+            self._transfers.fetched(node, len(reply.payload))
+            return reply.payload
+        self._drop(node, session)
+        without.add(node)
+        return None
+
+    async def _get_several(self, node: NodeId, blocks: Sequence[BlockId]) -> BlockBatch:
+        """Those blocks that one node gives; nothing if it is silent for `hedge` seconds.
+
+        Nor if it takes longer than a transfer may, whatever moves: nobody else is asked for them meanwhile.
+        """
+        try:
+            async with asyncio.timeout(self._timing.hedge):
+                session = await self._links.session(node)
+            with self._transfers.asking(node):
+                async with asyncio.timeout(self._timing.transfer):
+                    reply = await session.call(GetSeveral(tuple(blocks)), timeout=self._timing.hedge, while_moving=True)
+            if not isinstance(reply.body, GotSeveral):
+                raise ProtocolError("A node sent an unexpected answer when asked for blocks.")
+            given = unpack(reply.body.ids, reply.body.sizes, reply.payload) if reply.body.ids else []
+        except (DeadlineError, TimeoutError):
+            _log.debug("node %s did not send blocks in time", node.hex()[:8])
+            self._links.distrust(node)  # the next ones are not to wait for it again
+            return []
+        except CapsaError as error:
+            _log.debug("node %s did not send blocks: %s", node.hex()[:8], error.message)
+            return []
+        wanted = frozenset(blocks)
+        if not all(block in wanted and block_id(data) == block for block, data in given):
+            self._drop(node, session)
+            return []
+        self._transfers.fetched(node, len(reply.payload))
+        return given
+
+    def _drop(self, node: NodeId, session: Session) -> None:
+        """End the session with a node that gave wrong bytes."""
+        _log.warning("node %s sent wrong bytes for a block: session ended", node.hex()[:8])
+        self._links.distrust(node)
+        session.close()
+
+    async def _find(self, block: BlockId, asked: set[NodeId], without: set[NodeId]) -> Sequence[NodeId]:
+        """Who says that they have it, among those that were not asked yet."""
+        finders = await self._find_several([node for node in self._members.others() if node not in asked], [block])
+        without.update(node for node, has in finders.items() if not has)
+        return [node for node, has in finders.items() if has]
+
+    async def _find_several(self, nodes: Iterable[NodeId], blocks: Sequence[BlockId]) -> dict[NodeId, set[BlockId]]:
+        """Which of these blocks each node says that it has, in the order of their answers."""
+        finders: dict[NodeId, set[BlockId]] = {}
+
+        async def ask(node: NodeId) -> None:
+            try:
+                session = await self._links.session(node)
+                reply = await session.call(Find(tuple(blocks)), timeout=self._timing.ask)
+            except CapsaError:
+                return
+            if isinstance(reply.body, Found):
+                finders[node] = {blocks[index] for index in reply.body.indexes if index < len(blocks)}
+
+        async with asyncio.TaskGroup() as group:
+            for node in nodes:
+                group.create_task(ask(node))
+        return finders

@@ -1,0 +1,270 @@
+"""Send blocks to other nodes: a copy to each or, if this node's line is slow, one copy that they pass on.
+
+Nothing here is trusted: what a holder has counts once it gave a receipt (`capsa.node.copies.replicator`).
+
+Nodes that pass on to each other must not wait in a circle. So no more of our own than half of what a session carries is
+passed on by a node at once, and for others' blocks there is the other half, or they are not passed on.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from capsa.core.batches import BlockBatch, pack
+from capsa.core.copies.uplink import Uplink
+from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
+from capsa.core.messages import PAYLOAD_SIZE_MAX, ROUTE_MAX, PassedOn, PassOn, Put
+from capsa.errors import CapsaError, DeadlineError, DiskError, NoSpaceError, ProtocolError, RefusedError
+from capsa.net.rpc import HANDLERS_MAX, REQUEST_BYTES_MAX, RequestLimiter
+from capsa.net.session import Session
+from capsa.node.blocks.placement import Placement
+from capsa.node.blocks.transfers import TransferTotals
+from capsa.node.peers.links import Links
+from capsa.node.peers.reputation import Reputations
+from capsa.node.settings import NodeConfig
+
+SILENCE_TRANSFERS = 2
+"""How long a node that let us wait in vain gets nothing new, in times of what a transfer may take."""
+PASSING_TRANSFERS: Final = 2
+"""How long a node may take to pass blocks on, for each that follows, in times of what a transfer may take."""
+PASSING_MAX: Final = HANDLERS_MAX // 4
+PASSING_SIZE: Final = (REQUEST_BYTES_MAX - PAYLOAD_SIZE_MAX) // 2
+"""Loads, and their bytes, that a node is to pass on at once: so many of ours, and so many of others. What else is said
+in the session still finds room."""
+_FINDING_OUT_MAX: Final = 2
+"""Loads that leave at once until it is known how fast our line is: over a slow one each leaves it too often."""
+_FINDING_OUT_TRANSFERS: Final = 4
+"""How long others wait for that, in times of what a transfer may take."""
+_REFUSED_SECONDS: Final = 600.0
+_log = logging.getLogger(__name__)
+
+
+class BlockSender:
+    """Sends blocks, and knows whom not to wait for."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        *,
+        links: Links,
+        placement: Placement,
+        standings: Reputations,
+        transfers: TransferTotals,
+        uplink: Uplink,
+    ) -> None:
+        self._config = config
+        self._links = links
+        self._placement = placement
+        self._standings = standings
+        self._transfers = transfers
+        self._uplink = uplink
+        self._now = asyncio.get_running_loop().time
+        self._finding_out = asyncio.Semaphore(_FINDING_OUT_MAX)
+        self._silent: dict[NodeId, float] = {}
+        self._refused: dict[NodeId, float] = {}
+        """Until when a node gets nothing that refused our blocks, unless it connects anew: it may have been set up
+        otherwise."""
+        self._without_room: dict[NodeId, float] = {}
+        """Until when a node gets no new blocks of ours that had no room for them: it keeps enough for our owner, or is
+        full and has not said so yet. It still gives receipts for what it has."""
+        self._without_page_room: dict[NodeId, float] = {}
+        """The same for pages of our catalog, which a node takes beyond its limits, unless it runs an older capsa."""
+        self._held_up: dict[NodeId, float] = {}
+        """Until when nothing of others is passed on to a node. It need not be at fault: our own line may be slow."""
+        self._ours: defaultdict[NodeId, RequestLimiter] = defaultdict(_passing)
+        self._of_others: defaultdict[NodeId, RequestLimiter] = defaultdict(_passing)
+
+    def willing(self) -> set[NodeId]:
+        """Nodes that can be reached, and did not let us wait in vain lately."""
+        now = self._now()
+        able = self._links.reachable() - self._standings.distrusted
+        return {node for node in able if max(self._silent.get(node, 0.0), self._refused.get(node, 0.0)) <= now}
+
+    def refusing(self, *, pages: bool = False) -> set[NodeId]:
+        """Nodes that have no room for new blocks of ours, though they say that they are not full; or for `pages`."""
+        now, full = self._now(), self._placement.full()
+        if pages:
+            return {node for node, until in self._without_page_room.items() if until > now}
+        self._without_room = {
+            node: until for node, until in self._without_room.items() if until > now and node not in full
+        }
+        return set(self._without_room)
+
+    def takers(self, *, pages: bool = False) -> set[NodeId]:
+        """Nodes that take new blocks of ours now; or `pages` of our catalog, as full ones do, too."""
+        able = self._placement.takers() | (self._placement.full() if pages else set())
+        return (able & self.willing()) - self.refusing(pages=pages)
+
+    def met(self, node: NodeId) -> None:
+        """Forget that a node refused blocks: a session with it opened."""
+        self._refused.pop(node, None)
+        self._without_room.pop(node, None)
+        self._without_page_room.pop(node, None)
+
+    def notice_failure(self, node: NodeId, error: CapsaError, *, pages: bool = False) -> None:
+        """Pass over a node for a while that did not answer, or that refuses our blocks: others would fare no better."""
+        if pages and isinstance(error, NoSpaceError | DiskError) and node not in self.refusing(pages=True):
+            self._without_page_room[node] = self._now() + _REFUSED_SECONDS
+        if isinstance(error, DeadlineError):
+            self._silent[node] = self._after_silence()
+        elif isinstance(error, RefusedError):
+            self._refused[node] = self._now() + _REFUSED_SECONDS
+        elif isinstance(error, NoSpaceError) and node not in self.refusing():
+            self._without_room[node] = self._now() + _REFUSED_SECONDS
+
+    async def send(self, session: Session, claim: ClaimId, batch: BlockBatch) -> None:
+        """Have a node store blocks, pending under `claim`."""
+        ids, sizes, payload = pack(batch)
+        with self._transfers.copying(session.peer.node, batch):
+            await session.call(Put(claim, ids, sizes), payload, timeout=self._config.timing.transfer, while_moving=True)
+
+    async def spread(self, claim: ClaimId, copies: int, blocks: BlockBatch) -> None:
+        """Send blocks of this home to their picks, pending under `claim`. Failures are left to `Replicator.replicate`.
+
+        So are blocks for which there was no room for long while it was not known how fast our line is.
+        """
+        if copies < 2 or self._uplink.is_known(self._now()):
+            await self._spread(claim, copies, blocks)
+            return
+        try:
+            async with asyncio.timeout(_FINDING_OUT_TRANSFERS * self._config.timing.transfer):
+                await self._finding_out.acquire()
+        except TimeoutError:
+            return
+        try:
+            await self._spread(claim, copies, blocks)
+        finally:
+            self._finding_out.release()
+
+    async def _spread(self, claim: ClaimId, copies: int, blocks: BlockBatch) -> None:
+        willing, preferences = self.willing() - self.refusing(), self._placement.preferring(self._config.node)
+        routes: defaultdict[tuple[NodeId, ...], list[tuple[BlockId, Buffer]]] = defaultdict(list)
+        for block, data in blocks:
+            routes[tuple([node for node in preferences(block) if node in willing][:copies])].append((block, data))
+        if copies < 2:
+            await self._send_to_each(claim, routes)
+            return
+        period, came = self._uplink.begin(self._now()), 0
+        try:
+            came = await (self._send_along if period.passes_on else self._send_to_each)(claim, routes)
+        finally:
+            self._uplink.end(period, self._now(), came // copies)
+
+    async def pass_on(self, claim: ClaimId, batch: BlockBatch, route: Sequence[NodeId]) -> list[NodeId]:
+        """Send blocks of another home to the first willing node of a route, which passes them on; who has them then.
+
+        That home waits for it, and sends the rest itself: it hears in time what did not go at once.
+        """
+        now, willing = self._now(), self.willing()
+        route = [node for node in route if node in willing and self._held_up.get(node, 0.0) <= now]
+        if not route or not (room := self._of_others[route[0]]).enter_at_once(size := _size(batch)):
+            return []
+        node, *rest = route
+        try:
+            return await self._pass(node, claim, batch, rest, timeout=self._passing_seconds(route))
+        except CapsaError as error:
+            if isinstance(error, DeadlineError):
+                self._held_up[node] = self._after_silence()
+            _log.debug("blocks were not passed on to node %s: %s", node.hex()[:8], error.message)
+            return []
+        finally:
+            room.leave(size)
+
+    async def _pass(
+        self,
+        node: NodeId,
+        claim: ClaimId,
+        batch: BlockBatch,
+        rest: Sequence[NodeId],
+        *,
+        timeout: float,
+        while_moving: bool = False,
+    ) -> list[NodeId]:
+        """Send blocks to a node that keeps them and passes them on; who has them then, as it says."""
+        session = await self._links.session(node)
+        ids, sizes, payload = pack(batch)
+        reply = await session.call(
+            PassOn(claim, ids, sizes, tuple(rest)), payload, timeout=timeout, while_moving=while_moving
+        )
+        if not isinstance(reply.body, PassedOn):
+            raise ProtocolError("A node sent an unexpected answer when asked to pass on blocks.")
+        return [node, *(other for other in rest if other in reply.body.nodes)]
+
+    async def _send_to_each(self, claim: ClaimId, routes: Mapping[tuple[NodeId, ...], BlockBatch]) -> int:
+        """Each node gets its copy from here; the bytes that came, all copies counted."""
+        batches: defaultdict[NodeId, list[tuple[BlockId, Buffer]]] = defaultdict(list)
+        for route, batch in routes.items():
+            for node in route:
+                batches[node] += batch
+        async with asyncio.TaskGroup() as group:
+            sent = [group.create_task(self._send_quietly(node, claim, batch)) for node, batch in batches.items()]
+        return sum(task.result() for task in sent)
+
+    async def _send_along(self, claim: ClaimId, routes: Mapping[tuple[NodeId, ...], BlockBatch]) -> int:
+        """One copy of each block leaves, but for what does not reach all nodes in this way; the bytes that came."""
+        async with asyncio.TaskGroup() as group:
+            sent = [group.create_task(self._lead(claim, batch, route)) for route, batch in routes.items()]
+        return sum(task.result() for task in sent)
+
+    async def _lead(self, claim: ClaimId, batch: BlockBatch, route: Sequence[NodeId]) -> int:
+        """Have the first node pass blocks on, then the next that has not got them yet; the bytes that came."""
+        came, size, left = 0, _size(batch), list(route)
+        while left:
+            node, *left = left
+            room = self._ours[node]
+            await room.enter(size)
+            try:
+                reached = await self._hand_over(node, claim, batch, left)
+            finally:
+                room.leave(size)
+            came += size * len(reached)
+            left = [other for other in left if other not in reached]
+        return came
+
+    async def _hand_over(self, node: NodeId, claim: ClaimId, batch: BlockBatch, rest: Sequence[NodeId]) -> list[NodeId]:
+        """Have a node keep blocks of ours and pass them on; who has them then, as far as is known."""
+        willing = self.willing() - self.refusing()  # which may be fewer than when we began to wait for room
+        if node not in willing:
+            return []
+        rest = [other for other in rest if other in willing][:ROUTE_MAX]
+        patience = self._config.timing.transfer + self._passing_seconds(rest)
+        try:
+            with self._transfers.copying(node, batch):
+                reached = await self._pass(node, claim, batch, rest, timeout=patience, while_moving=True)
+        except CapsaError as error:
+            self._failed(node, error)
+            return []
+        for other in reached[1:]:
+            self._transfers.copied(other, batch)
+        return reached
+
+    async def _send_quietly(self, node: NodeId, claim: ClaimId, batch: BlockBatch) -> int:
+        try:
+            await self.send(await self._links.session(node), claim, batch)
+        except CapsaError as error:
+            self._failed(node, error)
+            return 0
+        return _size(batch)
+
+    def _failed(self, node: NodeId, error: CapsaError) -> None:
+        self.notice_failure(node, error)
+        _log.debug("blocks did not reach node %s: %s", node.hex()[:8], error.message)
+
+    def _passing_seconds(self, route: Sequence[NodeId]) -> float:
+        """What it may take until all of these nodes have what is passed on."""
+        return PASSING_TRANSFERS * self._config.timing.transfer * len(route)
+
+    def _after_silence(self) -> float:
+        return self._now() + SILENCE_TRANSFERS * self._config.timing.transfer
+
+
+def _passing() -> RequestLimiter:
+    return RequestLimiter(PASSING_MAX, PASSING_SIZE)
+
+
+def _size(batch: BlockBatch) -> int:
+    return sum(len(data) for _, data in batch)

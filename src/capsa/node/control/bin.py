@@ -1,0 +1,112 @@
+"""Answer the commands about the bin: find removed blocks, and keep them again."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from typing import TypeAlias
+
+from msgspec import Struct
+
+from capsa.core.control.claims import TakeBack, TakenBack, Whereabouts, WhereaboutsReply
+from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
+from capsa.core.messages import Find, Found, Message
+from capsa.errors import CapsaError, IntegrityError, NotFoundError, UnreachableError, leading
+from capsa.net.rpc import Answer
+from capsa.net.session import MessageHandler, Session
+from capsa.node.blocks.fetcher import Fetcher
+from capsa.node.members.membership import Members
+from capsa.node.peers.links import Links
+from capsa.node.settings import NodeConfig
+from capsa.stores.base import BlockStore
+
+
+class _Had(Struct, frozen=True):
+    """A block's right bytes, and whether another node had to give them."""
+
+    data: Buffer
+    fetched: bool
+
+
+_Outcome: TypeAlias = _Had | NotFoundError | UnreachableError
+
+
+class BinHandlers:
+    """Answers the commands that look into the bin, and take out of it."""
+
+    def __init__(
+        self, config: NodeConfig, *, store: BlockStore, members: Members, links: Links, fetcher: Fetcher
+    ) -> None:
+        self._store = store
+        self._members = members
+        self._links = links
+        self._fetcher = fetcher
+        self._timing = config.timing
+
+    @property
+    def handlers(self) -> Mapping[type[Message], MessageHandler]:
+        """What answers each kind of message."""
+        return {Whereabouts: self._whereabouts, TakeBack: self._take_back}
+
+    async def _whereabouts(self, session: Session, message: Whereabouts, payload: memoryview) -> Answer:
+        blocks = [BlockId(block) for block in message.ids]
+        since = await self._store.binned_since(blocks)
+        missing = list(dict.fromkeys(await self._store.missing(blocks)))
+        found, silent = await self._find(missing) if missing else (set[BlockId](), 0)
+        gone = set(missing)
+        binned = tuple(index for index, block in enumerate(blocks) if block in since)
+        return WhereaboutsReply(
+            here=tuple(index for index, block in enumerate(blocks) if block not in gone),
+            binned=binned,
+            since=tuple(max(0, since[blocks[index]]) for index in binned),
+            elsewhere=tuple(index for index, block in enumerate(blocks) if block in gone & found),
+            silent=silent,
+        ), ()
+
+    async def _find(self, blocks: Sequence[BlockId]) -> tuple[set[BlockId], int]:
+        """Which of the blocks others say they have, in their bins or not, and how many of them did not answer."""
+        found: set[BlockId] = set()
+        silent: list[NodeId] = []
+
+        async def ask(node: NodeId) -> None:
+            try:
+                session = await self._links.session(node)
+                reply = await session.call(Find(tuple(blocks)), timeout=self._timing.ask)
+            except CapsaError:
+                silent.append(node)
+                return
+            if isinstance(reply.body, Found):
+                found.update(blocks[index] for index in reply.body.indexes if index < len(blocks))
+
+        async with asyncio.TaskGroup() as group:
+            for node in self._members.others():
+                group.create_task(ask(node))
+        return found, len(silent)
+
+    async def _take_back(self, session: Session, message: TakeBack, payload: memoryview) -> Answer:
+        blocks = [BlockId(block) for block in message.ids]
+        try:
+            async with asyncio.TaskGroup() as group:
+                tasks = {block: group.create_task(self._have(block)) for block in blocks}
+        except BaseExceptionGroup as errors:
+            raise leading(errors) from None
+        outcomes = {block: task.result() for block, task in tasks.items()}
+        had = {block: one for block, one in outcomes.items() if isinstance(one, _Had)}
+        if had:  # with their bytes, even of those at home: what is discarded meanwhile is stored anew
+            await self._store.put(ClaimId(message.claim), [(block, one.data) for block, one in had.items()])
+        return TakenBack(
+            sizes=tuple(len(had[block].data) if block in had else 0 for block in blocks),
+            lost=tuple(index for index, block in enumerate(blocks) if isinstance(outcomes[block], NotFoundError)),
+            fetched=tuple(index for index, block in enumerate(blocks) if block in had and had[block].fetched),
+        ), ()
+
+    async def _have(self, block: BlockId) -> _Outcome:
+        """A block from here, if it has not rotted, or from whoever has it."""
+        try:
+            return _Had(await self._store.get(block), fetched=False)
+        except (IntegrityError, NotFoundError):
+            pass
+        try:
+            return _Had(await self._fetcher.fetch_remote(block), fetched=True)
+        except (NotFoundError, UnreachableError) as error:
+            return error

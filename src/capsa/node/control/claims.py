@@ -1,0 +1,151 @@
+"""The node's side of snapshots, copies and moves: tell which blocks claims cover, and claim stored blocks again.
+
+The claims of snapshots are open, stale or due in no table (`capsa.node.state.claims`): only their maker releases
+them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from capsa.core.claims import ClaimPart
+from capsa.core.control.claims import (
+    BATCH_SIZE,
+    Adopt,
+    BatchClaims,
+    ClaimBlocks,
+    ClaimsOfBatch,
+    SnapshotClaims,
+    TellBlocks,
+)
+from capsa.core.control.commands import Committed
+from capsa.core.copies.offload import freed_blocks
+from capsa.core.ids import BlockId, ClaimId
+from capsa.core.messages import LIST_MAX, Message
+from capsa.errors import IntegrityError, NotFoundError, ProtocolError, RefusedError
+from capsa.net.rpc import Answer
+from capsa.net.session import MessageHandler, Session
+from capsa.node.copies.replication import Replication
+from capsa.node.peers.stack import PeerStack
+from capsa.node.settings import NodeConfig
+from capsa.node.storage import Storage
+from capsa.runtime import Lane, Workers
+
+
+class ClaimHandlers:
+    """Answers the commands that claim stored blocks once more."""
+
+    def __init__(
+        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, copying: Replication, workers: Workers
+    ) -> None:
+        self._config = config
+        self._store = storage.store
+        self._segments = storage.segments
+        self._copies = storage.state.copies
+        self._offloaded = storage.state.offloaded
+        self._attendance = peers.attendance
+        self._gossiper = peers.gossiper
+        self._replicator = copying.replicator
+        self._workers = workers
+
+    @property
+    def handlers(self) -> Mapping[type[Message], MessageHandler]:
+        """Return what answers each kind of message."""
+        return {
+            TellBlocks: self._tell_blocks,
+            Adopt: self._adopt,
+            BatchClaims: self._batch_claims,
+            SnapshotClaims: self._snapshot_claims,
+        }
+
+    async def _tell_blocks(self, session: Session, message: TellBlocks, payload: memoryview) -> Answer:
+        after = message.part, message.first
+        ranges = await self._workers.run(Lane.DISK, self._copies.ranges, message.claims, *after, LIST_MAX + 1)
+        places = {claim: place for place, claim in enumerate(message.claims)}
+        runs: list[tuple[int, int]] = []
+        blocks: list[tuple[BlockId, int]] = []
+        offloaded, damaged = set[int](), set[int]()
+        known, part, rest = b"", None, (0, 0)
+        for number, one in enumerate(ranges):
+            first = max(one.blocks.first, message.first if one.part == message.part else 0)
+            end = one.blocks.first + one.blocks.blocks
+            last = min(end, first + LIST_MAX - len(blocks))
+            if number == LIST_MAX or first == last:
+                rest = one.part, first
+                break
+            if one.digest != known:
+                known, part = one.digest, await self._part(one.digest)
+            place = places[one.blocks.claim]
+            if one.blocks.offloaded:
+                offloaded.add(place)
+            if part is None:
+                damaged.add(place)
+                continue
+            runs.append((place, last - first))
+            blocks += [(block, size) for block, size, _ in part.blocks[first:last]]
+            if last < end:
+                rest = one.part, last
+                break
+        return ClaimBlocks(
+            tuple(place for place, _ in runs),
+            tuple(count for _, count in runs),
+            tuple(block for block, _ in blocks),
+            tuple(size for _, size in blocks),
+            *rest,
+            offloaded=tuple(sorted(offloaded)),
+            damaged=tuple(sorted(damaged)),
+        ), ()
+
+    async def _part(self, digest: bytes) -> ClaimPart | None:
+        try:
+            return ClaimPart.parse(await self._store.part(digest), self._config.network)
+        except (IntegrityError, NotFoundError):
+            return None  # it is fetched from other nodes
+
+    async def _adopt(self, session: Session, message: Adopt, payload: memoryview) -> Answer:
+        part = ClaimPart.parse(message.part, self._config.network)
+        if part.owner != self._config.owner or part.home != self._config.node:
+            raise RefusedError("This home stores only claims of its own owner.")
+        if any(index >= len(part.items) for index in message.elsewhere):
+            raise ProtocolError("A command names items that its claim part does not have.")
+        if not message.listed:
+            batches = {item.claim[:BATCH_SIZE] for item in part.items}
+            await self._workers.run(Lane.DISK, self._offloaded.add_batches, batches)
+        await self._store.claim(part)  # from now on nothing of it is deleted here
+        missing = set(await self._store.missing([block for block, _, _ in part.blocks]))
+        lacking = {item.claim for item in part.items if not missing.isdisjoint(item.ids)}
+        elsewhere = {part.items[index].claim for index in message.elsewhere}
+        if not message.listed:
+            elsewhere &= lacking
+        if damaged := lacking - elsewhere:
+            lost = {block for block, _, item in part.blocks if item.claim in damaged}
+            await self._store.quarantine(sorted(lost & missing))  # they are fetched as damaged blocks are
+        if message.wait:
+            await self._gossiper.catch_up()  # a node that has just started knows of nobody who has copies
+        replicate = self._replicator.replicate if message.wait else self._replicator.replicate_later
+        durable = await replicate(part, elsewhere)
+        if message.listed and elsewhere:  # unlike a snapshot's, these come home if too few others have them
+            sizes = {claim: tuple(freed_blocks(part, {claim}, self._config.page_size).values()) for claim in elsewhere}
+            await self._workers.run(Lane.DISK, self._offloaded.add, part.digest, sizes, self._attendance.holders())
+        found = [count - (item.claim in damaged) for item, count in zip(part.items, durable, strict=True)]
+        return Committed(tuple(found)), ()
+
+    async def _batch_claims(self, session: Session, message: BatchClaims, payload: memoryview) -> Answer:
+        """Look in the store: a node that died had perhaps not begun to count the copies of the last claims."""
+        behind = max(message.after, message.prefix)
+        found = await self._segments.open_claims(self._config.owner, behind, LIST_MAX)
+        return ClaimsOfBatch(tuple(claim for claim in found if claim.startswith(message.prefix))), ()
+
+    async def _snapshot_claims(self, session: Session, message: SnapshotClaims, payload: memoryview) -> Answer:
+        places = {root: place for place, root in enumerate(message.roots)}
+        batches = await self._workers.run(Lane.DISK, self._offloaded.batches)
+        ranges = await self._workers.run(Lane.DISK, self._copies.ranges, message.claims, 0, 0, 1) if batches else ()
+        found: dict[ClaimId, int] = {}
+        for one in ranges:
+            for digest in await self._segments.parts_sharing(one.digest, [BlockId(root) for root in message.roots]):
+                part = await self._part(digest)
+                for item in part.items if part is not None and part.home == self._config.node else ():
+                    if item.claim[:BATCH_SIZE] in batches:
+                        found.update((item.claim, places[block]) for block in item.ids if block in places)
+        told = list(found.items())[:LIST_MAX]
+        return ClaimsOfBatch(tuple(claim for claim, _ in told), tuple(place for _, place in told)), ()

@@ -1,0 +1,107 @@
+"""Answer the command by which this computer leaves the network."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep
+from capsa.core.copies.repair import HolderStatus
+from capsa.core.messages import Message, Sync
+from capsa.errors import RefusedError
+from capsa.net.rpc import Answer
+from capsa.net.session import MessageHandler, Session
+from capsa.node.copies.replication import Replication
+from capsa.node.peers.stack import PeerStack
+from capsa.node.settings import NodeConfig
+from capsa.node.storage import Storage
+from capsa.runtime import Lane, Workers
+
+
+class DepartureHandlers:
+    """Has the copies moved that this node keeps, and tells others that it is gone."""
+
+    def __init__(
+        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, copying: Replication, workers: Workers
+    ) -> None:
+        self._config = config
+        self._copies = storage.state.copies
+        self._attendance = peers.attendance
+        self._members = peers.members
+        self._links = peers.links
+        self._gossiper = peers.gossiper
+        self._listening = peers.listening
+        self._moving = copying.moving
+        self._replicator = copying.replicator
+        self._workers = workers
+
+    @property
+    def handlers(self) -> Mapping[type[Message], MessageHandler]:
+        """Return what answers each kind of message."""
+        return {Leave: self._answer}
+
+    @property
+    def left(self) -> bool:
+        """Whether this node has left: it was to leave, and its owner revoked it."""
+        node, roster = self._config.node, self._members.roster
+        return self._moving.departure is not None and roster.was_admitted(node) and roster.owner_of(node) is None
+
+    def check_stays(self) -> None:
+        """Raise `RefusedError` if this node has left."""
+        if self.left:
+            raise RefusedError(
+                "This computer has left the network.",
+                "Use another computer of yours, or make a new home with 'capsa recover'.",
+            )
+
+    async def _answer(self, session: Session, message: Leave, payload: memoryview) -> Answer:
+        told, alone = 0, None
+        match message.step:
+            case LeaveStep.BEGIN if not self.left:
+                if not self._config.serving:
+                    raise RefusedError("No node runs in this home that could move anything.", "Start it: 'capsa up'.")
+                await self._moving.depart()
+                await self._listening.tell()
+                self._replicator.wake()
+            case LeaveStep.UNDO:
+                self.check_stays()
+                await self._moving.depart(undo=True)
+                await self._listening.tell()
+            case LeaveStep.END if not self.left:
+                if self._moving.departure is None:
+                    await self._moving.depart()
+                alone = await self._count_alone()  # nobody answers any more afterwards
+                told = await self._tell(message.revocation)
+        return await self._describe(told, await self._count_alone() if alone is None else alone), ()
+
+    async def _tell(self, revocation: bytes) -> int:
+        """Take in this node's revocation, and spread it; how many others have it."""
+        before = set(self._links.connected())
+        await self._members.learn(statements=(revocation,))
+        told = await self._gossiper.spread(Sync(statements=(revocation,)))
+        return max(told, len(before - set(self._links.connected())))  # who knows it ends the session, maybe at once
+
+    async def _count_alone(self) -> int:
+        """Return how many of this home's claims are on no node that answers now: others may never come back.
+
+        Before that matters, and once this node has left, all others count.
+        """
+        departure = self._moving.departure
+        if self.left or (departure is not None and not departure.done):
+            present = set(await self._workers.run(Lane.DISK, self._copies.holders))
+        else:
+            statuses = self._attendance.holders()
+            present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT}
+        return await self._workers.run(Lane.DISK, self._copies.alone_count, present)
+
+    async def _describe(self, told: int, alone: int) -> LeaveReply:
+        departure = self._moving.departure
+        is_new = departure is not None and not departure.looked
+        return LeaveReply(
+            leaving=departure is not None,
+            left=self.left,
+            moving=max(departure.moving, int(is_new)) if departure else 0,
+            stuck=departure.stuck if departure else 0,
+            alone=alone,
+            others=len(self._links.connected()),
+            told=told,
+        )

@@ -1,0 +1,218 @@
+"""Answer what commands ask about this node and its network: the messages of `capsa.core.control.status`."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import Final
+
+from msgspec.structs import astuple, replace
+
+from capsa.core.control import status as q
+from capsa.core.copies.repair import SILENT, HolderStatus
+from capsa.core.ids import BlockId, NodeId
+from capsa.core.messages import LIST_MAX, Message
+from capsa.core.store.owner_limit import is_reached
+from capsa.errors import CapsaError, DiskError
+from capsa.net.rpc import Answer
+from capsa.net.session import MessageHandler, Session
+from capsa.node.copies.replication import Replication
+from capsa.node.maintenance import Maintenance
+from capsa.node.members.node_lists import contacts, name_nodes, name_slowed, page_of, peer_lines
+from capsa.node.peers.stack import PeerStack
+from capsa.node.settings import NodeConfig
+from capsa.node.state.emptied import UNDER_WAY
+from capsa.node.storage import Storage
+from capsa.runtime import Lane, Workers
+from capsa.stores.base import StoreStats
+
+_FAILURE_SIZE_MAX: Final = 1024
+
+
+class Inquiries:
+    """Looks at the parts of a node, and changes nothing."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        *,
+        storage: Storage,
+        peers: PeerStack,
+        copying: Replication,
+        care: Maintenance,
+        workers: Workers,
+    ) -> None:
+        self._config = config
+        self._storage = storage
+        self._peers = peers
+        self._copying = copying
+        self._care = care
+        self._workers = workers
+
+    @property
+    def handlers(self) -> Mapping[type[Message], MessageHandler]:
+        """Return what answers each kind of message."""
+        return {
+            q.Status: self._status,
+            q.Care: self._describe_care,
+            q.Unfinished: self._unfinished,
+            q.Examine: self._examine,
+            q.Probe: self._probe,
+            q.FindRoads: self._find_roads,
+            q.Peers: self._list_peers,
+            q.Contacts: self._contacts,
+            q.Transfers: self._transfers,
+            q.Holders: self._holders,
+            q.Balance: self._balance,
+        }
+
+    # --- this node
+
+    async def _status(self, session: Session, message: q.Status, payload: memoryview) -> Answer:
+        peers, storage = self._peers, self._storage
+        stats, damaged, failure = await self._figures()
+        repairs = (self._copying.replicator.progress, self._copying.orphans.progress)
+        blocks = await self._workers.run(Lane.DISK, storage.state.copies.holders)
+        lines = [line for line in peer_lines(peers.members, self._config.node) if line.node != self._config.node]
+        states = [line.state for line in lines]
+        return q.StatusReply(
+            admitted=peers.members.roster.is_member(self._config.owner),
+            blocks=stats.blocks,
+            size_bytes=stats.size_bytes,
+            alive=states.count("alive"),
+            suspect=states.count("suspect"),
+            gone=states.count("gone"),
+            underreplicated=await self._workers.run(Lane.DISK, storage.state.copies.under_replicated_count),
+            reachable=peers.reachability.state(),
+            listening=tuple(peers.listening.addresses()),
+            damaged=damaged,
+            serving=self._config.serving,
+            alarms=len(peers.members.alarms()),
+            forks=len(peers.members.forked()),
+            duplicate=peers.duplicates.found,
+            full=await storage.is_full(),
+            failure=failure.message[:_FAILURE_SIZE_MAX] if failure else "",
+            outdated=peers.features.outdated(),
+            away=self._away(blocks),
+            repair_size=sum(repair.left for repair in repairs),
+            repair_seconds=max(repair.remaining_s for repair in repairs),
+            distrusted=name_nodes(peers.members, peers.standings.distrusted),
+            missed=peers.standings.missed,
+            vanished=peers.attendance.vanished().nodes,
+            refusing=name_nodes(peers.members, self._copying.sending.refusing()),
+            keepers=name_nodes(peers.members, self._keepers(blocks), people=True),
+            left=self._left(),
+            slowed=name_slowed(peers.members),
+            announced=sum(line.away_until > 0 for line in lines if line.state != "alive"),
+            joining=peers.members.chain.own.unsettled,
+            joined=peers.members.chain.own.joined,
+            flooding=tuple(peers.members.flooding()[:LIST_MAX]),
+        ), ()
+
+    def _left(self) -> bool:
+        roster, node = self._peers.members.roster, self._config.node
+        is_out = roster.was_admitted(node) and roster.owner_of(node) is None
+        return is_out and self._copying.moving.departure is not None
+
+    async def _figures(self) -> tuple[StoreStats, int, CapsaError | None]:
+        """Return what the store holds, how many blocks are damaged, and how it failed; zeros if it cannot count."""
+        storage = self._storage
+        try:
+            return await storage.store.stats(), await storage.damaged_count(), storage.segments.failure
+        except DiskError as error:
+            return StoreStats(0, 0, 0, 0), 0, error
+
+    def _away(self, blocks: Mapping[NodeId, int]) -> tuple[q.AwayLine, ...]:
+        """Return the nodes that do not answer, and whose copies of this home's blocks still count."""
+        attendance = self._peers.attendance
+        statuses = attendance.holders()
+        offline = [node for node in blocks if statuses.get(node) in SILENT]
+        return tuple(replace(line, blocks=blocks[NodeId(line.node)]) for line in attendance.away(offline)[:LIST_MAX])
+
+    def _keepers(self, blocks: Mapping[NodeId, int]) -> list[NodeId]:
+        statuses = self._peers.attendance.holders()
+        return [node for node in blocks if statuses.get(node, HolderStatus.LOST) is not HolderStatus.LOST]
+
+    async def _describe_care(self, session: Session, message: q.Care, payload: memoryview) -> Answer:
+        stats, _, _ = await self._figures()
+        progress = await self._care.scrubber.progress()
+        return q.CareReply(
+            binned=stats.binned,
+            binned_size=stats.binned_size_bytes,
+            hindrance=await self._care.collector.hindrance(),
+            scrub_percent=progress.percent(stats.size_bytes),
+            scrub_since=progress.began,
+            scrub_finished=progress.finished,
+            scrub_damaged=progress.damaged,
+        ), ()
+
+    async def _unfinished(self, session: Session, message: q.Unfinished, payload: memoryview) -> Answer:
+        state = self._storage.state
+        lines = await self._workers.run(Lane.DISK, state.copies.under_replicated_summary)
+        refilling = await self._workers.run(Lane.DISK, state.value, UNDER_WAY)
+        return q.UnfinishedReply(tuple(q.ShortLine(*line) for line in lines), bool(refilling)), ()
+
+    async def _examine(self, session: Session, message: q.Examine, payload: memoryview) -> Answer:
+        peers, roster = self._peers, self._peers.members.roster
+        return q.Examined(
+            listening=tuple(peers.listening.addresses())[:16],
+            advertised=tuple(peers.listening.advertised())[:16],
+            clocks_ahead=tuple(peers.clocks.ahead())[:1024],
+            duplicate=peers.duplicates.found,
+            capacity=self._config.capacity,
+            used=self._storage.guests.used,
+            copies=roster.founding.copies,
+            owners=len({roster.owner_of(node) for node in (self._config.node, *peers.members.others())} - {None}),
+        ), ()
+
+    # --- others
+
+    async def _list_peers(self, session: Session, message: q.Peers, payload: memoryview) -> Answer:
+        return page_of(peer_lines(self._peers.members, self._config.node), message.after), ()
+
+    async def _contacts(self, session: Session, message: q.Contacts, payload: memoryview) -> Answer:
+        members = self._peers.members
+        return q.ContactsReply(tuple(contacts(members, self._config.node)), members.founding), ()
+
+    async def _transfers(self, session: Session, message: q.Transfers, payload: memoryview) -> Answer:
+        totals = self._copying.transfers.tallies().items()
+        lines = [q.NodeTransfers(node, *astuple(total)) for node, total in totals]
+        if len(lines) > LIST_MAX:
+            lines.sort(key=lambda line: (line.node == self._config.node, sum(astuple(line)[1:])), reverse=True)
+        return q.TransfersReply(tuple(lines[:LIST_MAX])), ()
+
+    async def _balance(self, session: Session, message: q.Balance, payload: memoryview) -> Answer:
+        balances, limits, roster = self._copying.balances, self._copying.limits, self._peers.members.roster
+        kept_by, lines = await balances.kept_by(), []
+        for owner in balances.others():
+            kept_for, limit = await balances.kept_for(owner), await limits.limit(owner)
+            # A command without a node takes nothing from anybody: that says nothing of this owner.
+            limited = self._config.serving and kept_for > 0 and is_reached(kept_for, limit)
+            lines.append(q.BalanceLine(owner, roster.name_of(owner), kept_for, kept_by[owner], limit, limited))
+        if len(lines) > LIST_MAX:
+            lines.sort(key=lambda line: line.kept_for + line.kept_by, reverse=True)
+        return q.BalanceReply(tuple(lines[:LIST_MAX])), ()
+
+    async def _holders(self, session: Session, message: q.Holders, payload: memoryview) -> Answer:
+        blocks = tuple(BlockId(block) for block in message.ids)
+        here = set(await self._storage.segments.present(blocks))
+        others = () if message.here_only else self._peers.links.within_reach()
+        async with asyncio.TaskGroup() as group:
+            asked = {node: group.create_task(self._held_by(node, blocks, here)) for node in others}
+        lines = [q.NodeHolds(self._config.node, tuple(i for i, block in enumerate(blocks) if block in here))]
+        lines += [q.NodeHolds(node, task.result()) for node, task in asked.items()]
+        return q.HoldersReply(tuple(line for line in lines if line.indexes)), ()
+
+    async def _held_by(self, node: NodeId, blocks: tuple[BlockId, ...], here: set[BlockId]) -> tuple[int, ...]:
+        """Return the blocks that a node proves to hold; none if it does not answer."""
+        try:
+            return tuple(await self._copying.prover.held_by(node, blocks, here))
+        except CapsaError:
+            return ()
+
+    async def _probe(self, session: Session, message: q.Probe, payload: memoryview) -> Answer:
+        outcome, detail = await self._peers.roads.probe(message.address, NodeId(message.node))
+        return q.Probed(outcome, detail[:1024]), ()
+
+    async def _find_roads(self, session: Session, message: q.FindRoads, payload: memoryview) -> Answer:
+        return q.RoadsFound(await self._peers.roads.find()), ()

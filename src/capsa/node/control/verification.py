@@ -1,0 +1,344 @@
+"""Verify copies for commands: ask holders for proof of all blocks, not only of a sample, and hurry their repair."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec import Struct, field
+
+from capsa.core.batches import batched
+from capsa.core.claims import ClaimPart
+from capsa.core.control.copies import DEEP_MAX, Finding, Repairs, RepairsReply, Verified, Verify, VerifyBlocks
+from capsa.core.copies.repair import SILENT, CopyStatus, HolderStatus, bits_of, worst
+from capsa.core.encryption import BLOCK_SIZE_MAX
+from capsa.core.ids import BlockId, NodeId
+from capsa.core.members.features import REPAIR
+from capsa.core.messages import LIST_MAX, Message, RepairCopies
+from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError, UnknownKindError
+from capsa.net.rpc import Answer
+from capsa.net.session import MessageHandler, Session
+from capsa.node.copies.replication import Replication
+from capsa.node.peers.stack import PeerStack
+from capsa.node.settings import NodeConfig
+from capsa.node.state.copies import HeldBlocks, OpenQuestion, PartRange
+from capsa.node.storage import Storage
+from capsa.runtime import Clock, Lane, Workers
+
+_SEEK_SECONDS: Final = 60.0
+"""How long blocks are looked for that no holder has; what was not found by then may still be somewhere."""
+_SOUGHT_AT_ONCE: Final = 8
+_REPAIR_SECONDS: Final = 300.0
+"""How long a command waits for other nodes to make copies; they go on after that."""
+_DEEP_SIZE_MAX: Final = 32 * 1024 * 1024
+"""Bytes that are read for one request, on each holder."""
+
+
+class _Block(Struct, eq=False):
+    """A block to verify, and what is found: `wanted` copies include the home's.
+
+    Where this home stored it: the digest of its claim part, the part's number here, its index there, and whether it is
+    offloaded: then the home's copy does not count.
+    """
+
+    id: BlockId
+    claim: int
+    wanted: int
+    size: int = 0
+    part: bytes = b""
+    number: int = 0
+    index: int = 0
+    offloaded: bool = False
+    held: set[NodeId] = field(default_factory=set)
+    offline: set[NodeId] = field(default_factory=set)
+    damaged: int = 0
+    lost: bool = False
+
+    @property
+    def copies(self) -> CopyStatus:
+        """Return how many copies there are."""
+        durable = min(len(self.held | self.offline), self.wanted)
+        return CopyStatus(durable, self.wanted, durable - min(len(self.held), durable))
+
+
+class Verifier:
+    """Answers `verify` and `repair`."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        *,
+        storage: Storage,
+        peers: PeerStack,
+        copying: Replication,
+        workers: Workers,
+        clock: Clock,
+    ) -> None:
+        self._config = config
+        self._store = storage.store
+        self._copies = storage.state.copies
+        self._attendance = peers.attendance
+        self._links = peers.links
+        self._features = peers.features
+        self._placement = copying.placement
+        self._prover = copying.prover
+        self._fetcher = copying.fetcher
+        self._replicator = copying.replicator
+        self._orphans = copying.orphans
+        self._workers = workers
+        self._clock = clock
+        self._orphaned = False
+        """Whether copies are missing that only holders can make, and `repair` asked for them."""
+
+    @property
+    def handlers(self) -> Mapping[type[Message], MessageHandler]:
+        """Return what answers each kind of message."""
+        return {Verify: self._verify, VerifyBlocks: self._verify_blocks, Repairs: self._repairs}
+
+    async def _repairs(self, session: Session, message: Repairs, payload: memoryview) -> Answer:
+        if self._orphaned:
+            self._orphaned = False
+            await self._repair_orphans()
+        return RepairsReply(self._replicator.hurrying, len(self._placement.takers())), ()
+
+    async def _repair_orphans(self) -> None:
+        """Have the holders of what another device stored make its missing copies, if that device is gone."""
+        present = [node for node, status in self._attendance.holders().items() if status is HolderStatus.PRESENT]
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_REPAIR_SECONDS), asyncio.TaskGroup() as group:
+                group.create_task(self._orphans.hurry(self._config.owner))
+                for node in present:
+                    if self._features.can(node, REPAIR):
+                        group.create_task(self._ask_to_repair(node))
+
+    async def _ask_to_repair(self, node: NodeId) -> None:
+        with suppress(CapsaError):  # it is of an earlier version, or went away
+            session = await self._links.session(node)
+            await session.call(RepairCopies(), timeout=_REPAIR_SECONDS)
+
+    # --- what this home stored
+
+    async def _verify(self, session: Session, message: Verify, payload: memoryview) -> Answer:
+        """Ask those nodes that gave receipts, and keep what they lack now."""
+        after = message.part, message.index
+        ranges = await self._workers.run(Lane.DISK, self._copies.ranges, message.claims, *after, LIST_MAX + 1)
+        places = {claim: place for place, claim in enumerate(message.claims)}
+        known: list[_Block] = []
+        unreadable: list[Finding] = []
+        parts: dict[bytes, ClaimPart | None] = {}
+        rest = [(one.part, one.blocks.first) for one in ranges[LIST_MAX:]]
+        for one in ranges[:LIST_MAX]:
+            first = max(one.blocks.first, message.index if one.part == message.part else 0)
+            if len(known) >= LIST_MAX:
+                rest = [(one.part, first)]
+                break
+            if one.digest not in parts:
+                parts[one.digest] = await self._part(one.digest)
+            if (part := parts[one.digest]) is None:
+                unreadable.append(Finding(places[one.blocks.claim], 0))
+            else:
+                known += _blocks_of(one, part, first, places[one.blocks.claim])
+        size_max = _DEEP_SIZE_MAX if message.deep else LIST_MAX * BLOCK_SIZE_MAX
+        blocks = next(batched(known, LIST_MAX, size_max=size_max, size=lambda block: block.size), [])
+        if len(blocks) < len(known):
+            rest = [(known[len(blocks)].number, known[len(blocks)].index)]
+        asks = await self._holders(blocks)
+        with self._copies.asking() as asking:
+            sampled = await self._ask(blocks, asks, deep=message.deep)
+            # What this home lacks of its own files is fetched as damaged blocks are.
+            if gone := [block.id for block in blocks if self._is_missing_here(block)]:
+                await self._store.quarantine(gone)
+            lacking = await self._note(blocks, asks, asking)
+        await self._seek(blocks, repair=message.repair)
+        if message.repair:
+            self._replicator.hurry(lacking)
+        return self._reply(blocks, sampled, unreadable, rest), ()
+
+    def _is_missing_here(self, block: _Block) -> bool:
+        """Whether this home should have a block, and has not."""
+        return bool(block.part) and not block.offloaded and self._config.node not in block.held
+
+    async def _part(self, digest: bytes) -> ClaimPart | None:
+        try:
+            return ClaimPart.parse(await self._store.part(digest), self._config.network)
+        except (IntegrityError, NotFoundError):
+            return None  # it is fetched from other nodes
+
+    async def _holders(self, blocks: Sequence[_Block]) -> dict[NodeId, list[_Block]]:
+        """Return whom to ask for which blocks; note which are offline."""
+        statuses = self._attendance.holders()
+        asks: defaultdict[NodeId, list[_Block]] = defaultdict(list)
+        held = {
+            digest: await self._workers.run(Lane.DISK, self._copies.held, digest)
+            for digest in dict.fromkeys(block.part for block in blocks)
+        }
+        for block in blocks:
+            for node, bits in held[block.part].items():
+                if bits >> block.index & 1 and statuses.get(node) is HolderStatus.PRESENT:
+                    asks[node].append(block)
+                elif bits >> block.index & 1 and statuses.get(node) in SILENT:
+                    block.offline.add(node)
+        return asks
+
+    async def _note(
+        self, blocks: Sequence[_Block], asks: Mapping[NodeId, Sequence[_Block]], asking: OpenQuestion
+    ) -> list[bytes]:
+        """Keep which nodes lack blocks; return the parts that have too few copies.
+
+        That is no audit (`Standings`): a node that lost its disk would fail many in one verification.
+        """
+        answers: defaultdict[bytes, dict[NodeId, HeldBlocks]] = defaultdict(dict)
+        for node, asked in asks.items():
+            by_part: defaultdict[bytes, list[_Block]] = defaultdict(list)
+            for block in asked:
+                if node not in block.offline:
+                    by_part[block.part].append(block)
+            for digest, some in by_part.items():
+                if any(node not in block.held for block in some):
+                    held = bits_of(block.index for block in some if node in block.held)
+                    answers[digest][node] = HeldBlocks(bits_of(block.index for block in some), held, asking)
+        statuses, now = self._attendance.holders(), self._clock.now()
+        for digest, lines in answers.items():
+            await self._workers.run(Lane.DISK, self._copies.note, digest, lines, statuses, now)
+        self._replicator.check(answers)
+        return list(dict.fromkeys(block.part for block in blocks if block.copies.under_replicated))
+
+    # --- what another device stored
+
+    async def _verify_blocks(self, session: Session, message: VerifyBlocks, payload: memoryview) -> Answer:
+        """Ask all nodes. A node that is offline counts for blocks that it should hold.
+
+        As many copies are wanted as holders keep (`Shortages`): if the device is lost, another node makes up for it.
+        """
+        if message.deep and len(message.ids) > DEEP_MAX:
+            raise ProtocolError("These are too many blocks to be read at once.")
+        statuses, device = self._attendance.holders(), NodeId(message.device)
+        blocks = [_Block(BlockId(block), 0, message.copies + 1) for block in dict.fromkeys(message.ids)]
+        present = [node for node, status in statuses.items() if status is HolderStatus.PRESENT]
+        sampled = await self._ask(blocks, dict.fromkeys(present, blocks), deep=message.deep)
+        offline = {node for node, status in statuses.items() if status in SILENT}
+        preferring = self._placement.preferring(device)
+        for block in blocks if offline else ():
+            block.offline |= offline & {device, *preferring(block.id, block.held | offline)[: message.copies]}
+        await self._seek(blocks, repair=False)
+        self._orphaned |= message.repair and any(block.copies.under_replicated for block in blocks)
+        return self._reply(blocks, sampled), ()
+
+    # --- both
+
+    async def _ask(
+        self, blocks: Sequence[_Block], asks: Mapping[NodeId, Sequence[_Block]], *, deep: bool
+    ) -> set[NodeId]:
+        """Have this node and others prove what they hold; return those that are too old to read whole blocks."""
+        ids = list(dict.fromkeys(block.id for block in blocks))
+        here = set(ids) - set(await self._store.missing(ids))
+        damaged = {block for block in here if deep and not await self._is_whole(block)}
+        here -= damaged
+        readable, sampled = here.copy(), set[NodeId]()
+        async with asyncio.TaskGroup() as group:
+            for node, asked in asks.items():
+                group.create_task(self._ask_node(node, asked, here, sampled if deep else None))
+        damaged |= {block for block in readable - here if not await self._is_whole(block)}  # no sample could be read
+        for block in blocks:
+            block.damaged += block.id in damaged
+            if block.id in readable - damaged and not block.offloaded:
+                block.held.add(self._config.node)
+        return sampled
+
+    async def _is_whole(self, block: BlockId) -> bool:
+        """Whether a block here can be read, and is what its id says; the store takes it out of service otherwise."""
+        try:
+            await self._store.get(block)
+        except (IntegrityError, NotFoundError):
+            return False
+        return True
+
+    async def _ask_node(
+        self, node: NodeId, blocks: Sequence[_Block], here: set[BlockId], sampled: set[NodeId] | None
+    ) -> None:
+        """Note which blocks a node proves to hold; with `sampled`, it reads them whole. If silent, it is offline."""
+        for batch in batched(blocks, LIST_MAX):
+            ids = [block.id for block in batch]
+            try:
+                held, damaged = set[int](), set[int]()
+                if sampled is not None and node not in sampled:
+                    try:
+                        held, damaged = await self._prover.read_by(node, ids)
+                    except UnknownKindError:
+                        sampled.add(node)
+                if sampled is None or node in sampled:
+                    held = set(await self._prover.held_by(node, ids, here))
+            except CapsaError:
+                for block in batch:
+                    block.offline.add(node)
+                continue
+            for place, block in enumerate(batch):
+                if place in held:
+                    block.held.add(node)
+                block.damaged += place in damaged
+
+    async def _seek(self, blocks: Sequence[_Block], *, repair: bool) -> None:
+        """Look everywhere for blocks that no holder has. With `repair`, fetch also what this home alone lacks."""
+        slots = asyncio.Semaphore(_SOUGHT_AT_ONCE)
+
+        async def seek(block: _Block) -> None:
+            async with slots:
+                try:
+                    await self._fetcher.fetch(block.id, keep=repair and not block.offloaded)
+                except NotFoundError:
+                    block.lost = not block.offline
+                except CapsaError:
+                    return  # it may be on a node that does not answer
+
+        sought = [block for block in blocks if not block.held or (repair and self._is_missing_here(block))]
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_SEEK_SECONDS), asyncio.TaskGroup() as group:
+                for block in sought:
+                    group.create_task(seek(block))
+
+    def _reply(
+        self,
+        blocks: Sequence[_Block],
+        sampled: set[NodeId],
+        unreadable: Sequence[Finding] = (),
+        rest: Sequence[tuple[int, int]] = (),
+    ) -> Verified:
+        part, index = rest[0] if rest else (0, 0)
+        by_claim: defaultdict[int, list[_Block]] = defaultdict(list)
+        for block in blocks:
+            by_claim[block.claim].append(block)
+        findings = [_find(claim, some) for claim, some in by_claim.items()]
+        return Verified(
+            (*findings, *unreadable)[:LIST_MAX],
+            part,
+            index,
+            size=sum(block.size for block in blocks),
+            away=tuple(self._attendance.away({node for block in blocks for node in block.offline})),
+            sampled=tuple(self._attendance.away(sampled)),
+        )
+
+
+def _blocks_of(one: PartRange, part: ClaimPart, first: int, place: int) -> list[_Block]:
+    """Return the blocks of a range from an index on; its claim is at this place in the request."""
+    wanted, where = one.blocks.copies + 1, (one.digest, one.part)
+    return [
+        _Block(part.blocks[index][0], place, wanted, part.blocks[index][1], *where, index, one.blocks.offloaded)
+        for index in range(first, one.blocks.first + one.blocks.blocks)
+    ]
+
+
+def _find(claim: int, blocks: Sequence[_Block]) -> Finding:
+    copies = worst(block.copies for block in blocks)
+    return Finding(
+        claim,
+        len(blocks),
+        missing=sum(block.copies.under_replicated for block in blocks),
+        lost=sum(block.lost for block in blocks),
+        damaged=sum(block.damaged for block in blocks),
+        durable=copies.durable,
+        wanted=copies.wanted,
+        offline=copies.offline,
+    )

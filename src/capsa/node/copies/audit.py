@@ -1,0 +1,351 @@
+"""Watch the holders of this home's copies: find those that are away too long, or came back without the blocks.
+
+What a holder gave a receipt for counts until then. The facts are in `capsa.node.state.copies`, `capsa.core.copies.repair`
+decides what they mean, and `capsa.node.copies.replicator` makes the missing copies.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from capsa.core.batches import batched
+from capsa.core.claims import ClaimPart
+from capsa.core.copies.repair import GONE, HolderStatus, bits_of, indexes_of
+from capsa.core.ids import BlockId, NodeId
+from capsa.core.messages import LIST_MAX
+from capsa.errors import CapsaError, IntegrityError, NotFoundError
+from capsa.node.blocks.placement import Placement
+from capsa.node.blocks.prover import Prover
+from capsa.node.copies.inventory import list_parts
+from capsa.node.copies.inventory_comparer import InventoryComparer
+from capsa.node.copies.replicator import Replicator
+from capsa.node.copies.shortages import SPARE
+from capsa.node.peers.stack import PeerStack
+from capsa.node.settings import NodeConfig
+from capsa.node.state.copies import HeldBlocks, PartHeld
+from capsa.node.storage import Storage
+from capsa.runtime import Clock, Entropy, Lane, Workers
+
+_log = logging.getLogger(__name__)
+_KEEP_SECONDS: Final = 60.0
+"""Between looks at what is to be kept of who is away."""
+_SEEN_SECONDS: Final = 600.0
+"""By how much the time may be off at which a node was heard last, after this one was killed."""
+_SAMPLES: Final = 256
+"""Blocks that a holder has to prove each time: of a loss of 2 % it hides with a probability of less than 1 %."""
+_PARTS_SAMPLED: Final = 16
+_TRIES_MAX: Final = 100
+"""How often a node is asked that has just started, and adds up its sums."""
+_AT_ONCE: Final = 64
+"""Parts that are counted anew in one transaction: puts go on in between."""
+
+
+class Auditor:
+    """Keeps what is known of copies true."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        *,
+        storage: Storage,
+        peers: PeerStack,
+        placement: Placement,
+        prover: Prover,
+        workers: Workers,
+        clock: Clock,
+        entropy: Entropy,
+        replicator: Replicator,
+        comparing: InventoryComparer,
+    ) -> None:
+        self._config = config
+        self._store = storage.store
+        self._copies = storage.state.copies
+        self._members = peers.members
+        self._attendance = peers.attendance
+        self._links = peers.links
+        self._placement = placement
+        self._prover = prover
+        self._standings = peers.standings
+        self._workers = workers
+        self._clock = clock
+        self._entropy = entropy
+        self._released_in = storage.segments.released_in
+        self._replicator = replicator
+        self._comparing = comparing
+        self._gone = set[tuple[NodeId, HolderStatus]]()
+        self._met: set[NodeId] = set()
+        """The nodes that opened a session since they were asked last."""
+        self._asked_at: dict[NodeId, float] = {}
+        self._audited: set[NodeId] = set()
+        """The nodes that are being asked: a loss that two audits find at the same time would count twice."""
+
+    def met(self, node: NodeId) -> None:
+        """A session with a node opened: it may have come back without its copies."""
+        self._met.add(node)
+
+    async def run(self) -> None:
+        """Watch until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._keep_presence())
+            begun = False
+            while True:
+                try:
+                    if not begun:
+                        await self._begin()
+                        begun = True
+                    await self._look(group)
+                except CapsaError as error:
+                    _log.warning("could not check copies: %s", error.message)
+                await asyncio.sleep(self._config.timing.tick)
+
+    async def _begin(self) -> None:
+        await self._adopt()
+        known = self._attendance.holders()
+        for node in await self._workers.run(Lane.DISK, self._copies.holders):
+            if node not in known:  # revoked while this node was down
+                await self._recount(node)
+
+    async def _keep_presence(self) -> None:
+        try:
+            while True:
+                await asyncio.sleep(_KEEP_SECONDS)
+                await self._keep(every_s=_SEEN_SECONDS)
+        finally:
+            await self._keep(every_s=0.0)
+
+    async def _keep(self, *, every_s: float) -> None:
+        try:
+            await self._attendance.keep(every_s=every_s)
+        except CapsaError as error:  # a full disk keeps no node from running, nor from ending well
+            _log.warning("could not record which nodes are away: %s", error.message)
+
+    # --- what was signed before copies were counted
+
+    async def _adopt(self) -> None:
+        """Count the copies of earlier puts. The nodes that should hold them are assumed to, until they are asked."""
+        if await self._workers.run(Lane.DISK, self._copies.are_counted):
+            return
+        parts = await self._store.parts(self._config.owner)
+        for digest in await self._workers.run(Lane.DISK, self._copies.unknown, parts):
+            try:
+                part = ClaimPart.parse(await self._store.part(digest), self._config.network)
+            except (IntegrityError, NotFoundError):
+                continue  # a damaged part is fetched from other nodes, and its copies are counted then
+            if part.home == self._config.node:
+                await self._adopt_part(part)
+        await self._workers.run(Lane.DISK, self._copies.set_counted)
+        self._replicator.check(())
+
+    async def _adopt_part(self, part: ClaimPart) -> None:
+        lacking = set(await self._workers.run(Lane.DISK, self._copies.under_replicated_claims, part.digest))
+        preferring, nodes = self._placement.preferring(part.home), set(self._members.others())
+        assumed: dict[NodeId, int] = {}
+        for index, (block, _, item) in enumerate(part.blocks):
+            for node in preferring(block, nodes)[: item.copies] if item.claim not in lacking else ():
+                assumed[node] = assumed.get(node, 0) | 1 << index
+        released, statuses = await self._released_in(part.digest), self._attendance.holders()
+        await self._workers.run(Lane.DISK, self._copies.adopt, part, released, assumed, statuses)
+
+    # --- who counts
+
+    async def _look(self, group: asyncio.TaskGroup) -> None:
+        """Count anew where a node's copies are lost, or count again; ask those that came back for what they have."""
+        gone = {(node, status) for node, status in self._attendance.holders().items() if status in GONE}
+        for node in sorted({node for node, _ in gone ^ self._gone}):
+            await self._recount(node)
+        self._gone = gone
+        for node in self._links.within_reach():
+            if self._is_due(node):
+                self._met.discard(node)
+                self._asked_at[node] = self._now()
+                self._audited.add(node)
+                group.create_task(self._confirm(node))
+
+    def _is_due(self, node: NodeId) -> bool:
+        if node in self._audited:
+            return False
+        timing = self._config.timing
+        pause = timing.confirm_returned if node in self._met else timing.confirm
+        return self._now() - self._asked_at.get(node, -math.inf) >= pause
+
+    async def _recount(self, node: NodeId) -> None:
+        """Count the copies of the parts that a node has blocks of once more."""
+        parts = await self._workers.run(Lane.DISK, self._copies.parts_of, node)
+        await self._in_batches([part.digest for part in parts], self._copies.recount)
+        if parts:
+            _log.debug("the copies on node %s were counted again", node.hex()[:8])
+
+    async def _in_batches(
+        self, parts: Sequence[bytes], count: Callable[[Sequence[bytes], Mapping[NodeId, HolderStatus]], None]
+    ) -> None:
+        """Have these parts counted, a few at a time: puts go on in between."""
+        for some in batched(parts, _AT_ONCE):
+            await self._workers.run(Lane.DISK, count, some, self._attendance.holders())
+        self._replicator.check(parts)
+
+    async def given_up(self, node: NodeId, part: bytes, indexes: Sequence[int], *, at_once: bool = True) -> None:
+        """Note that a node says it no longer holds these blocks of a part.
+
+        Others proved to it that they do. They may not be known here, as members that joined later: they are asked, so
+        that nothing is sent in place of copies that exist. Unless `at_once`, missing copies are made a little later:
+        the node still has the blocks, and may have to keep them.
+        """
+        collecting = self._replicator.fickle.discount(node, part, indexes)
+        held = await self._workers.run(Lane.DISK, self._copies.held, part)
+        if given_up := held.get(node, 0) & bits_of(indexes):
+            answers = {node: HeldBlocks(given_up, 0)}
+            with suppress(TimeoutError, CapsaError):  # what is not found now is sent again
+                async with asyncio.timeout(self._config.timing.ask / 2):  # the node waits for this
+                    answers |= await self._find_others(node, part, indexes_of(given_up))
+            statuses, now = self._attendance.holders(), self._clock.now()
+            await self._workers.run(Lane.DISK, self._copies.note, part, answers, statuses, now)
+        if at_once and (given_up or collecting):
+            self._replicator.replace(node, part)
+        elif given_up:
+            self._replicator.check([part], at_once=False)
+
+    async def _find_others(self, giver: NodeId, digest: bytes, indexes: Sequence[int]) -> dict[NodeId, HeldBlocks]:
+        """Ask the nodes that may hold blocks of a part, but for one; return what they prove."""
+        part = ClaimPart.parse(await self._store.part(digest), self._config.network)
+        statuses = self._attendance.holders()
+        present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT} - {giver}
+        preferring = self._placement.preferring(part.home, avoid={giver})
+        asked: defaultdict[NodeId, list[int]] = defaultdict(list)
+        for index in indexes:
+            block, _, item = part.blocks[index]
+            for node in preferring(block, present)[: item.copies + SPARE]:
+                if node in present:
+                    asked[node].append(index)
+        answers = {}
+        for node, some in asked.items():
+            ids = [BlockId(part.blocks[index][0]) for index in some]
+            with suppress(CapsaError):
+                proven = await self._prover.held_by(node, ids, set(ids))
+                answers[node] = HeldBlocks(0, bits_of(some[place] for place in proven))
+        return answers
+
+    # --- who still has them
+
+    async def _confirm(self, node: NodeId) -> None:
+        """Audit a holder, and compare what it has with what it should have, unless blocks were missing."""
+        try:
+            try:
+                whole = await self._audit(node)
+            finally:
+                self._audited.discard(node)
+            if whole:
+                await self._compare(node, whole)
+        except CapsaError as error:
+            self._met.add(node)  # so that it is asked again soon
+            _log.debug("node %s could not be asked which blocks it holds: %s", node.hex()[:8], error.message)
+
+    async def _audit(self, node: NodeId) -> Sequence[PartHeld]:
+        """Ask a holder for proof of some blocks; if one is missing, for a list of its claims, and proof of all.
+
+        Returns what it should have, if nothing was missing.
+        """
+        known = await self._workers.run(Lane.DISK, self._copies.parts_of, node)
+        sample = self._sample(known)
+        missing = await self._prove(node, sample) or await self._try_one(node, sample)
+        if not missing:
+            await self._prove(node, [part for part in known if not part.confirmed])
+            if known:
+                await self._standings.audited(node, self._links, missing=0)
+            else:
+                await self._standings.try_again(node)
+            return known
+        known = await self._workers.run(Lane.DISK, self._copies.parts_of, node)
+        session = await self._links.session(node)
+        with self._copies.asking() as asking:
+            listed = {digest async for digest in list_parts(session, timeout=self._config.timing.ask)}
+            if gone := {part.digest: part.held for part in known if part.digest not in listed}:
+                _log.warning("node %s lost %d claims of this home, and their blocks", node.hex()[:8], len(gone))
+                await self._in_batches(tuple(gone), partial(self._copies.lose, node, gone, asking))
+        missing += sum(part.held.bit_count() for part in known if part.digest not in listed and part.confirmed)
+        missing += await self._prove(node, [part for part in known if part.digest in listed])
+        await self._standings.audited(node, self._links, missing=missing)
+        return ()
+
+    async def _compare(self, node: NodeId, parts: Sequence[PartHeld]) -> None:
+        """Find blocks that a node lost, by its own word. That is no failed audit (`Standings`): it did not deceive."""
+        known = {part.digest: part for part in parts}
+
+        async def expected(part: ClaimPart) -> list[int]:
+            return indexes_of(known[part.digest].held)
+
+        async def check(different: Sequence[bytes]) -> bool:
+            await self._prove(node, [known[digest] for digest in different])
+            return True
+
+        for _ in range(_TRIES_MAX):
+            if await self._comparing.compare(node, self._config.owner, list(known), expected, check):
+                return
+            await asyncio.sleep(self._config.timing.confirm_returned)
+
+    def _sample(self, parts: Sequence[PartHeld]) -> list[PartHeld]:
+        """A few of the blocks that a node should have, drawn by lot."""
+        drawn = [parts[self._draw(len(parts))] for _ in range(_PARTS_SAMPLED if parts else 0)]
+        sample = []
+        for part in {part.digest: part for part in drawn}.values():
+            held = indexes_of(part.held)
+            some = {held[self._draw(len(held))] for _ in range(_SAMPLES // _PARTS_SAMPLED)}
+            sample.append(PartHeld(part.digest, bits_of(some), part.confirmed))
+        return sample
+
+    def _draw(self, number: int) -> int:
+        return int.from_bytes(self._entropy.take(8), "big") % number
+
+    async def _prove(self, node: NodeId, parts: Sequence[PartHeld]) -> int:
+        """Have a node prove that it holds these blocks, and note what it lacks; how many of them it had confirmed."""
+        missing = 0
+        for part in parts:
+            try:
+                blocks = ClaimPart.parse(await self._store.part(part.digest), self._config.network).blocks
+            except (IntegrityError, NotFoundError):
+                continue  # not known here for now: there is nothing to ask by
+            asked = indexes_of(part.held)
+            ids = [BlockId(blocks[index][0]) for index in asked]
+            assert len(ids) <= LIST_MAX
+            here = set(ids) - set(await self._store.missing(ids))
+            with self._copies.asking() as asking:
+                held = bits_of(asked[place] for place in await self._prover.held_by(node, ids, here))
+                if held != part.held or not part.confirmed:
+                    await self._note(part.digest, node, HeldBlocks(part.held, held, asking))
+            if held != part.held and part.confirmed:
+                released = set(await self._released_in(part.digest))
+                missing += sum(blocks[index][2].claim not in released for index in indexes_of(part.held & ~held))
+        return missing
+
+    async def _try_one(self, node: NodeId, parts: Sequence[PartHeld]) -> int:
+        """Have a node send one of these blocks that is not here: no proof of it can be checked. 1 if it lacks it."""
+        for part in parts:
+            try:
+                blocks = ClaimPart.parse(await self._store.part(part.digest), self._config.network).blocks
+            except (IntegrityError, NotFoundError):
+                continue
+            ended = set(await self._released_in(part.digest))
+            asked = {blocks[index][0]: index for index in indexes_of(part.held) if blocks[index][2].claim not in ended}
+            if elsewhere := await self._store.missing(list(asked)):
+                block = elsewhere[self._draw(len(elsewhere))]
+                with self._copies.asking() as asking:
+                    if await self._prover.sends(node, block):
+                        return 0
+                    await self._note(part.digest, node, HeldBlocks(1 << asked[block], 0, asking))
+                return int(part.confirmed > 0)
+        return 0
+
+    async def _note(self, digest: bytes, node: NodeId, answer: HeldBlocks) -> None:
+        statuses, now = self._attendance.holders(), self._clock.now()
+        await self._workers.run(Lane.DISK, self._copies.note, digest, {node: answer}, statuses, now)
+        if answer.held != answer.asked:
+            self._replicator.check([digest])
+
+    def _now(self) -> float:
+        return asyncio.get_running_loop().time()

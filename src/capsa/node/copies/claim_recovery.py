@@ -1,0 +1,92 @@
+"""Count the copies of claim parts that another copy of this home signed, as after a restore from a backup.
+
+Holders leave repair to a part's home while that is present, and a home repairs only what it counts.
+`capsa.node.store.refill` fetches the parts and their blocks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence, Set
+from contextlib import asynccontextmanager, suppress
+
+from capsa.core.claims import ClaimPart
+from capsa.core.ids import ClaimId
+from capsa.errors import IntegrityError, NotFoundError
+from capsa.node.blocks.placement import Placement
+from capsa.node.copies.holder_search import HolderFinder
+from capsa.node.copies.shortages import Shortages
+from capsa.node.peers.stack import PeerStack
+from capsa.node.settings import NodeConfig
+from capsa.node.storage import Storage
+from capsa.runtime import Lane, Workers
+
+
+class ClaimRecovery:
+    """Finds out what `state.db` would have said of a part: which claims are released, and which offloaded."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        *,
+        storage: Storage,
+        peers: PeerStack,
+        placement: Placement,
+        shortages: Shortages,
+        workers: Workers,
+    ) -> None:
+        self._config = config
+        self._store = storage.store
+        self._released_in = storage.segments.released_in
+        self._state = storage.state
+        self._members = peers.members
+        self._attendance = peers.attendance
+        self._links = peers.links
+        self._shortages = shortages
+        self._workers = workers
+        self._finder = HolderFinder(config, store=storage.store, peers=peers, placement=placement)
+
+    @asynccontextmanager
+    async def taking(self, part: ClaimPart) -> AsyncIterator[Set[ClaimId]]:
+        """Count the copies of a part that is stored within the context; yield the claims that keep no blocks.
+
+        Counting comes first: a refill that is interrupted does not return to a part that is in the store.
+        """
+        if part.home != self._config.node or not self._members.chain.foreign:
+            yield frozenset()
+            return
+        released = await self._learn_releases(part)
+        claims = {item.claim for item in part.items} - released
+        unknown = await self._workers.run(Lane.DISK, self._state.copies.unknown, [part.digest])
+        if claims and unknown:
+            offloaded, statuses = await self._find_offloaded(part, claims), self._attendance.holders()
+            await self._workers.run(Lane.DISK, self._state.copies.expect, part, statuses, released)
+            await self._workers.run(Lane.DISK, self._state.offloaded.add, part.digest, offloaded, statuses)
+        yield {item.claim for item in part.items if item.claim in released and not item.retain_until}
+        # A command may have released claims that the other nodes did not know of yet.
+        await self._workers.run(Lane.DISK, self._state.claims.end, await self._released_in(part.digest))
+
+    async def review(self) -> None:
+        """Stop counting the claims that another copy of this home released, of the parts that are counted here."""
+        for digest in await self._workers.run(Lane.DISK, self._state.copies.known_parts):
+            with suppress(IntegrityError, NotFoundError):  # the refill takes it from others, and asks then
+                await self._learn_releases(ClaimPart.parse(await self._store.part(digest), self._config.network))
+
+    async def _learn_releases(self, part: ClaimPart) -> set[ClaimId]:
+        everything = set(range(len(part.blocks)))
+        return await self._shortages.learn_releases(part, dict.fromkeys(self._links.within_reach(), everything))
+
+    async def _find_offloaded(self, part: ClaimPart, claims: Set[ClaimId]) -> dict[ClaimId, Sequence[int]]:
+        """Return the claims whose missing blocks have the home's copy on another node, with the sizes of these blocks.
+
+        They may not fit on this disk. Only nodes that answer count: a silent one may never have had a copy.
+        """
+        missing = set(await self._store.missing([block for block, _, _ in part.blocks]))
+        having = await self._finder.find(part, claims)
+        sizes: dict[ClaimId, list[int]] = {}
+        at_home = set[ClaimId]()
+        for index, (block, size, item) in enumerate(part.blocks):
+            if item.claim in claims and block in missing and size > self._config.page_size:
+                sizes.setdefault(item.claim, []).append(size)
+                if len(having.get(index, ())) <= item.copies:
+                    at_home.add(item.claim)
+        return {claim: some for claim, some in sizes.items() if claim not in at_home}

@@ -1,0 +1,297 @@
+"""Offload files of this home: other nodes have all their copies, and this disk is freed of them.
+
+A block is deleted here only after as many nodes as there should be copies proved, at that moment, that they hold it.
+Before that, the claims are noted as offloaded (`capsa.node.state.offloaded`), so that what is lost elsewhere from then
+on is made again there. A node that dies in between frees the blocks at its next start.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
+from typing import Final
+
+from capsa.core.batches import batched
+from capsa.core.claims import ClaimPart
+from capsa.core.copies.offload import Offload, OffloadReply, OffloadStep, freed_blocks, nodes_wanted
+from capsa.core.copies.repair import SILENT, HolderStatus
+from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.messages import LIST_MAX, Message
+from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError
+from capsa.net.rpc import Answer
+from capsa.net.session import MessageHandler, Session
+from capsa.node.blocks.fetcher import Fetcher
+from capsa.node.blocks.prover import Prover
+from capsa.node.copies.audit import Auditor
+from capsa.node.copies.replicator import Replicator
+from capsa.node.peers.stack import PeerStack
+from capsa.node.settings import NodeConfig
+from capsa.node.state.copies import PartRange
+from capsa.node.state.emptied import EMPTIED, UNDER_WAY
+from capsa.node.storage import Storage
+from capsa.runtime import Lane, Workers
+
+_log = logging.getLogger(__name__)
+_STEP_SECONDS: Final = 300.0
+"""Within which a command is answered, though there may be more to do."""
+_FETCHED_AT_ONCE: Final = 8
+
+
+class Offloader:
+    """Frees this disk of files, and fetches them back."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        *,
+        storage: Storage,
+        peers: PeerStack,
+        prover: Prover,
+        fetcher: Fetcher,
+        replicator: Replicator,
+        holders: Auditor,
+        workers: Workers,
+    ) -> None:
+        self._config = config
+        self._store = storage.store
+        self._segments = storage.segments
+        self._state = storage.state
+        self._copies = storage.state.copies
+        self._offloaded = storage.state.offloaded
+        self._attendance = peers.attendance
+        self._prover = prover
+        self._fetcher = fetcher
+        self._replicator = replicator
+        self._holders = holders
+        self._workers = workers
+        self._turn = asyncio.Lock()
+        self._relied_on: bytes = b""
+        """The part whose blocks other nodes are proving: none of them may delete any now."""
+
+    @property
+    def handlers(self) -> Mapping[type[Message], MessageHandler]:
+        """Return what answers each kind of message."""
+        return {Offload: self._offload}
+
+    async def run(self) -> None:
+        """Free what an earlier process left, or a rebuilt index found again, and fetch back what others cannot keep."""
+        pause = self._config.timing.mend  # by then, other nodes have been met
+        while True:
+            await asyncio.sleep(pause)
+            pause = self._config.timing.collect
+            try:
+                for digest in await self._workers.run(Lane.DISK, self._offloaded.parts):
+                    with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched from other nodes
+                        async with self._turn:
+                            await self._free(await self._part(digest))
+            except CapsaError as error:
+                _log.warning("offloaded files are still on this disk: %s", error.message)
+            try:
+                await self._return_short()
+            except CapsaError as error:
+                _log.warning("offloaded files lack copies, and cannot be fetched back: %s", error.message)
+
+    async def _return_short(self) -> None:
+        """Fetch back the files that too few other nodes have, where no node takes the missing copies."""
+        short = set[ClaimId]()
+        parts = await self._workers.run(Lane.DISK, self._offloaded.parts)
+        for digest in parts:
+            if self._replicator.tried_in_vain(digest):
+                lacking = await self._workers.run(Lane.DISK, self._copies.under_replicated_claims, digest)
+                offloaded = await self._workers.run(Lane.DISK, self._offloaded.of_part, digest)
+                adopted = await self._workers.run(Lane.DISK, self._offloaded.adopted, digest)
+                short |= (offloaded - adopted) & set(lacking)
+        for digest in parts if short else ():
+            async with self._turn:
+                if claims := short & await self._workers.run(Lane.DISK, self._offloaded.of_part, digest):
+                    await self._fetch_back(await self._part(digest), claims)
+                    _log.info("offloaded blocks are kept at home again: too few other nodes have them")
+
+    async def _part(self, digest: bytes) -> ClaimPart:
+        return ClaimPart.parse(await self._store.part(digest), self._config.network)
+
+    # --- for commands
+
+    async def _offload(self, session: Session, message: Offload, payload: memoryview) -> Answer:
+        ranges = await self._workers.run(Lane.DISK, self._copies.ranges, message.claims, message.part, 0, LIST_MAX)
+        if not ranges:
+            freed = await self._store.compact() if message.step is OffloadStep.FREE else 0
+            return OffloadReply(message.part if freed else 0), ()
+        number, digest = ranges[0].part, ranges[0].digest
+        ranges = [one for one in ranges if one.part == number]
+        part, claims = await self._part(digest), {one.blocks.claim for one in ranges}
+        size = sum(freed_blocks(part, claims, self._config.page_size).values())
+        try:
+            async with asyncio.timeout(_STEP_SECONDS), self._turn:
+                match message.step:
+                    case OffloadStep.SPREAD:
+                        found = await self._spread(part, ranges)
+                        return self._reply(message, number + 1, size, found, part), ()
+                    case OffloadStep.FREE:
+                        freed, found = await self._free(part)
+                        return self._reply(message, number + 1, size, found, part, freed), ()
+                    case OffloadStep.RETURN:
+                        await self._fetch_back(part, claims)
+                        return OffloadReply(number + 1, size), ()
+        except TimeoutError:
+            return OffloadReply(number), ()
+
+    def _reply(
+        self,
+        message: Offload,
+        next_part: int,
+        size: int,
+        found: Mapping[int, int],
+        part: ClaimPart,
+        freed: int = 0,
+    ) -> OffloadReply:
+        """Tell which claims too few nodes have; `found` is how many proved to have each block that lacks some."""
+        places = {claim: place for place, claim in enumerate(message.claims)}
+        short = {places[item.claim] for index in found if (item := part.blocks[index][2]).claim in places}
+        worst = min(found, key=lambda index: found[index] - part.blocks[index][2].copies, default=None)
+        offline = [node for node, status in self._attendance.holders().items() if status in SILENT]
+        return OffloadReply(
+            next_part,
+            size,
+            freed,
+            tuple(sorted(short)),
+            durable=0 if worst is None else found[worst],
+            wanted=0 if worst is None else part.blocks[worst][2].copies + 1,
+            away=tuple(self._attendance.away(offline)) if short else (),
+        )
+
+    async def _spread(self, part: ClaimPart, ranges: Sequence[PartRange]) -> dict[int, int]:
+        """Have other nodes hold all copies of these claims, and note those claims of which they prove it.
+
+        Return how many nodes have each block that too few have.
+        """
+        wanted = {one.blocks.claim for one in ranges if not one.blocks.offloaded}
+        if not wanted:
+            return {}
+        await self._replicator.replicate_further(part, wanted)
+        indexes = [index for index, (_, _, item) in enumerate(part.blocks) if item.claim in wanted]
+        self._relied_on = part.digest
+        try:
+            proven = await self._prove(part, indexes)
+            short = {index: proven[index] for index in indexes if proven[index] <= part.blocks[index][2].copies}
+            ready = wanted - {part.blocks[index][2].claim for index in short}
+            sizes: dict[ClaimId, Sequence[int]] = {
+                claim: tuple(freed_blocks(part, {claim}, self._config.page_size).values()) for claim in ready
+            }
+            await self._workers.run(Lane.DISK, self._offloaded.add, part.digest, sizes, self._attendance.holders())
+        finally:
+            self._relied_on = b""
+        return short
+
+    async def _free(self, part: ClaimPart) -> tuple[int, dict[int, int]]:
+        """Delete the blocks of a part that only offloaded claims keep, and that all wanted nodes prove to have now.
+
+        Return the bytes freed, and how many nodes have each block that too few have.
+        """
+        claims = await self._workers.run(Lane.DISK, self._offloaded.of_part, part.digest)
+        sizes = freed_blocks(part, claims, self._config.page_size)
+        wanted, keeping = await self._unneeded(list(sizes))
+        if not wanted:
+            return 0, {}
+        places = {block: index for index, (block, _, _) in enumerate(part.blocks) if block in wanted}
+        self._relied_on = part.digest
+        try:
+            proven = await self._prove(part, list(places.values()))
+            free = [block for block, index in places.items() if proven[index] >= wanted[block]]
+            await self._segments.give_up(free, self._config.owner, sorted(keeping))
+        finally:
+            self._relied_on = b""
+        short = {index: proven[index] for block, index in places.items() if proven[index] < wanted[block]}
+        return sum(sizes[block] for block in free), short
+
+    async def _unneeded(self, blocks: Sequence[BlockId]) -> tuple[dict[BlockId, int], set[ClaimId]]:
+        """Return those blocks here, or damaged here, that only offloaded claims keep, with how many nodes should have
+        each; and these claims."""
+        kept_by = await self._segments.claims_on(blocks, self._config.owner)
+        claims = sorted(set[ClaimId]().union(*kept_by.values()))
+        whole = await self._workers.run(Lane.DISK, self._offloaded.whole, claims)
+        found = {block: nodes for block, some in kept_by.items() if (nodes := nodes_wanted(some, whole)) is not None}
+        return found, set(whole)
+
+    async def _fetch_back(self, part: ClaimPart, claims: Collection[ClaimId]) -> None:
+        missing = set(await self._store.missing([block for block, _, item in part.blocks if item.claim in claims]))
+        slots = asyncio.Semaphore(_FETCHED_AT_ONCE)
+        problems: list[CapsaError] = []
+
+        async def fetch(block: BlockId, claim: ClaimId) -> None:
+            async with slots:
+                try:
+                    if not problems:
+                        await self._store.put(claim, [(block, await self._fetcher.fetch_remote(block))])
+                except CapsaError as error:  # raised here it could, in a group that is cancelled, hide that
+                    problems.append(error)
+
+        async with asyncio.TaskGroup() as group:
+            for block, _, item in part.blocks:
+                if block in missing:
+                    missing.discard(block)
+                    group.create_task(fetch(block, item.claim))
+        if problems:
+            raise problems[0]
+        statuses = self._attendance.holders()
+        await self._workers.run(Lane.DISK, self._offloaded.remove, part.digest, sorted(claims), statuses)
+
+    # --- for what repairs this store
+
+    async def without_unneeded(self, blocks: Sequence[BlockId]) -> list[BlockId]:
+        """Return these damaged blocks but for those that this home offloaded: they are not wanted back."""
+        unneeded: set[BlockId] = set()
+        for some in batched(blocks, LIST_MAX):
+            unneeded |= (await self._unneeded(some))[0].keys()
+        return [block for block in blocks if block not in unneeded]
+
+    # --- for other nodes
+
+    async def given_up(self, node: NodeId, digest: bytes, indexes: Sequence[int]) -> None:
+        """Let a node delete these blocks of a part; `RefusedError` if too few others have what is not at home.
+
+        Of what was offloaded, another node gets a copy in its place; a store that was lost is refilled. The node may
+        ask again.
+        """
+        refused = RefusedError("Too few other nodes have these blocks, which are not at home.", "Ask again later.")
+        if digest == self._relied_on or await self._workers.run(Lane.DISK, self._state.value, UNDER_WAY) == EMPTIED:
+            raise refused
+        claims = await self._workers.run(Lane.DISK, self._offloaded.of_part, digest)
+        if not claims:
+            await self._holders.given_up(node, digest, indexes)
+            return
+        try:
+            part = await self._part(digest)
+        except (IntegrityError, NotFoundError):
+            raise refused from None
+        await self._holders.given_up(node, digest, indexes, at_once=False)
+        needed = [i for i in indexes if i < len(part.blocks) and part.blocks[i][2].claim in claims]
+        proven = await self._prove(part, needed, without=node)
+        if any(proven[index] <= part.blocks[index][2].copies for index in needed):
+            raise refused
+
+    async def _prove(self, part: ClaimPart, indexes: Iterable[int], without: NodeId | None = None) -> Counter[int]:
+        """Return how many other nodes prove now that they hold each of these blocks, by index."""
+        held = await self._workers.run(Lane.DISK, self._copies.held, part.digest)
+        statuses, asked = self._attendance.holders(), defaultdict[NodeId, list[int]](list)
+        for index in indexes:
+            for node, bits in held.items():
+                if node != without and statuses.get(node) is HolderStatus.PRESENT and bits >> index & 1:
+                    asked[node].append(index)
+        proven = Counter[int]()
+
+        async def ask(node: NodeId, some: Sequence[int]) -> None:
+            blocks = [part.blocks[index][0] for index in some]
+            try:
+                here = set(blocks) - set(await self._store.missing(blocks))
+                proven.update(some[place] for place in await self._prover.held_by(node, blocks, here))
+            except CapsaError as error:
+                _log.debug("node %s did not prove which blocks it holds: %s", node.hex()[:8], error.message)
+
+        async with asyncio.TaskGroup() as group:
+            for node, some in asked.items():
+                group.create_task(ask(node, some))
+        return proven

@@ -1,0 +1,153 @@
+"""Hand the releases of this home's claims to all nodes: at once, or once another node has the catalog without them.
+
+Were blocks deleted while the newest head that others can read still names them, the loss of this home would leave a
+catalog that names files which are gone. The commands sign such releases along with the head; they are withheld until
+it is out, with its pages.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+
+from capsa.core.claims import ReleaseNote
+from capsa.core.copies.repair import SILENT
+from capsa.core.gossip.sync import Learned
+from capsa.core.ids import NodeId
+from capsa.core.messages import Release
+from capsa.errors import CapsaError, RefusedError
+from capsa.node.blocks.sender import BlockSender
+from capsa.node.peers.stack import PeerStack
+from capsa.node.settings import NodeConfig
+from capsa.node.storage import Storage
+from capsa.runtime import Lane, Workers
+
+_log = logging.getLogger(__name__)
+
+
+class PendingReleases:
+    """The releases that some node, this one included, has not confirmed yet."""
+
+    def __init__(
+        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, sending: BlockSender, workers: Workers
+    ) -> None:
+        self._config = config
+        self._store = storage.store
+        self._claims = storage.state.claims
+        self._members = peers.members
+        self._links = peers.links
+        self._gossiper = peers.gossiper
+        self._attendance = peers.attendance
+        self._sending = sending
+        self._released = storage.released
+        self._workers = workers
+        self._wake = asyncio.Event()
+        self._waiting_since = math.inf
+        """Since when, by the event loop, releases have waited for pages to be copied."""
+
+    def parse(self, signed: bytes) -> ReleaseNote:
+        """Return a release that a command hands in. `RefusedError` on another owner's, else as `ReleaseNote.parse`."""
+        note = ReleaseNote.parse(signed, self._config.network)
+        if note.owner != self._config.owner:
+            raise RefusedError("This home releases only claims of its own owner.")
+        return note
+
+    def wake(self) -> None:
+        """Look at once for nodes that can be told."""
+        self._wake.set()
+
+    async def release(self, note: ReleaseNote) -> None:
+        """Keep a release, and hand it to all members; those that are away get it when they are back.
+
+        This home is one of them, so that a crash between its journal and its store leaves nothing half released.
+        """
+        nodes = (*self._members.others(), self._config.node)
+        await self._workers.run(Lane.DISK, self._claims.release, note, nodes)
+        await self._release_here(note)
+        self.wake()
+
+    async def release_withheld(self, *, told: int) -> bool:
+        """Release what is withheld if `told` members have the newest head and can read it, or there are no others.
+
+        Whether nothing is withheld any more.
+        """
+        while True:
+            notes, only_here = await self._workers.run(Lane.DISK, self._read_withheld)
+            if not notes:
+                self._waiting_since = math.inf
+                return True
+            if self._members.others() and (not told or (only_here and self._waits_for_pages())):
+                return False
+            for signed in notes:
+                await self.release(ReleaseNote.parse(signed, self._config.network))
+
+    def _read_withheld(self) -> tuple[list[bytes], bool]:
+        """Return some withheld releases, and whether pages of the newest catalog are only here."""
+        notes = self._claims.withheld()
+        return notes, bool(notes) and self._claims.has_pages_only_here()
+
+    def _waits_for_pages(self) -> bool:
+        """Whether it is worth waiting for a node that takes the pages that are only here.
+
+        It is not if a node refuses them because it is full: the releases may be what makes room there.
+        """
+        now = asyncio.get_running_loop().time()
+        self._waiting_since = min(self._waiting_since, now)
+        refusing = map(self._members.record, self._sending.refusing(pages=True))
+        if any(record is not None and record.capacity for record in refusing):
+            return False
+        if any(status in SILENT for status in self._attendance.holders().values()):
+            return True  # until they count as lost
+        return bool(self._sending.takers(pages=True)) and now - self._waiting_since < self._config.timing.repair_after
+
+    async def ended(self, note: ReleaseNote) -> None:
+        """Take note of a release that another node sent, and that is in the store already."""
+        self._released.set()
+        if note.owner == self._config.owner:  # another device may have released what this home claimed
+            await self._workers.run(Lane.DISK, self._claims.end, note.claims)
+
+    async def run(self) -> None:
+        """Hand on releases, also those of an earlier start, until cancelled."""
+        while True:
+            try:
+                if await self._workers.run(Lane.DISK, self._claims.withheld):
+                    await self.release_withheld(told=await self._spread_head())
+                await self._hand_on()
+            except CapsaError as error:
+                _log.warning("releases postponed: %s", error.message)
+            try:
+                async with asyncio.timeout(self._config.timing.replicate):
+                    await self._wake.wait()
+            except TimeoutError:
+                pass
+            self._wake.clear()
+
+    async def _spread_head(self) -> int:
+        """Spread this home's newest head once more; return how many members have it."""
+        own = self._members.chain.own.device
+        newest = [head for head, _ in self._members.own_newest() if head.device == own]
+        news = Learned(heads=tuple(newest)).news()
+        return await self._gossiper.spread(news) if newest and self._links.connected() else 0
+
+    async def _hand_on(self) -> None:
+        for _, signed in await self._workers.run(Lane.DISK, self._claims.queued_releases, self._config.node):
+            await self._release_here(ReleaseNote.parse(signed, self._config.network))
+        owed = await self._workers.run(Lane.DISK, self._claims.owed_releases)
+        for node in filter(owed.__contains__, self._links.within_reach()):
+            await self._hand_to(node)
+
+    async def _hand_to(self, node: NodeId) -> None:
+        for digest, signed in await self._workers.run(Lane.DISK, self._claims.queued_releases, node):
+            try:
+                session = await self._links.session(node)
+                await session.call(Release(signed), timeout=self._config.timing.ask)
+            except CapsaError as error:
+                _log.debug("node %s did not accept a release: %s", node.hex()[:8], error.message)
+                return
+            await self._workers.run(Lane.DISK, self._claims.release_sent, digest, node)
+
+    async def _release_here(self, note: ReleaseNote) -> None:
+        await self._store.release(note)
+        self._released.set()
+        await self._workers.run(Lane.DISK, self._claims.release_sent, note.digest, self._config.node)

@@ -1,0 +1,355 @@
+"""Copy blocks to other nodes: collect receipts, and make missing copies later.
+
+Most blocks have arrived ahead of their claim part (`capsa.node.blocks.arrivals`). `replicate` collects receipts for a part,
+and sends what a holder lacks, nothing else; `run` returns to the parts that are under-replicated.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Collection, Container, Iterable, Mapping, Sequence
+from typing import Final
+
+from capsa.core.claims import ClaimPart
+from capsa.core.copies.repair import CopyStatus, HolderStatus, counting_holders
+from capsa.core.copies.replication import holders_first, missing_size, plan, room_first
+from capsa.core.ids import ClaimId, NodeId
+from capsa.errors import (
+    CapsaError,
+    IntegrityError,
+    NotFoundError,
+)
+from capsa.node.blocks.answers import Answers, PartBlock
+from capsa.node.blocks.arrivals import Arrivals
+from capsa.node.blocks.fetcher import Fetcher
+from capsa.node.blocks.placement import Placement
+from capsa.node.blocks.progress import CopyProgress
+from capsa.node.blocks.receipts import Receipts
+from capsa.node.blocks.sender import BlockSender
+from capsa.node.blocks.transfers import TransferTotals
+from capsa.node.copies.fickle import FickleHolders
+from capsa.node.copies.holder_search import HolderFinder
+from capsa.node.peers.stack import PeerStack
+from capsa.node.settings import NodeConfig
+from capsa.node.storage import Storage
+from capsa.runtime import Clock, Entropy, Lane, Workers
+
+_log = logging.getLogger(__name__)
+
+_LOST: Final = HolderStatus.LOST
+
+
+class Replicator:
+    """Brings blocks to their holders, and knows which parts are worth another attempt."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        *,
+        storage: Storage,
+        peers: PeerStack,
+        placement: Placement,
+        fetcher: Fetcher,
+        sending: BlockSender,
+        arrivals: Arrivals,
+        transfers: TransferTotals,
+        workers: Workers,
+        clock: Clock,
+        entropy: Entropy,
+    ) -> None:
+        self._config = config
+        self._clock = clock
+        self._store = storage.puts
+        self._copies = storage.state.copies
+        self._offloaded = storage.state.offloaded
+        self._attendance = peers.attendance
+        self._links = peers.links
+        self._placement = placement
+        self._fetcher = fetcher
+        self._sending = sending
+        self._arrivals = arrivals
+        self._transfers = transfers
+        self._workers = workers
+        self._finder = HolderFinder(config, store=storage.store, peers=peers, placement=placement)
+        self._receipts = Receipts(config, sending=sending, entropy=entropy)
+        self._wake = asyncio.Event()
+        self._replicating: set[bytes] = set()
+        self._asked: dict[bytes, set[NodeId]] = {}
+        """By part: the nodes that were there at the last attempt, and did not fail. The next one waits for others."""
+        self._gave: dict[bytes, set[NodeId]] = {}
+        """By part: the nodes that gave a receipt for any of it. They are asked again, even if they are full now."""
+        self._of_pages = set[bytes]()
+        """The under-replicated parts that claim catalog pages: nodes without room take these, too."""
+        self.fickle = FickleHolders()
+        self._hurried: dict[bytes, int] = {}
+        """By part: how often `hurry` was called for it, until it was attended to since."""
+        self.progress = CopyProgress()
+        """Of missing copies, not of puts."""
+        self._counted = False
+
+    def wake(self) -> None:
+        """Look at once whether missing copies can be made."""
+        self._wake.set()
+
+    def check(self, parts: Iterable[bytes], *, at_once: bool = True) -> None:
+        """Try these parts again if they are under-replicated, now or with the next ones: copies were lost, or count
+        again."""
+        for digest in parts:
+            self._asked.pop(digest, None)
+            self.fickle.forget(digest)
+        if at_once:
+            self.wake()
+
+    def replace(self, node: NodeId, digest: bytes) -> None:
+        """Try a part again if it is under-replicated, without a node that gave up blocks of it."""
+        self.fickle.add(node, digest)
+        self._asked.pop(digest, None)
+        self.wake()
+
+    def hurry(self, parts: Iterable[bytes]) -> None:
+        """Make the missing copies of these parts before all others, and as fast as the line allows."""
+        parts = tuple(parts)
+        for digest in parts:
+            self._hurried[digest] = self._hurried.get(digest, 0) + 1
+        self.check(parts)
+
+    @property
+    def hurrying(self) -> bool:
+        """Whether parts are left that `hurry` was called for."""
+        return bool(self._hurried)
+
+    def tried_in_vain(self, part: bytes) -> bool:
+        """Whether copies of a part were missing after the last attempt, and no node is there that may take them."""
+        return part in self._asked and part not in self._replicating and not self._can_gain(part)
+
+    # --- when a part is signed
+
+    async def replicate(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:
+        """Bring a part and its blocks to all wanted holders; return the durable copies of each item, the home counted.
+
+        The part is in this store already. `run` makes the copies that are missing then. The blocks of claims in
+        `elsewhere` need not be here: they are offloaded from the start.
+        """
+        self._replicating.add(part.digest)
+        try:
+            await self._arrivals.wait(block for block, _, _ in part.blocks)
+            await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._attendance.holders())
+            self._asked[part.digest] = set()
+            copies = await self._replicate(part, dict.fromkeys(item.claim for item in part.items), {}, elsewhere)
+            return [min(copies[item.claim].durable, item.copies + 1) for item in part.items]
+        finally:
+            self._replicating.discard(part.digest)
+
+    async def replicate_later(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:
+        """Leave a part, which is in this store already, to `run`, also of a later start; return the copies as above."""
+        await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._attendance.holders())
+        self.wake()
+        return [int(item.claim not in elsewhere) for item in part.items]
+
+    async def replicate_further(self, part: ClaimPart, claims: Collection[ClaimId]) -> None:
+        """Have other nodes hold one copy more of these claims of a part: this home is to do without its own."""
+        self._replicating.add(part.digest)
+        try:
+            self._asked[part.digest] = set()
+            held = await self._workers.run(Lane.DISK, self._copies.held, part.digest)
+            await self._replicate(part, claims, held, offloaded=claims)
+        finally:
+            self._replicating.discard(part.digest)
+
+    async def _replicate(
+        self,
+        part: ClaimPart,
+        claims: Collection[ClaimId],
+        held: Mapping[NodeId, int],
+        offloaded: Collection[ClaimId] = (),
+    ) -> dict[ClaimId, CopyStatus]:
+        """Bring the blocks of these claims of a part to their holders, and note who has them.
+
+        `held` are the blocks that nodes gave receipts for before. Those of nodes that are offline count: home machines
+        sleep, and nothing is sent in their place. Of `offloaded` claims, one more node gets a copy.
+        """
+        pages = part.is_of_pages
+        there, answers = self._placement.takers() | (self._placement.full() if pages else set()), Answers()
+        statuses = self._attendance.holders()
+        counting = {node: bits for node, bits in held.items() if statuses.get(node, _LOST) is not _LOST}
+        # What holders lost need not be made again in a hurry, while others have it.
+        in_a_hurry = part.digest in self._hurried or not 0 < len(counting) < len(held)
+        share = 1.0 if in_a_hurry else self._config.repair_share
+        with self.fickle.collecting(part.digest, answers):
+            asked = await self._collect_receipts(part, claims, counting, answers, share, offloaded)
+        copies = await self._workers.run(
+            Lane.DISK, self._copies.note, part.digest, answers.noted(), self._attendance.holders(), self._clock.now()
+        )
+        still_there = self._sending.takers(pages=pages)
+        if part.digest in self._asked:  # else copies were lost meanwhile: everybody is asked again
+            self._asked[part.digest] = (there & asked & still_there) - answers.failed
+        self._gave[part.digest] = self._gave.get(part.digest, set()) | answers.holders
+        return {item.claim: copies.get(item.claim, CopyStatus(1, item.copies + 1)) for item in part.items}
+
+    async def _collect_receipts(
+        self,
+        part: ClaimPart,
+        claims: Container[ClaimId],
+        held: Mapping[NodeId, int],
+        answers: Answers,
+        share: float,
+        offloaded: Collection[ClaimId],
+    ) -> set[NodeId]:
+        """Ask until every block has the receipts it wants, or no node is left to ask.
+
+        Returns the nodes that could be asked last, without those that came back later.
+        """
+        statuses = self._attendance.holders()
+        holders = {
+            index: counting_holders(
+                [node for node, bits in held.items() if bits >> index & 1],
+                statuses,
+                at_home=item.claim not in offloaded,
+            )
+            for index, (_, _, item) in enumerate(part.blocks)
+        }
+        gave = self._gave.get(part.digest, set())
+        having = await self._finder.find(part, [claim for claim in offloaded if claim in claims])
+        wanted = [item.copies + (item.claim in offloaded) if item.claim in claims else 0 for _, _, item in part.blocks]
+        asked = set[NodeId]()
+        # Where all have what they want, ask on only if a node came back meanwhile: it may be a better pick.
+        while (reachable := self._sending.willing() - answers.failed - self.fickle.of(part.digest)) - asked or any(
+            len(holders[index]) < copies for index, copies in enumerate(wanted)
+        ):
+            asked = reachable
+            preferring = self._placement.preferring(part.home)
+            preferences = [
+                preferring(block, holders[index] | gave) if item.claim in claims and item.claim not in offloaded else ()
+                for index, (block, _, item) in enumerate(part.blocks)
+            ]
+            if part.is_of_pages:
+                full, refusing = self._placement.full(), self._sending.refusing()
+                preferences = [
+                    room_first(first, preferring(block, full), refusing - holders[index])
+                    if item.claim in claims
+                    else ()
+                    for index, (first, (block, _, item)) in enumerate(zip(preferences, part.blocks, strict=True))
+                ]
+            for index, having_it in having.items():
+                there = having_it | holders[index]
+                preferences[index] = holders_first(preferring(part.blocks[index][0], there | gave), there)
+            pushes = plan(part, preferences=preferences, holders=holders, reachable=reachable, offloaded=offloaded)
+            if not pushes:
+                break
+            async with asyncio.TaskGroup() as group:
+                for push in pushes:
+                    pieces = [PartBlock.of(part, index) for index in push.indexes]
+                    group.create_task(self._ask(push.node, part, pieces, answers, share))
+            for push in pushes:
+                for index in answers.held_of(push.node, push.indexes):
+                    holders[index].add(push.node)
+        return asked
+
+    async def _ask(
+        self, node: NodeId, part: ClaimPart, pieces: Sequence[PartBlock], answers: Answers, share: float
+    ) -> None:
+        """Get one node's receipt for its blocks, sending it what it lacks; a node that fails is not asked again."""
+        indexes = [piece.index for piece in pieces]
+
+        def held(there: Sequence[PartBlock]) -> None:
+            answers.note(node, indexes, [piece.index for piece in there])
+            self._transfers.promised(node, [piece.size for piece in there])
+
+        progress = None if part.digest in self._replicating else self.progress
+        try:
+            session = await self._links.session(node)
+            await self._receipts.give(
+                session, part, pieces, read=self._fetcher.fetch, held=held, share=share, progress=progress
+            )
+        except NotFoundError:
+            answers.failed.add(node)
+        except CapsaError as error:
+            self._sending.notice_failure(node, error, pages=part.is_of_pages)
+            _log.debug("node %s gave no receipt: %s", node.hex()[:8], error.message)
+            answers.failed.add(node)
+
+    # --- afterwards
+
+    async def run(self) -> None:
+        """Make missing copies, until cancelled."""
+        while True:
+            try:
+                async with asyncio.timeout(self._config.timing.replicate):
+                    await self._wake.wait()
+            except TimeoutError:
+                pass
+            self._wake.clear()
+            try:
+                await self._complete()
+            except CapsaError as error:
+                _log.warning("copying to other nodes postponed: %s", error.message)
+
+    async def _complete(self) -> None:
+        self._counted = self._counted or await self._workers.run(Lane.DISK, self._copies.are_counted)
+        if not self._counted:
+            return  # `HolderWatch` wakes us
+        hurried = self._hurried.copy()
+        parts = await self._workers.run(Lane.DISK, self._copies.under_replicated_parts)
+        self._of_pages = await self._workers.run(Lane.DISK, self._copies.under_replicated_pages) if parts else set()
+        if self._attendance.vanished():  # if it is this node that is cut off, the others have all that they had
+            waiting = await self._workers.run(Lane.DISK, self._copies.parts_that_can_wait, self._attendance.holders())
+            parts = [digest for digest in parts if digest in self._hurried or digest not in waiting]
+        self._asked = {digest: self._asked[digest] for digest in parts if digest in self._asked}
+        self._gave = {digest: self._gave[digest] for digest in parts if digest in self._gave}
+        self.fickle.forget_others(set(parts))
+        for digest in hurried.keys() - set(parts):
+            self._attended(digest, hurried[digest])
+        self.progress.begin(sum([await self._missing_size(digest) for digest in parts if self._can_gain(digest)]))
+        try:
+            for digest in sorted(parts, key=lambda digest: digest not in self._hurried):
+                if self._hurried and digest not in self._hurried:
+                    return  # they came meanwhile, and woke us
+                times = self._hurried.get(digest, 0)
+                try:
+                    if self._can_gain(digest):
+                        await self._complete_part(digest)
+                finally:
+                    self._attended(digest, times)
+        finally:
+            self.progress.begin(0)
+
+    async def _missing_size(self, digest: bytes) -> int:
+        """Return how much is to be sent for a part; 0 if that cannot be told."""
+        try:
+            part = ClaimPart.parse(await self._store.part(digest), self._config.network)
+        except (IntegrityError, NotFoundError):
+            return 0
+        claims = await self._workers.run(Lane.DISK, self._copies.under_replicated_claims, digest)
+        held = await self._workers.run(Lane.DISK, self._copies.held, digest)
+        statuses = self._attendance.holders()
+        counting = [bits for node, bits in held.items() if statuses.get(node, _LOST) is not _LOST]
+        offloaded = await self._workers.run(Lane.DISK, self._offloaded.of_part, digest)
+        return missing_size(part, claims, counting, takers=len(self._placement.takers()), offloaded=offloaded)
+
+    def _attended(self, digest: bytes, times: int) -> None:
+        """Forget that a part was hurried, unless `hurry` was called for it again meanwhile."""
+        if self._hurried.get(digest) == times:
+            del self._hurried[digest]
+
+    def _can_gain(self, digest: bytes) -> bool:
+        """Whether another attempt may make more copies of a part: a node is there that was not at the last one."""
+        takers = self._sending.takers(pages=digest in self._of_pages) - self.fickle.of(digest)
+        return digest not in self._replicating and bool(takers - self._asked.get(digest, set()))
+
+    async def _complete_part(self, digest: bytes) -> None:
+        try:
+            part = ClaimPart.parse(await self._store.part(digest), self._config.network)
+        except NotFoundError:
+            return  # a home that lost its segments gets the part back when it refills
+        except IntegrityError as error:
+            _log.warning("missing copies of a claim part cannot be made: %s", error.message)
+            return
+        self._asked[digest] = set()  # first: `check` removes it when more is lost meanwhile
+        claims = await self._workers.run(Lane.DISK, self._copies.under_replicated_claims, digest)
+        if await self._workers.run(Lane.DISK, self._copies.unknown, [digest]):  # it was lost when copies were counted
+            released = {item.claim for item in part.items} - set(claims)
+            await self._workers.run(Lane.DISK, self._copies.expect, part, self._attendance.holders(), released)
+        held = await self._workers.run(Lane.DISK, self._copies.held, digest)
+        offloaded = await self._workers.run(Lane.DISK, self._offloaded.of_part, digest)
+        await self._replicate(part, dict.fromkeys(claims), held, offloaded)

@@ -1,0 +1,387 @@
+"""Find which blocks lack copies that their home does not count, by asking the other holders for proof.
+
+The home is gone, or the claim was released and is still retained.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import defaultdict
+from collections.abc import Callable, Container, Mapping, Sequence, Set
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.claims import ClaimItem, ClaimPart, ReleaseNote
+from capsa.core.copies.repair import GONE, HolderStatus, counting_holders, receivers
+from capsa.core.copies.replication import distinct_size
+from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
+from capsa.core.members.features import GROWTH, REPAIR, RETENTION
+from capsa.core.messages import RELEASES_MAX, GetReleases, Releases
+from capsa.errors import CapsaError, NoSpaceError, ProtocolError
+from capsa.node.blocks.placement import Placement
+from capsa.node.blocks.prover import Prover
+from capsa.node.copies.releases import PendingReleases
+from capsa.node.peers.stack import PeerStack
+from capsa.node.settings import NodeConfig
+from capsa.node.storage import Storage
+from capsa.runtime import Clock
+
+_log = logging.getLogger(__name__)
+SPARE: Final = 2
+"""Nodes that are asked for a block beyond those that should hold it: they may have stood in for one that was away."""
+
+_AT_ONCE: Final = 128
+"""Blocks that are placed before others get their turn."""
+
+
+class Shortage(Struct, frozen=True):
+    """Blocks of a part that this node holds and has to send: by receiver, their indexes in the part.
+
+    `least` is how many copies the block has that has the fewest. `lacking` has the nodes that were asked and lack some,
+    with their indexes. `unsure` says that more may be missing, as a node did not answer; `waiting`, that no node
+    takes some copies.
+    """
+
+    part: ClaimPart
+    receivers: Mapping[NodeId, Sequence[int]]
+    least: int
+    lacking: Mapping[NodeId, Set[int]]
+    unsure: bool
+    waiting: bool
+
+    @property
+    def size(self) -> int:
+        """Bytes to send."""
+        return sum(distinct_size(self.part, indexes) for indexes in self.receivers.values())
+
+
+class Elsewhere(Struct, frozen=True):
+    """Blocks of a part, by index: those of which other nodes hold all copies, those that are `needed` here, and by
+    receiver those that lack copies.
+
+    With `counts_home`, one of the copies is the home's, as long as that does not object.
+    """
+
+    ready: Sequence[int]
+    needed: Sequence[int]
+    receivers: Mapping[NodeId, Sequence[int]]
+    counts_home: bool
+
+
+class _Nodes(Struct, frozen=True):
+    """How the other nodes count for a claim part, and how its home does."""
+
+    home: HolderStatus
+    present: Set[NodeId]
+    lost: Set[NodeId]
+    everyone: Set[NodeId]
+    """This node included."""
+    statuses: Mapping[NodeId, HolderStatus]
+
+
+class _Asked(Struct):
+    """What nodes answered about the blocks of a part that are here; `holders` are by index."""
+
+    holders: dict[int, set[NodeId]]
+    lacking: defaultdict[NodeId, set[int]]
+    silent: set[NodeId]
+
+
+class Shortages:
+    """Compares what is here with what other holders prove."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        *,
+        storage: Storage,
+        peers: PeerStack,
+        placement: Placement,
+        prover: Prover,
+        releases: PendingReleases,
+        clock: Clock,
+    ) -> None:
+        self._config = config
+        self._clock = clock
+        self._store = storage.store
+        self._released = storage.segments.released_in
+        self._retained = storage.segments.retained
+        self._members = peers.members
+        self._attendance = peers.attendance
+        self._links = peers.links
+        self._features = peers.features
+        self._placement = placement
+        self._prover = prover
+        self._releases = releases
+
+    async def find(
+        self, digest: bytes, takers_of: Callable[[OwnerId], Container[NodeId]], *, as_first: bool = True
+    ) -> Shortage | None:
+        """Return which copies of a part's blocks this node has to make; None if it is not concerned.
+
+        Raises `IntegrityError` or `NotFoundError` if the part is damaged or gone. With `as_first`, blocks are left to
+        holders that come earlier in placement order.
+        """
+        part = ClaimPart.parse(await self._store.part(digest), self._config.network)
+        nodes = self._nodes(part.home)
+        if not self._members.roster.is_member(part.owner):
+            return None
+        here = retained = await self._retained_here(part)
+        home_repairs = nodes.home not in GONE and not self._features.lacks(part.home, GROWTH)
+        if part.home != self._config.node and not home_repairs:
+            here = [*await self._blocks_here(part), *retained]
+        elif not retained:
+            return None  # the home repairs what it stored, until that is released
+        avoid = nodes.lost | {node for node in nodes.present if retained and self._features.lacks(node, RETENTION)}
+        preferring = self._placement.preferring(part.home, avoid=avoid)
+        order = {index: preferring(part.blocks[index][0], nodes.everyone) for index in here}
+        # The home had a copy, too: the others make up for it.
+        wanted = {index: part.blocks[index][2].copies + (nodes.home is HolderStatus.LOST) for index in here}
+
+        asked = _Asked({index: {self._config.node} for index in here}, defaultdict(set), set())
+        if as_first:
+            await self._ask(part, {index: self._before_me(order[index]) for index in here}, asked)
+            here = [index for index in here if len(asked.holders[index]) == 1]
+        reach = {index: order[index][: wanted[index] + SPARE] for index in here}
+        await self._ask(part, _among(reach, nodes.present), asked)
+        unknown = {node: indexes.difference(retained) for node, indexes in asked.lacking.items()}
+        if ended := await self.learn_releases(part, unknown):
+            gone = {index for index, (_, _, item) in enumerate(part.blocks) if item.claim in ended}
+            here = [index for index in here if index not in gone]
+            for lacking in asked.lacking.values():
+                lacking.difference_update(gone)
+        for index in here:
+            silent = [node for node in reach[index][: wanted[index]] if node not in nodes.present]
+            at_home = nodes.home not in GONE  # this home's own, of which it has a copy that is retained
+            asked.holders[index] = counting_holders([*asked.holders[index], *silent], nodes.statuses, at_home=at_home)
+
+        to_send: defaultdict[NodeId, list[int]] = defaultdict(list)
+        takers, waiting, least = takers_of(part.owner), False, 256
+        for index in here:
+            holders = asked.holders[index]
+            preferred = preferring(part.blocks[index][0], holders)
+            chosen = receivers(preferred, wanted=wanted[index], holders=holders, takers=takers)
+            for node in chosen:
+                to_send[node].append(index)
+            least = min(least, len(holders))
+            waiting |= len(holders) + len(chosen) < wanted[index]
+        unsure = bool(asked.silent) or any(self._is_retained(item) for item in part.items if item.claim in ended)
+        return Shortage(part, to_send, least, asked.lacking, unsure, waiting)
+
+    async def find_elsewhere(
+        self, part: ClaimPart, takers: Container[NodeId], *, surplus: bool, among: Container[BlockId]
+    ) -> Elsewhere:
+        """Return which of a part's blocks here, `among` some, other nodes hold in all copies, and who lacks the others.
+
+        Only proofs given now count. With `surplus`, blocks that belong on this node are needed here.
+        """
+        me = self._config.node
+        here = [index for index in await self._blocks_here(part) if part.blocks[index][0] in among]
+        nodes, all_here = self._nodes(part.home), here
+        # The home's word is not enough: another node has to prove that it holds the block. A home that is offline
+        # cannot say whether it offloaded it.
+        counts_home = nodes.home is HolderStatus.PRESENT
+        wanted = {index: max(1, part.blocks[index][2].copies + (not counts_home)) for index in here}
+        if surplus:
+            holders_of = self._placement.preferring(part.home, avoid=nodes.lost)
+            right = {index: holders_of(part.blocks[index][0], nodes.everyone)[: wanted[index]] for index in here}
+            here = [index for index in here if me not in right[index]]
+        avoid = {me, *nodes.lost}
+        ready, to_send = await self._compare(part, {index: wanted[index] for index in here}, nodes, avoid, takers)
+        return Elsewhere(ready, sorted({*all_here} - {*ready}), to_send, counts_home)
+
+    async def find_left_behind(self, part: ClaimPart, takers: Container[NodeId]) -> Elsewhere:
+        """Return the same of the blocks that stay on this node until it has left the network.
+
+        They are retained after a release, or other claims keep them, too, or they are of another device of this owner.
+        Those that this home claims are not looked at: it counts their copies.
+        """
+        me, nodes = self._config.node, self._nodes(part.home)
+        retained = await self._retained_here(part)
+        here = sorted({*retained, *(await self._blocks_here(part) if part.home != me else ())})
+        counts_home = nodes.home is HolderStatus.PRESENT
+        more = not counts_home and part.home != me
+        member = self._members.roster.is_member(part.owner)  # else no node takes more copies
+        wanted = {index: max(1, part.blocks[index][2].copies + more if member else 1) for index in here}
+        forgetful = {node for node in nodes.present if retained and self._features.lacks(node, RETENTION)}
+        ready, to_send = await self._compare(part, wanted, nodes, {me, *nodes.lost, *forgetful}, takers)
+        return Elsewhere(ready, sorted({*here} - {*ready}), to_send, counts_home)
+
+    async def _compare(
+        self,
+        part: ClaimPart,
+        wanted: Mapping[int, int],
+        nodes: _Nodes,
+        avoid: Container[NodeId],
+        takers: Container[NodeId],
+    ) -> tuple[list[int], dict[NodeId, list[int]]]:
+        """Return which blocks have as many proven copies elsewhere as `wanted`, and by receiver those that do not."""
+        preferring = self._placement.preferring(part.home, avoid=avoid)
+        reach = {index: preferring(part.blocks[index][0], nodes.everyone)[: wanted[index] + SPARE] for index in wanted}
+        asked = _Asked({index: set() for index in wanted}, defaultdict(set), set())
+        await self._ask(part, _among(reach, nodes.present), asked)
+        ready: list[int] = []
+        to_send: defaultdict[NodeId, list[int]] = defaultdict(list)
+        for index, copies in wanted.items():
+            holders = asked.holders[index]
+            if len(holders) >= copies:
+                ready.append(index)
+                continue
+            preferred = preferring(part.blocks[index][0], holders)
+            for node in receivers(preferred, wanted=copies, holders=holders, takers=takers):
+                to_send[node].append(index)
+        return ready, to_send
+
+    async def expected_on(self, node: NodeId, part: ClaimPart) -> list[int] | None:
+        """Return which blocks of a part, by index, a node should hold; None unless the part's home is gone."""
+        nodes = self._nodes(part.home)
+        if part.home == self._config.node or nodes.home not in GONE:
+            return None
+        preferring, expected = self._placement.preferring(part.home, avoid=nodes.lost), list[int]()
+        for index, (block, _, item) in enumerate(part.blocks):
+            if node in preferring(block, nodes.everyone)[: item.copies + (nodes.home is HolderStatus.LOST)]:
+                expected.append(index)
+            if not index % _AT_ONCE:
+                await asyncio.sleep(0)
+        return expected
+
+    async def find_alone(self, part: ClaimPart, late: Set[NodeId], receivers: Set[NodeId]) -> dict[NodeId, list[int]]:
+        """Return the blocks of another home's part that only this node and those in `late` hold, by who may get them.
+
+        Only where none of the others should have a block, they are asked for it.
+        """
+        nodes, me = self._nodes(part.home), self._config.node
+        gone = nodes.home is HolderStatus.LOST
+        if not (gone or part.home in late) or not self._members.roster.is_member(part.owner):
+            return {}
+        absent = late | nodes.lost
+        preferring = self._placement.preferring(part.home, avoid=nodes.lost)
+        reach: dict[int, list[NodeId]] = {}
+        chosen: dict[int, NodeId] = {}
+        for index in await self._blocks_here(part):
+            if not index % _AT_ONCE:
+                await asyncio.sleep(0)
+            block, _, item = part.blocks[index]
+            order, wanted = preferring(block, nodes.everyone), item.copies + gone
+            receiver = next((node for node in order if node in receivers), None)
+            if receiver is not None and {*order[:wanted]} - {me} <= absent:
+                chosen[index] = receiver
+                reach[index] = [*{receiver: None, **dict.fromkeys(order[wanted : wanted + SPARE])}]
+        asked = _Asked({index: {me} for index in chosen}, defaultdict(set), set())
+        await self._ask(part, _among(reach, nodes.present), asked)
+        found: defaultdict[NodeId, list[int]] = defaultdict(list)
+        for index, receiver in chosen.items():
+            if asked.holders[index] == {me}:
+                found[receiver].append(index)
+        return found
+
+    def _nodes(self, home: NodeId) -> _Nodes:
+        statuses = self._attendance.holders()
+        by_status = {
+            wanted: {node for node, status in statuses.items() if status is wanted}
+            for wanted in (HolderStatus.PRESENT, HolderStatus.LOST)
+        }
+        return _Nodes(
+            statuses.get(home, HolderStatus.LOST),
+            by_status[HolderStatus.PRESENT],
+            by_status[HolderStatus.LOST],
+            {self._config.node, *statuses},
+            {**statuses, self._config.node: HolderStatus.PRESENT},
+        )
+
+    async def size_here(self, part: ClaimPart) -> int:
+        """Return the bytes of the blocks that are here and that the part still claims."""
+        return distinct_size(part, await self._blocks_here(part))
+
+    async def _blocks_here(self, part: ClaimPart) -> list[int]:
+        """The indexes of the blocks that are here and that the part still claims."""
+        ended = set(await self._released(part.digest))
+        claimed = set(await self._store.claimed([block for block, _, item in part.blocks if item.claim not in ended]))
+        return [
+            index for index, (block, _, item) in enumerate(part.blocks) if block in claimed and item.claim not in ended
+        ]
+
+    async def _retained_here(self, part: ClaimPart) -> list[int]:
+        """The indexes of the blocks that are here only because the part retains them: their claims were released."""
+        if not any(map(self._is_retained, part.items)):
+            return []
+        released = set(await self._released(part.digest))
+        indexes = [
+            index
+            for index, (_, _, item) in enumerate(part.blocks)
+            if item.claim in released and self._is_retained(item)
+        ]
+        blocks = [part.blocks[index][0] for index in indexes]
+        here = set(await self._retained(blocks)) - set(await self._store.claimed(blocks))
+        return [index for index in indexes if part.blocks[index][0] in here]
+
+    def _is_retained(self, item: ClaimItem) -> bool:
+        return item.retain_until > self._clock.now()
+
+    def _before_me(self, order: Sequence[NodeId]) -> list[NodeId]:
+        """The nodes that repair a block if they hold it."""
+        mine = order.index(self._config.node) if self._config.node in order else len(order)
+        return [node for node in order[:mine] if self._features.can(node, REPAIR)]
+
+    async def _ask(self, part: ClaimPart, nodes: Mapping[int, Sequence[NodeId]], asked: _Asked) -> None:
+        """Have nodes prove that they hold blocks, given by index; each is asked once for a block."""
+        by_node: defaultdict[NodeId, list[int]] = defaultdict(list)
+        for index, some in nodes.items():
+            for node in some:
+                if node not in asked.holders[index] and index not in asked.lacking.get(node, ()):
+                    by_node[node].append(index)
+        async with asyncio.TaskGroup() as group:
+            for node, indexes in by_node.items():
+                group.create_task(self._ask_one(part, node, indexes, asked))
+
+    async def _ask_one(self, part: ClaimPart, node: NodeId, indexes: Sequence[int], asked: _Asked) -> None:
+        blocks = [BlockId(part.blocks[index][0]) for index in indexes]
+        try:
+            proven = set(await self._prover.held_by(node, blocks, set(blocks)))
+        except CapsaError as error:
+            _log.debug("node %s did not say which blocks it holds: %s", node.hex()[:8], error.message)
+            asked.silent.add(node)
+            return
+        for place, index in enumerate(indexes):
+            if place in proven:
+                asked.holders[index].add(node)
+            else:
+                asked.lacking[node].add(index)
+
+    async def learn_releases(self, part: ClaimPart, lacking: Mapping[NodeId, Set[int]]) -> set[ClaimId]:
+        """Ask nodes that lack blocks which of the claims were released; keep the releases."""
+        ended = set[ClaimId]()
+        for node, indexes in lacking.items():
+            claims = {part.blocks[index][2].claim for index in indexes} - ended
+            if claims and self._features.can(node, REPAIR):
+                try:
+                    await self._ask_releases(node, part.owner, claims, ended)
+                except CapsaError as error:
+                    _log.debug("node %s did not say which claims were released: %s", node.hex()[:8], error.message)
+        return ended
+
+    async def _ask_releases(self, node: NodeId, owner: OwnerId, claims: Set[ClaimId], ended: set[ClaimId]) -> None:
+        """Add those of the claims to `ended` that a node has releases for, and keep these."""
+        session = await self._links.session(node)
+        while left := claims - ended:
+            reply = await session.call(GetReleases(owner, tuple(sorted(left))), timeout=self._config.timing.ask)
+            if not isinstance(reply.body, Releases):
+                raise ProtocolError("A node sent an unexpected answer when asked for releases.")
+            for signed in reply.body.releases:
+                note = ReleaseNote.parse(signed, self._config.network)
+                if note.owner != owner or left.isdisjoint(note.claims):
+                    raise ProtocolError("A node sent a release that was not asked for.")
+                ended |= left & set(note.claims)
+                try:
+                    await self._store.release(note)
+                    await self._releases.ended(note)
+                except NoSpaceError:
+                    _log.debug("a release was not stored: the disk is full")
+            if len(reply.body.releases) < RELEASES_MAX:
+                return
+
+
+def _among(nodes: Mapping[int, Sequence[NodeId]], some: Container[NodeId]) -> dict[int, list[NodeId]]:
+    return {index: [node for node in of_block if node in some] for index, of_block in nodes.items()}

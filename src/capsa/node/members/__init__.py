@@ -1,0 +1,1 @@
+"""Members: what this node knows of them (`membership`), how it admits them, and the network's `secrets`."""

@@ -1,0 +1,216 @@
+"""Admit joiners that bring a grant, and ask to be admitted."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import suppress
+
+from capsa.core.gossip.sync import Learned
+from capsa.core.ids import NodeId
+from capsa.core.members.admission import check_joiner
+from capsa.core.members.statements import Certificate, admit, read_statement
+from capsa.core.messages import Admit, Admitted, Sync
+from capsa.core.signatures import decode_signed, encode_signed
+from capsa.errors import CapsaError, LostConnectionError, NotMemberError, ProtocolError, RefusedError
+from capsa.net.dialling import order_addresses, race
+from capsa.net.identity import Peer
+from capsa.net.pool import Pool
+from capsa.net.rekeying import UnprovenError
+from capsa.net.session import Session
+from capsa.node.members.membership import Members
+from capsa.node.settings import NodeConfig
+from capsa.runtime import Clock
+
+_log = logging.getLogger(__name__)
+_ASKED_AT_ONCE = 8
+_CALLERS_MAX = 16
+_ROUNDS = 16
+"""Exchanges within which a member tells all that makes an owner a member, however much else it knows."""
+
+
+class Admissions:
+    """Both sides of an admission."""
+
+    def __init__(self, config: NodeConfig, *, members: Members, clock: Clock) -> None:
+        self._config = config
+        self._members = members
+        self._clock = clock
+        self._one_at_a_time = asyncio.Lock()
+        self.refusal: CapsaError | None = None
+        """Why a member would not admit this node, when last asked."""
+        self._failures: dict[str, CapsaError] = {}
+        self._told: set[str] = set()
+        self._callers: asyncio.Queue[Session] = asyncio.Queue(_CALLERS_MAX)
+        """Sessions that members opened with this node before it was admitted."""
+
+    def opened(self, session: Session) -> None:
+        """Note a session: over one that a member opened, this node can ask to be admitted."""
+        if session.peer.admitted and not session.dialled and not self._members.admitted:
+            with suppress(asyncio.QueueFull):  # members dial again
+                self._callers.put_nowait(session)
+
+    async def admit(self, peer: Peer, message: Admit) -> tuple[Admitted, Learned]:
+        """Countersign a joiner's grant; the answer, and what is news for all members.
+
+        A repeat finds the first admission again.
+        """
+        async with self._one_at_a_time:  # the second user of an invite must see the first
+            statements = [decode_signed(blob) for blob in message.statements]
+            now = int(self._clock.now())
+            roster = self._members.roster
+            request = check_joiner(roster, statements, now, admitter=self._config.node)
+            if request.node != peer.node:
+                raise NotMemberError("A joiner asks to admit a device that is not its own.")
+            signed = list(message.statements)
+            if not request.admitted:
+                admission = admit(
+                    self._config.device,
+                    self._config.network,
+                    join_digest=request.join_digest,
+                    owner=request.owner,
+                    admitted=now,
+                )
+                signed.append(encode_signed(admission))
+            learned = await self._members.learn(statements=signed)
+            known = [encode_signed(statement) for statement in self._members.roster.proof(NodeId(request.node))]
+            return Admitted(tuple(known)), learned
+
+    async def seek(self, pool: Pool) -> None:
+        """Ask the members whose addresses we have until one admits us.
+
+        A joiner asks one after the other: two that admit it do work that one would do. A returning device has to find
+        out who is still there, and asks several at once. A joiner also asks the members that connect to it: they may be
+        behind routers that let nothing in.
+        """
+        returning = self._returning()
+        pause = self._config.timing.dial_retry
+        while not self._members.admitted:
+            if returning:
+                await self._ask_all(pool)
+            else:
+                await self._ask_in_turn(pool)
+            if not self._members.admitted:
+                self._tell_failures()
+                await (asyncio.sleep(pause) if returning else self._ask_callers(pause))
+                pause = min(2 * pause, self._config.timing.dial_retry_max)
+
+    def _returning(self) -> bool:
+        """Whether this device brings its owner's certificate alone: that owner is a member, or has no way in."""
+        credentials = [read_statement(decode_signed(blob)) for blob in self._members.joiner_credentials()]
+        return all(isinstance(body, Certificate) for body in credentials)
+
+    async def _ask_all(self, pool: Pool) -> None:
+        at_once = asyncio.Semaphore(_ASKED_AT_ONCE)
+
+        async def ask(address: str) -> None:
+            async with at_once:
+                if self._members.admitted:
+                    return
+                with suppress(CapsaError):  # noted
+                    session = await self._dial(pool, address, returning=True)
+                    try:
+                        await self._learn_standing(session)
+                    except CapsaError as error:
+                        self._note(address, error, returning=True)
+
+        async with asyncio.TaskGroup() as group:
+            for address in order_addresses(self._config.bootstrap):
+                group.create_task(ask(address))
+
+    async def _ask_in_turn(self, pool: Pool) -> None:
+        """Ask the member that answers first, and the next one if it refuses: a silent address holds up no other."""
+        left = order_addresses(self._config.bootstrap)
+
+        async def dial(address: str, turn: asyncio.Lock) -> tuple[str, Session]:
+            try:
+                return address, await self._dial(pool, address, returning=False, turn=turn)
+            except CapsaError:
+                left.remove(address)
+                raise
+
+        while left and not self._members.admitted:
+            try:
+                address, session = await race(tuple(left), dial)
+            except CapsaError:  # noted, as those of all others
+                return
+            left.remove(address)
+            try:
+                await self._be_admitted(session)
+            except CapsaError as error:
+                self._note(address, error, returning=False)
+
+    async def _ask_callers(self, seconds: float) -> None:
+        """Ask each member that has connected to this node, or does so within a time."""
+        end = asyncio.get_running_loop().time() + seconds
+        while not self._members.admitted:
+            try:
+                async with asyncio.timeout_at(end):
+                    session = await self._callers.get()
+            except TimeoutError:
+                return
+            if session.closed:
+                continue
+            try:
+                await self._be_admitted(session)
+            except CapsaError as error:
+                self._note(session.remote, error, returning=False)
+
+    async def _dial(self, pool: Pool, address: str, *, returning: bool, turn: asyncio.Lock | None = None) -> Session:
+        """Dial as `Pool.dial`, and note why that failed."""
+        try:
+            return await pool.dial(address, turn=turn)
+        except NotMemberError as error:  # a stranger has no say in this
+            _log.warning("no member of the network answers at %s: %s", address, error.message)
+            raise
+        except CapsaError as error:
+            self._note(address, error, returning=returning)
+            raise
+
+    def _note(self, address: str, error: CapsaError, *, returning: bool) -> None:
+        """Remember why a member did not let us in; that nobody answers is no reason."""
+        if isinstance(error, LostConnectionError) and not isinstance(error, UnprovenError):
+            # Who is nobody to them is told nothing, not even why.
+            self.refusal = NotMemberError(
+                "A member refused this node: its owner may no longer be a member."
+                if returning
+                else "A member refused this node: the invite may have expired, or was used before."
+            )
+            _log.warning("not admitted by %s: it ended the connection", address)
+        elif isinstance(error, RefusedError):
+            self.refusal = error
+            _log.warning("not admitted by %s: %s", address, error.message)
+        else:
+            _log.debug("no member of the network answers at %s: %s", address, error.message)
+            self._failures.setdefault(address, error)
+
+    def _tell_failures(self) -> None:
+        """Log why each address failed and what to do about it, once for each, when none of them worked."""
+        for address, error in self._failures.items():
+            if address not in self._told:
+                self._told.add(address)
+                told = f"{error.message} {error.hint}".rstrip()
+                _log.warning("no member of the network answers at %s: %s", address, told)
+
+    async def _be_admitted(self, session: Session) -> None:
+        try:
+            ask = Admit(tuple(self._members.joiner_credentials()))
+            reply = await session.call(ask, timeout=self._config.timing.ask)
+            if not isinstance(reply.body, Admitted):
+                raise ProtocolError("A member sent an unexpected answer to a request for admission.")
+            await self._members.absorb(Sync(statements=reply.body.statements))
+        finally:
+            session.close()  # it serves admission only: the next one proves membership
+
+    async def _learn_standing(self, session: Session) -> None:
+        """Take in what a member knows, until it shows that our owner is a member. The session stays: it is in full."""
+        say = self._members.offer()
+        for _ in range(_ROUNDS):
+            reply = await session.call(say, timeout=self._config.timing.ask)
+            if not isinstance(reply.body, Sync):
+                raise ProtocolError("A member sent an unexpected answer instead of its list of members.")
+            await self._members.absorb(reply.body)
+            if self._members.admitted:
+                return
+            say = self._members.answer(reply.body)
+        raise NotMemberError("A member does not know yet that the owner of this node is a member, too.")

@@ -1,0 +1,75 @@
+"""Tell the other nodes which formats this one can read, and track which of them need older formats."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from capsa.core.control.status import NamedNode
+from capsa.core.ids import NodeId
+from capsa.core.members.features import FEATURES, nodes_without, said_features
+from capsa.core.members.statements import say_features
+from capsa.core.signatures import encode_signed
+from capsa.net.pool import Pool
+from capsa.net.session import Session
+from capsa.node.gossip import Gossiper
+from capsa.node.members.membership import Members
+from capsa.node.members.node_lists import name_nodes
+from capsa.node.settings import NodeConfig
+from capsa.runtime import Clock
+
+
+class NodeFeatures:
+    """What each member's node can read, by its hello while it is connected, else by its last statement."""
+
+    def __init__(self, config: NodeConfig, *, pool: Pool, members: Members, gossiper: Gossiper, clock: Clock) -> None:
+        self._config = config
+        self._pool = pool
+        self._members = members
+        self._gossiper = gossiper
+        self._clock = clock
+        self._said: dict[NodeId, Collection[str]] = {}
+        """By each node in its last hello."""
+
+    def met(self, session: Session) -> None:
+        """Note what a node says in its hello: in a large network, its session may end, and it is still there."""
+        if session.hello is not None:
+            self._said[session.peer.node] = session.hello.features
+
+    async def tell(self) -> None:
+        """Sign and spread what this node can read, unless that is what it said last."""
+        said = said_features(self._members.statements()).get(self._config.node)
+        if not self._members.admitted or (said is not None and set(said.names) == set(FEATURES)):
+            return
+        created = max(int(self._clock.now()), said.created + 1 if said else 0)
+        signed = say_features(self._config.device, self._config.network, names=FEATURES, created=created)
+        self._gossiper.pass_on(await self._members.learn(statements=(encode_signed(signed),)), None)
+
+    def can(self, node: NodeId, feature: str) -> bool:
+        """Whether a node that is there said in its hello that it has a feature."""
+        return self._is_there(node) and feature in self._said.get(node, ())
+
+    def lacks(self, node: NodeId, feature: str) -> bool:
+        """Whether a node that is there did not say so."""
+        return self._is_there(node) and not self.can(node, feature)
+
+    def outdated(self) -> tuple[NamedNode, ...]:
+        """Return the members' nodes that cannot read all that this one can, as far as is known; at most `LIST_MAX`."""
+        return self.without(*FEATURES)
+
+    def without(self, *features: str) -> tuple[NamedNode, ...]:
+        """Return the members' nodes that lack any of these features, as far as is known; at most `LIST_MAX`."""
+        nodes = self._members.roster.nodes
+        return name_nodes(self._members, {node for one in features for node in self.lacking(one, nodes)})
+
+    def lacking(self, feature: str, nodes: Collection[NodeId]) -> list[NodeId]:
+        """Return those of these nodes that do not have a feature, as far as is known."""
+        can: dict[NodeId, Collection[str]] = {
+            node: said.names for node, said in said_features(self._members.statements()).items()
+        }
+        can |= {node: session.hello.features for node, session in self._pool.sessions.items() if session.hello}
+        can[self._config.node] = FEATURES
+        return nodes_without(feature, nodes, can)
+
+    def _is_there(self, node: NodeId) -> bool:
+        """Whether a node is connected, or can be again at once."""
+        return node in self._pool.sessions or (node in self._said and self._members.table.is_probed(node))

@@ -1,0 +1,391 @@
+"""What this node knows of its network: statements, records, heads, and which nodes are present.
+
+Facts only: sessions are in `capsa.node.peers.links`, the exchange with peers in `capsa.node.gossip`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Mapping, Sequence
+
+from blake3 import blake3
+
+from capsa.core.catalog.chains import leaves
+from capsa.core.catalog.folds import Fold, Folds
+from capsa.core.catalog.heads import Chain, Floors, Head, forked, keep, newest
+from capsa.core.claims import ReleaseNote
+from capsa.core.copies.placement import Orders
+from capsa.core.gossip.sync import Gossip, Learned
+from capsa.core.gossip.values import Record, Statement, Unread, Value, check_value, digest_of
+from capsa.core.ids import NodeId, OwnerId
+from capsa.core.members.roster import InviteConflict, Roster
+from capsa.core.members.statements import NodeRecord
+from capsa.core.messages import Sync
+from capsa.core.peers.absences import away_until
+from capsa.core.peers.failure_detector import Membership, NodeView, Settings
+from capsa.core.peers.rumours import sign_rumour
+from capsa.core.signatures import KIND_FOUNDING, Signed, decode_signed
+from capsa.errors import DiskError, HomeError, IntegrityError, NoSpaceError
+from capsa.node.members.conflicts import ConflictLog
+from capsa.node.peers.floods import FloodGuard
+from capsa.node.settings import NodeConfig
+from capsa.node.state.claims import PageChange
+from capsa.node.state.folds import FOLDS, recall, to_keep
+from capsa.node.state.learned import as_candidate, as_rows, to_forget, together
+from capsa.node.state.own_chain import ChainKeeper
+from capsa.node.state.tables import State
+from capsa.runtime import Clock, Lane, Workers, wait_uncancelled
+
+_log = logging.getLogger(__name__)
+
+
+class Members:
+    """The network as this node knows it; what is learnt is durable before it is acted on."""
+
+    def __init__(self, config: NodeConfig, *, state: State, workers: Workers, clock: Clock | None = None) -> None:
+        self._config = config
+        self._clock = clock
+        self._state = state
+        self._workers = workers
+        founding = next((blob for blob in config.credentials if decode_signed(blob).kind == KIND_FOUNDING), None)
+        if founding is None or blake3(founding).digest() != config.network:
+            raise HomeError(
+                "This home is damaged: its file 'papers' lacks the founding statement.",
+                "Restore it from a backup.",
+            )
+        self.founding = founding
+        self._gossip = Gossip(founding, Roster.evaluate)
+        self._table = Membership(
+            config.node, Settings(), sign=lambda rumour: sign_rumour(config.device, config.network, rumour)
+        )
+        self._listed: dict[NodeId, Record] | None = None
+        self._orders: tuple[set[NodeId], Orders] | None = None
+        self._owed: list[Learned] = []
+        self._floors = Floors()
+        self.old_heads = 0
+        """How often a peer passed on a head of our owner's that is older than what was seen before."""
+        self._folds = Folds()
+        self.changes = 0
+        """Counts up whenever statements came or went."""
+        self.chain = ChainKeeper(config, state=state, workers=workers)
+        self.floods = FloodGuard(config.owner, self._called)
+        self._conflicts = ConflictLog(self._called)
+        self._saving = asyncio.Lock()
+
+    async def open(self) -> None:
+        """Recall what was known before."""
+        statements, records, heads = await self._workers.run(Lane.DISK, self._state.known)
+        self._floors = Floors(await self._workers.run(Lane.DISK, self._state.floors))
+        self._folds = await self._workers.run(Lane.DISK, recall, self._state)
+        values = [value for blob in (*statements, *records, *heads) if (value := self._recalled(blob)) is not None]
+        await self._workers.run(Lane.DISK, self.chain.recall, [value for value in values if isinstance(value, Head)])
+        self._gossip.learn(statements=[*self._config.credentials, *self.chain.own.statements])
+        self._note(self._gossip.take(values))
+        self._warn()
+        await self._forget_outdone(values)
+
+    def _recalled(self, blob: bytes) -> Value | None:
+        """Return a value that was kept, maybe by an older capsa that did not understand it; None if it is damaged."""
+        try:
+            value = check_value(blob, self._config.network)
+        except IntegrityError:
+            value = None
+        if value is None:
+            _log.warning("ignored an invalid value in state.db")
+        return value
+
+    async def _forget_outdone(self, values: Sequence[Value]) -> None:
+        """Of what was kept, let go of what gossip would not keep.
+
+        Of an owner that is out for now the same heads stay: they may be all that is left when it is let in again.
+        """
+        heads = [value for value in values if isinstance(value, Head)]
+        outdone = {head.digest for head in heads} - {head.digest for head in keep(heads)}
+        said = (digest_of(value.blob) for value in values if isinstance(value, Statement | Unread))
+        outdone |= {digest for digest in said if not self._gossip.keeps(digest)}
+        newest_records = {record.signed for record in self._gossip.records()}  # others may lie with the statements
+        outdone |= {digest_of(v.signed) for v in values if isinstance(v, Record) and v.signed not in newest_records}
+        try:
+            await self._workers.run(Lane.DISK, self._state.forget, outdone)
+        except (NoSpaceError, DiskError) as error:  # they take room, no more
+            _log.warning("could not remove outdated values from state.db: %s", error.message)
+
+    # --- facts
+
+    @property
+    def roster(self) -> Roster:
+        return self._gossip.roster
+
+    @property
+    def admitted(self) -> bool:
+        """Whether this node is one of a member's."""
+        return self.roster.owner_of(self._config.node) is not None
+
+    @property
+    def table(self) -> Membership:
+        """Who is there, by silence."""
+        return self._table
+
+    def views(self) -> list[NodeView]:
+        """How members' other nodes are. Those of revoked owners and devices have not vanished: they were sent away."""
+        return [view for view in self._table.view(self._now()) if self.roster.owner_of(view.node) is not None]
+
+    def others(self) -> list[NodeId]:
+        """All other nodes that have a record."""
+        return [node for node in self.records_by_node() if node != self._config.node]
+
+    def records(self) -> list[Record]:
+        """The newest record of each member's node, this one's too, by id."""
+        return self._gossip.records()
+
+    def record(self, node: NodeId) -> NodeRecord | None:
+        """What a node says of itself."""
+        record = self.records_by_node().get(node)
+        return record.values if record else None
+
+    def away_until(self, node: NodeId) -> int:
+        """Until when a node is away by its own word (Unix time), if others go by that; else 0."""
+        return 0 if self._clock is None else away_until(self.record(node), self._clock.now())
+
+    def addresses(self, node: NodeId) -> tuple[str, ...]:
+        """Where a node says it listens."""
+        record = self.record(node)
+        return record.addresses if record else ()
+
+    def own_heads(self) -> list[Head]:
+        """The newest head of each of our owner's devices.
+
+        In the order of devices, without those whose whole catalog is in that of this home. If this home's chain has
+        forked, there are several of one device: the older ones may have entries that the newest has not.
+        """
+        known = {head.digest: head for head in self._gossip.heads() if head.owner == self._config.owner}
+        best = newest(known.values())
+        own = best.get((self._config.owner, self.chain.own.device))
+        split = forked(known.values())
+        read = {head.digest: head for head in self.chain.own.branches}
+        read |= {head.digest: head for chain in split for head in leaves(h for h in known.values() if h.chain == chain)}
+        read |= {head.digest: head for head in best.values()}
+        found = sorted(read.values(), key=lambda head: (head.device, head.sequence, head.digest))
+        return found if own is None else [head for head in found if not self._folds.whole(own.digest, head)]
+
+    def earlier_heads(self, device: NodeId) -> list[Head]:
+        """The heads before the newest of one of our owner's devices, newest first, back to the complete one."""
+        return keep(head for head in self._gossip.heads() if head.chain == (self._config.owner, device))[1:]
+
+    def folds(self) -> tuple[Fold, ...]:
+        """What is in this home's catalog of those that are read beside it."""
+        return self._folds.told(self.own_heads())
+
+    def revoked(self) -> list[NodeId]:
+        """Devices that signed heads for our owner, and are not theirs any more."""
+        return [head.device for head in self.own_heads() if self.roster.owner_of(head.device) != self._config.owner]
+
+    def own_newest(self) -> list[tuple[Head, Head | None]]:
+        """The newest head of each of our owner's devices, and the one that it names as complete, if that is known."""
+        known = [head for head in self._gossip.heads() if head.owner == self._config.owner]
+        by_chain = {(head.chain, head.ref): head for head in known}
+        best = [head for _, head in sorted(newest(known).items())]
+        return [(head, by_chain.get((head.chain, head.complete)) if head.complete else None) for head in best]
+
+    def floor(self, device: NodeId) -> int:
+        """The highest number ever seen of the heads of one of our owner's devices; 0 if none was."""
+        return self._floors.sequences.get((self._config.owner, device), 0)
+
+    def behind(self) -> dict[NodeId, int]:
+        """Our owner's devices of which a newer head was seen than any that is known here, and its number."""
+        best = {device: head.sequence for (_, device), head in newest(head for head, _ in self.own_newest()).items()}
+        return {
+            device: floor
+            for (owner, device), floor in self._floors.sequences.items()
+            if owner == self._config.owner and best.get(device, 0) < floor
+        }
+
+    def alarms(self) -> list[InviteConflict]:
+        """Invites that let in several owners, of whom more than one is a member still."""
+        return [
+            alarm for alarm in self.roster.alarms if sum(self.roster.is_member(owner) for owner in alarm.owners) > 1
+        ]
+
+    def flooding(self) -> list[str]:
+        """Return the names of members who state more than there is room for, or brought in very many others."""
+        return sorted(self._called(owner) for owner in self._gossip.flooding() | self.roster.crowding())
+
+    def forked(self) -> set[Chain]:
+        """Members' devices that signed several heads of one number, as far back as heads are kept."""
+        return forked(self._gossip.heads())
+
+    def statements(self) -> list[Signed]:
+        """All that is known to be stated."""
+        return self._gossip.statements()
+
+    def statements_after(self, digest: bytes, count: int) -> list[bytes]:
+        """So many of them, signed bytes, from after this digest on."""
+        return self._gossip.statements_after(digest, count)
+
+    def knows(self, digest: bytes) -> bool:
+        """Whether the statement of this digest is known."""
+        return self._gossip.keeps(digest)
+
+    def orders(self) -> Orders:
+        """Placement over the nodes that were not absent for too long, unless they announced it."""
+        absent = self._table.absent()
+        if absent:  # those who are away still hold what they have
+            absent = {node for node in absent if not self.away_until(node)}
+        if self._orders is None or self._orders[0] != absent:
+            present = (record for node, record in self.records_by_node().items() if node not in absent)
+            self._orders = (absent, Orders(as_candidate(record) for record in present))
+        return self._orders[1]
+
+    def joiner_credentials(self) -> list[bytes]:
+        """What a node that is not admitted yet shows: all it was made with but the founding."""
+        return [blob for blob in self._config.credentials if blob != self.founding]
+
+    # --- learning
+
+    def offer(self) -> Sync:
+        """What we have, by name."""
+        return self._gossip.offer()
+
+    def compare(self) -> Sync:
+        """Sums over what we have."""
+        return self._gossip.compare()
+
+    def offers(self, reply: Sync) -> list[Sync]:
+        """What we have by name, where a peer that replied to `compare` has something else."""
+        return self._gossip.offers(reply)
+
+    def answer(self, sync: Sync) -> Sync:
+        """What we have, and what the sender lacks."""
+        return self._gossip.answer(sync)
+
+    async def absorb(self, sync: Sync) -> Learned:
+        """Take in what a peer sent, durably; `ProtocolError` if it does not hold."""
+        learned = self._gossip.absorb(sync, self.floods.admits)
+        self.floods.crowding(self._gossip.flooding())
+        self._count_old(learned.outdone)
+        await self.chain.hear((*learned.heads, *learned.outdone))
+        return await self._keep(learned)
+
+    def _count_old(self, outdone: Sequence[Head]) -> None:
+        """Count our owner's heads that come though newer ones were seen, and that nothing falls back to."""
+        for head in outdone:
+            if head.owner == self._config.owner and head.sequence < self.floor(head.device):
+                self.old_heads += 1
+                _log.debug("received an old head (number %d) of node %s again", head.sequence, head.device.hex()[:8])
+
+    async def learn(
+        self, *, statements: Sequence[bytes] = (), records: Sequence[bytes] = (), heads: Sequence[bytes] = ()
+    ) -> Learned:
+        """Take in what this node itself says; durably."""
+        return await self._keep(self._gossip.learn(statements=statements, records=records, heads=heads))
+
+    async def publish(
+        self,
+        head: Head,
+        claims: Sequence[bytes],
+        withheld: Sequence[ReleaseNote],
+        change: PageChange,
+        news: Sequence[Fold] = (),
+    ) -> None:
+        """Take in this home's next head and close, in the same step, the open puts whose claims it records.
+
+        In this step, too, the releases are kept that wait until it has left the home, how it changed the pages, and
+        `news` of what it took over from other devices' catalogs.
+
+        A put that stayed open beside its head would be taken for one that was never finished, and released. Raises
+        as `State.publish`, and takes nothing in then. Once begun it is carried out even if the caller is cancelled.
+        """
+        async with self.chain.changing:
+            await self._publish(head, claims, withheld, change, news)
+
+    async def _publish(
+        self,
+        head: Head,
+        claims: Sequence[bytes],
+        withheld: Sequence[ReleaseNote],
+        change: PageChange,
+        news: Sequence[Fold],
+    ) -> None:
+        floors = self._floors.raised((head,))
+        folds = self._folds.after(head.previous, head.digest, news)
+        chain, values = self.chain.values_after(head, folds.has)
+        folds = folds.only({each.digest for each in (*self._gossip.heads(), *chain.branches)})
+        if folds.taken != self._folds.taken:
+            values = {**values, FOLDS: to_keep(folds)}
+        job = asyncio.ensure_future(
+            self._workers.run(
+                Lane.DISK,
+                self._state.publish,
+                *(head.digest, head.signed, claims, floors.sequences, withheld, change, values),
+            )
+        )
+        try:
+            await wait_uncancelled(job)
+        finally:
+            if not job.cancelled() and job.exception() is None:
+                self._note(self._gossip.learn(heads=(head.signed,)))
+                self._folds, self.chain.own = folds, chain
+        job.result()
+
+    def learn_soon(self, statements: Sequence[bytes]) -> None:
+        """Take in verified statements at once; they are made durable with the next exchange.
+
+        A handshake cannot wait for the disk, and what it taught is in no later exchange: both sides have it by then.
+        """
+        learned = self._gossip.absorb(Sync(statements=tuple(statements)))
+        self._note(learned)
+        self._warn()
+        self._owed.append(learned)
+
+    async def close(self) -> None:
+        """Store what a handshake, a cancelled exchange or a full disk has left in memory alone."""
+        try:
+            await self._keep(Learned())
+        except (NoSpaceError, DiskError) as error:  # which keeps no node from ending well
+            _log.warning("could not store what was learnt of the members: %s", error.message)
+
+    async def _keep(self, learned: Learned) -> Learned:
+        """Returns when all that is known is durable, whoever brought it: what answers that it is known relies on it.
+
+        What a full disk, or a cancelled caller, left undone is done by the next.
+        """
+        self._note(learned)
+        if learned.statements or learned.heads:
+            self._warn()
+        self._owed.append(learned)
+        async with self._saving:
+            owed = together(self._owed)
+            count = len(self._owed)
+            if owed or owed.gone:
+                gone = to_forget(owed, self._config.owner, self._gossip.keeps)
+                await self._workers.run(Lane.DISK, self._state.learnt, *as_rows(owed), self._floors.sequences, gone)
+            del self._owed[:count]
+        return learned
+
+    def records_by_node(self) -> Mapping[NodeId, Record]:
+        """Return `records` by node: the same object until something is learnt."""
+        if self._listed is None:
+            self._listed = {record.node: record for record in self._gossip.records()}
+        return self._listed
+
+    def _note(self, learned: Learned) -> None:
+        if learned:
+            self._listed = self._orders = None
+        if learned.statements or learned.gone:
+            self.changes += 1
+        # Only our own owner signs what its devices have seen: nobody else can raise these, or make them many.
+        self._floors = self._floors.raised(head for head in learned.heads if head.owner == self._config.owner)
+        for name in learned.gone:
+            self._table.forget(NodeId(name))
+        for record in learned.records:
+            self._table.learn(record.node, record.values, self._now())
+
+    def _warn(self) -> None:
+        self._conflicts.tell(self.alarms(), self.forked())
+
+    def _called(self, owner: OwnerId) -> str:
+        return self.roster.name_of(owner) or owner.hex()[:8]
+
+    def _now(self) -> float:
+        return asyncio.get_running_loop().time()

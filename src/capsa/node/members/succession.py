@@ -1,0 +1,61 @@
+"""Confirm that somebody takes over as the network's leader, as a witness's node does by itself."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+from capsa.core.members.features import SUCCESSION
+from capsa.core.members.statements import confirm
+from capsa.core.members.succession import objection
+from capsa.core.signatures import encode_signed
+from capsa.errors import CapsaError
+from capsa.node.gossip import Gossiper
+from capsa.node.members.features import NodeFeatures
+from capsa.node.members.membership import Members
+from capsa.node.settings import NodeConfig
+
+_log = logging.getLogger(__name__)
+
+
+class TakeoverWitness:
+    """Signs a takeover (`capsa.core.members.succession`) if this node's owner is a witness and there is no objection."""
+
+    def __init__(self, config: NodeConfig, *, members: Members, features: NodeFeatures, gossiper: Gossiper) -> None:
+        self._config = config
+        self._members = members
+        self._features = features
+        self._gossiper = gossiper
+        self._said: dict[bytes, str] = {}
+
+    async def run(self) -> None:
+        """Look at every takeover that is not confirmed yet, until cancelled."""
+        while True:
+            try:
+                await self._confirm()
+            except CapsaError as error:  # a full disk, say; the next round tries again
+                _log.warning("could not confirm who leads the network: %s", error.message)
+            await asyncio.sleep(self._config.timing.tick)
+
+    async def _confirm(self) -> None:
+        roster = self._members.roster
+        succession = roster.succession
+        if not succession.pending or not self._members.admitted:
+            return
+        others = [node for node, owner in roster.nodes.items() if owner != succession.leader]
+        outdated = self._features.lacking(SUCCESSION, others)
+        for takeover in succession.pending:
+            reason = objection(
+                succession, takeover, witness=self._config.owner, members=roster.members, outdated=outdated
+            )
+            if self._said.get(takeover.digest) == reason:
+                continue
+            self._said[takeover.digest] = reason
+            if reason:
+                _log.info("does not confirm that an owner takes over: %s", reason)
+                continue
+            # The takeover's own time makes a repeat, as after a restart, the same statement.
+            signed = confirm(
+                self._config.device, self._config.network, takeover=takeover.digest, created=takeover.body.created
+            )
+            self._gossiper.pass_on(await self._members.learn(statements=(encode_signed(signed),)), None)

@@ -1,0 +1,55 @@
+"""What the node sees of itself and the others, for the log (`capsa.core.health.event_log`)."""
+
+from __future__ import annotations
+
+from capsa.core.health.event_log import Observation, OtherNode
+from capsa.core.ids import NodeId
+from capsa.core.peers.failure_detector import NodeState
+from capsa.node.copies.replication import Replication
+from capsa.node.maintenance import Maintenance
+from capsa.node.members.node_lists import peer_lines
+from capsa.node.peers.stack import PeerStack
+from capsa.node.settings import NodeConfig
+from capsa.node.storage import Storage
+
+_OWN = "this home"
+
+
+class NodeObserver:
+    """Looks at the node's parts; it asks no other node, and reads next to nothing from the disk."""
+
+    def __init__(
+        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, copying: Replication, care: Maintenance
+    ) -> None:
+        self._config = config
+        self._storage = storage
+        self._peers = peers
+        self._copying = copying
+        self._care = care
+
+    async def look(self) -> Observation:
+        """Return how things are now."""
+        scrub = await self._care.scrubber.progress()
+        finished = 0 if scrub.under_way else scrub.finished
+        failure, members = self._storage.segments.failure, self._peers.members
+        return Observation(
+            others=tuple(
+                OtherNode(NodeId(line.node), line.name, line.state == NodeState.ALIVE, line.seen_seconds_ago)
+                for line in peer_lines(members, self._config.node)
+                if line.node != self._config.node
+            ),
+            full=await self._storage.is_full(),
+            failure=failure.message if failure else "",
+            scrub_finished=finished,
+            scrub_size=scrub.read,
+            scrub_damaged=scrub.damaged,
+            copied=self._copied(),
+        )
+
+    def _copied(self) -> dict[str, int]:
+        roster = self._peers.members.roster
+        totals = {_OWN: self._copying.replicator.progress.total}
+        for owner, size in self._copying.orphans.sent_for.items():
+            name = roster.name_of(owner) or owner.hex()[:8]
+            totals[name] = totals.get(name, 0) + size
+        return totals

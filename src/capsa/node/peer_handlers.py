@@ -1,0 +1,302 @@
+"""Answer the requests of other members: one handler for each kind of message."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+
+from capsa.core.batches import pack, unpack
+from capsa.core.claims import ClaimPart, ReleaseNote, make_receipt
+from capsa.core.copies.proofs import SAMPLE_SIZE, proof, sample_offset
+from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId, OwnerId
+from capsa.core.members.secrets import GetSecrets, TakeSecret
+from capsa.core.messages import (
+    LIST_MAX,
+    PAYLOAD_SIZE_MAX,
+    RELEASES_MAX,
+    WHOLE_SIZE_MAX,
+    Admit,
+    Claim,
+    Claimed,
+    DialBack,
+    Duplicate,
+    Find,
+    Found,
+    Get,
+    GetPart,
+    GetPartSums,
+    GetReleases,
+    GetSeveral,
+    GetSums,
+    GivenUp,
+    Got,
+    GotSeveral,
+    Have,
+    HaveWhole,
+    Held,
+    HeldWhole,
+    Inventory,
+    Message,
+    Missed,
+    Parts,
+    PassedOn,
+    PassOn,
+    Ping,
+    Pong,
+    Put,
+    PutDone,
+    Release,
+    Released,
+    Releases,
+    RepairCopies,
+    Sync,
+)
+from capsa.core.peers.floods import Work
+from capsa.core.peers.relays import RELAY_MESSAGES
+from capsa.core.peers.rumours import ProbeFor, ProbePing
+from capsa.core.publications import ComparePublications, TradePublications
+from capsa.errors import (
+    IntegrityError,
+    NoSpaceError,
+    NotFoundError,
+    NotMemberError,
+    ProtocolError,
+    RefusedError,
+    UnknownKindError,
+)
+from capsa.net.rpc import Answer
+from capsa.net.session import MessageHandler, Session
+from capsa.node.copies.replication import Replication
+from capsa.node.peers.stack import PeerStack
+from capsa.node.settings import NodeConfig
+from capsa.node.storage import Storage
+
+
+class PeerHandlers:
+    """Answers members."""
+
+    def __init__(self, config: NodeConfig, *, storage: Storage, peers: PeerStack, copying: Replication) -> None:
+        self._config = config
+        self._store = storage.store
+        self._guests = storage.guests
+        self._members = peers.members
+        self._gossiper = peers.gossiper
+        self._admissions = peers.admissions
+        self._duplicates = peers.duplicates
+        self._sending = copying.sending
+        self._transfers = copying.transfers
+        self._releases = copying.releases
+        self._signed_releases = storage.segments.releases
+        self._retained = storage.segments.retained
+        self._standings = peers.standings
+        self._offloader = copying.offloader
+        self._moving = copying.moving
+        self._limits = copying.limits
+        self._allowance = copying.allowance
+        self._former_members = copying.former_members
+        self._orphans = copying.orphans
+        self._reading_whole = asyncio.Lock()
+        self._handlers: dict[type[Message], MessageHandler] = {
+            Ping: self._ping,
+            Sync: self._sync,
+            Admit: self._admit,
+            Duplicate: self._duplicate,
+            Put: self._put,
+            PassOn: self._pass_on,
+            Have: self._have,
+            HaveWhole: self._have_whole,
+            Claim: self._claim,
+            Release: self._release,
+            Get: self._get,
+            GetSeveral: self._get_several,
+            Find: self._find,
+            Inventory: self._inventory,
+            GetPart: self._get_part,
+            GetReleases: self._get_releases,
+            Missed: self._missed,
+            RepairCopies: self._repair_copies,
+            GivenUp: self._given_up,
+            DialBack: peers.reachability.answer,
+            GetSums: copying.summing.tell,
+            GetPartSums: copying.summing.tell_parts,
+            GetSecrets: peers.rotating.tell,
+            TakeSecret: peers.rotating.take,
+            ComparePublications: peers.publications.compare,
+            TradePublications: peers.publications.trade,
+            **dict.fromkeys(RELAY_MESSAGES, peers.relaying.answer),
+            ProbePing: peers.gossiper.probing.answer,
+            ProbeFor: peers.gossiper.probing.probe_for,
+        }
+
+    async def handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
+        """Answer one request; raises a `CapsaError`, which becomes the typed reply."""
+        handler = self._handlers.get(type(message))
+        if handler is None:
+            raise UnknownKindError("This node does not serve that kind of message.")
+        if not session.peer.admitted and handler != self._admit:
+            raise NotMemberError("This session is for admission only.", "Ask to be admitted first.")
+        if not isinstance(message, Ping | ProbePing):
+            work = Work.RELEASES if isinstance(message, Release) else Work.REQUESTS
+            await self._members.floods.wait(self._members.roster.owner_of(session.peer.node), work)
+        if session.peer.admitted and self._members.roster.owner_of(session.peer.node) is None:
+            session.retire()  # it may have begun when the node was a member's
+            raise NotMemberError("This node belongs to no member of the network.")
+        self._gossiper.heard(session)
+        return await handler(session, message, payload)
+
+    async def _ping(self, session: Session, message: Ping, payload: memoryview) -> Answer:
+        return Pong(), ()
+
+    async def _sync(self, session: Session, message: Sync, payload: memoryview) -> Answer:
+        return await self._gossiper.answer(session, message), ()
+
+    async def _admit(self, session: Session, message: Admit, payload: memoryview) -> Answer:
+        admitted, news = await self._admissions.admit(session.peer, message)
+        self._gossiper.pass_on(news, None)  # before another member admits somebody else on the same invite
+        return admitted, ()
+
+    async def _duplicate(self, session: Session, message: Duplicate, payload: memoryview) -> Answer:
+        return self._duplicates.answer(message), ()
+
+    async def _put(self, session: Session, message: Put, payload: memoryview) -> Answer:
+        if not self._config.capacity:
+            raise RefusedError("This node stores nothing for others.")
+        owner = self._owner_of(session)
+        self._moving.check_welcome(owner)
+        await self._former_members.check(ClaimId(message.claim))
+        batch = unpack(message.ids, message.sizes, payload)
+        try:
+            async with self._limits.taking(owner, batch):
+                await self._guests.put(ClaimId(message.claim), batch)
+        except NoSpaceError as refusal:
+            await self._allowance.put(owner, ClaimId(message.claim), batch, refusal)
+        self._transfers.taken(session.peer.node, len(payload))
+        return PutDone(), ()
+
+    def _owner_of(self, session: Session) -> OwnerId:
+        owner = self._members.roster.owner_of(session.peer.node)
+        if owner is None:
+            raise NotMemberError("This node belongs to no member of the network.")
+        return owner
+
+    async def _pass_on(self, session: Session, message: PassOn, payload: memoryview) -> Answer:
+        await self._put(session, Put(message.claim, message.ids, message.sizes), payload)
+        batch = unpack(message.ids, message.sizes, payload)
+        route = [NodeId(node) for node in message.route if node != self._config.node]
+        return PassedOn(tuple(await self._sending.pass_on(ClaimId(message.claim), batch, route))), ()
+
+    async def _have(self, session: Session, message: Have, payload: memoryview) -> Answer:
+        blocks = [BlockId(block) for block in message.ids]
+        held = await self._held(blocks)
+        proofs = [await self._prove(block, message.nonce) if block in held else b"" for block in blocks]
+        return Held(tuple(proofs)), ()
+
+    async def _have_whole(self, session: Session, message: HaveWhole, payload: memoryview) -> Answer:
+        blocks = [BlockId(block) for block in message.ids]
+        held = await self._held(blocks)
+        proofs: list[bytes] = []
+        damaged: list[int] = []
+        size = 0
+        async with self._reading_whole:  # a small request costs much: others keep their share of the disk
+            for index, block in enumerate(blocks):
+                data: Buffer = b""
+                try:
+                    data = await self._store.get(block) if block in held else b""
+                except IntegrityError:
+                    damaged.append(index)
+                except NotFoundError:
+                    pass
+                proofs.append(proof(message.nonce, self._config.node, block, data, len(data)) if data else b"")
+                size += len(data)
+                if size >= WHOLE_SIZE_MAX:
+                    break
+        return HeldWhole(tuple(proofs), tuple(damaged)), ()
+
+    async def _held(self, blocks: Sequence[BlockId]) -> set[BlockId]:
+        """Those of the blocks that stay here: their claims are not released, or still retained."""
+        held = set(await self._store.claimed(blocks))
+        if others := [block for block in blocks if block not in held]:
+            held.update(await self._retained(others))
+        return {block for block in held if not self._moving.is_leaving(block)}
+
+    async def _prove(self, block: BlockId, nonce: bytes) -> bytes:
+        """A proof, or nothing where the bytes turn out to be lost: that says nothing of the blocks asked with it."""
+        try:
+            sample, length = await self._store.sample(block, sample_offset(nonce, block), SAMPLE_SIZE)
+        except (IntegrityError, NotFoundError):
+            return b""
+        return proof(nonce, self._config.node, block, sample, length)
+
+    async def _claim(self, session: Session, message: Claim, payload: memoryview) -> Answer:
+        if not self._config.capacity:
+            raise RefusedError("This node stores nothing for others.")
+        part = ClaimPart.parse(message.part, self._config.network)
+        self._moving.check_welcome(part.owner)
+        if not self._members.roster.is_member(part.owner):
+            raise NotMemberError("The owner of this claim is not a member of the network.")
+        if any(index >= len(part.blocks) for index in message.indexes):
+            raise ProtocolError("A claim names blocks that its part does not have.")
+        asked = [part.blocks[index][0] for index in message.indexes]
+        try:
+            await self._limits.check_claim(part, asked)
+            await self._guests.claim(part)
+        except NoSpaceError as refusal:
+            await self._allowance.claim(part, refusal)
+        held = await self._held(asked)
+        missing = tuple(index for index in message.indexes if part.blocks[index][0] not in held)
+        promised = [block for block in asked if block in held]
+        self._limits.claimed(part, self._owner_of(session), [block for block in asked if block not in held])
+        receipt = make_receipt(self._config.device, self._config.network, part.digest, promised, message.nonce)
+        return Claimed(receipt, missing), ()
+
+    async def _release(self, session: Session, message: Release, payload: memoryview) -> Answer:
+        note = ReleaseNote.parse(message.release, self._config.network)
+        if not self._members.roster.is_member(note.owner):
+            raise NotMemberError("The owner of this release is not a member of the network.")
+        await self._store.release(note)
+        await self._releases.ended(note)
+        return Released(), ()
+
+    async def _get(self, session: Session, message: Get, payload: memoryview) -> Answer:
+        block = await self._store.get(BlockId(message.id))
+        self._transfers.served(session.peer.node, len(block))
+        return Got(), (block,)
+
+    async def _get_several(self, session: Session, message: GetSeveral, payload: memoryview) -> Answer:
+        found = await self._store.get_several([BlockId(block) for block in message.ids], PAYLOAD_SIZE_MAX)
+        self._transfers.served(session.peer.node, sum(map(len, found.values())))
+        return several(found)
+
+    async def _find(self, session: Session, message: Find, payload: memoryview) -> Answer:
+        missing = set(await self._store.missing([BlockId(block) for block in message.ids]))
+        return Found(tuple(index for index, block in enumerate(message.ids) if block not in missing)), ()
+
+    async def _inventory(self, session: Session, message: Inventory, payload: memoryview) -> Answer:
+        later = sorted(digest for digest in await self._store.parts() if digest > message.after)
+        return Parts(tuple(later[:LIST_MAX])), ()
+
+    async def _get_part(self, session: Session, message: GetPart, payload: memoryview) -> Answer:
+        return Got(), (await self._store.part(message.digest),)
+
+    async def _missed(self, session: Session, message: Missed, payload: memoryview) -> Answer:
+        self._standings.told(session.peer.node, message.blocks)
+        return Pong(), ()
+
+    async def _given_up(self, session: Session, message: GivenUp, payload: memoryview) -> Answer:
+        await self._offloader.given_up(session.peer.node, message.part, message.indexes)
+        return Pong(), ()
+
+    async def _repair_copies(self, session: Session, message: RepairCopies, payload: memoryview) -> Answer:
+        if session.peer.owner is not None:
+            await self._orphans.hurry(session.peer.owner)
+        return Pong(), ()
+
+    async def _get_releases(self, session: Session, message: GetReleases, payload: memoryview) -> Answer:
+        claims = [ClaimId(claim) for claim in message.claims]
+        return Releases(tuple(await self._signed_releases(OwnerId(message.owner), claims, RELEASES_MAX))), ()
+
+
+def several(found: Mapping[BlockId, Buffer]) -> Answer:
+    """The answer that carries these blocks."""
+    ids, sizes, payload = pack(tuple(found.items()))
+    return GotSeveral(ids, sizes), payload

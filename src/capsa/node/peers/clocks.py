@@ -1,0 +1,107 @@
+"""Compare this node's clock with those of other members, and decide by that what may be deleted."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Callable
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.ids import NodeId, OwnerId
+from capsa.core.messages import Hello
+from capsa.core.store.collection import Allowance, Observation, compute_allowance
+from capsa.errors import CapsaError
+from capsa.net.session import Session
+from capsa.node.members.membership import Members
+from capsa.node.peers.links import Links
+from capsa.node.settings import NodeConfig
+from capsa.runtime import Clock
+
+_ASKED_MAX: Final = 64
+"""Nodes that are asked for the time at once; three owners would do."""
+
+
+class _ClockReading(Struct, frozen=True):
+    """A node's clock, and when by ours that never jumps it was told: so a jump of our own clock shows, too."""
+
+    clock: float
+    at: float
+
+
+class Clocks:
+    """Remembers the clock of each member's last greeting. `greet` makes ours."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        *,
+        members: Members,
+        links: Links,
+        clock: Clock,
+        greet: Callable[[Session], Hello],
+    ) -> None:
+        self._config = config
+        self._members = members
+        self._links = links
+        self._clock = clock
+        self._greet = greet
+        self._readings: dict[NodeId, _ClockReading] = {}
+
+    def met(self, session: Session) -> None:
+        """A session was opened with a greeting."""
+        if session.hello is not None and session.peer.admitted:
+            self._note(session.peer.node, session.hello)
+
+    def _note(self, node: NodeId, hello: Hello) -> None:
+        """A clock that is no number is passed over: it would make of every comparison what its sender likes."""
+        if math.isfinite(hello.clock):
+            self._readings[node] = _ClockReading(hello.clock, asyncio.get_running_loop().time())
+
+    def ahead(self) -> list[float]:
+        """By how many seconds the clock of each member's node is ahead of ours, by its last greeting."""
+        now = self._clock.now()
+        return [one.ahead_seconds for one in self._observations(now)]
+
+    def _observations(self, now: float) -> list[Observation]:
+        passed = asyncio.get_running_loop().time()
+        self._readings = {node: reading for node, reading in self._readings.items() if self._owner_of(node) is not None}
+        return [
+            Observation(owner, reading.clock + (passed - reading.at) - now, passed - reading.at)
+            for node, reading in self._readings.items()
+            if (owner := self._owner_of(node)) is not None
+        ]
+
+    async def ask(self) -> None:
+        """Greet other owners' nodes that are connected once more, so that what is known of their clocks is fresh."""
+        nodes = [node for node in self._links.connected() if self._is_others(node)]
+        async with asyncio.TaskGroup() as group:
+            for node in nodes[:_ASKED_MAX]:
+                group.create_task(self._ask(node))
+
+    async def _ask(self, node: NodeId) -> None:
+        try:
+            session = await self._links.session(node)
+            reply = await session.call(self._greet(session), timeout=self._config.timing.ask)
+        except CapsaError:
+            return
+        if isinstance(reply.body, Hello):
+            self._note(node, reply.body)
+
+    def allowance(self, now: float) -> Allowance:
+        """What may be collected at `now`, which our clock shows.
+
+        Owners all of whose nodes were absent for long are not waited for: in a network of three others, one of which
+        is gone for good, the other two decide.
+        """
+        absent = self._members.table.absent()
+        there = {self._owner_of(node) for node in self._members.others() if node not in absent}
+        observations = [one for one in self._observations(now) if one.owner != self._config.owner]
+        return compute_allowance(observations, owners=len(there - {None, self._config.owner}))
+
+    def _is_others(self, node: NodeId) -> bool:
+        return self._owner_of(node) not in (None, self._config.owner)
+
+    def _owner_of(self, node: NodeId) -> OwnerId | None:
+        return self._members.roster.owner_of(node)

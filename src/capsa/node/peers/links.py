@@ -1,0 +1,104 @@
+"""Sessions with other members: reuse or open them, avoid slow nodes, and tell which nodes can be reached."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Container, Sequence
+
+from capsa.core.ids import NodeId, OwnerId
+from capsa.core.peers.failure_detector import NodeState
+from capsa.core.peers.relays import is_relayed
+from capsa.errors import DeadlineError
+from capsa.net.pool import Pool
+from capsa.net.session import Session
+from capsa.node.members.membership import Members
+from capsa.node.settings import Timing
+
+DISTRUST_SECONDS = 60.0
+"""How long a node that gave wrong bytes, or no answer, is asked last."""
+_LOOK_AGAIN_SECONDS = 0.5
+
+
+class Links:
+    """Sessions by node id."""
+
+    def __init__(
+        self,
+        pool: Pool,
+        members: Members,
+        timing: Timing,
+        relayed: Callable[[NodeId], Sequence[str]] = lambda node: (),
+    ) -> None:
+        """`relayed` tells the addresses of a node through other members, for when no other works."""
+        self._pool = pool
+        self._timing = timing
+        self._members = members
+        self._relayed = relayed
+        self._distrusted: dict[NodeId, float] = {}
+        self._reachable: tuple[float, set[NodeId]] = (float("-inf"), set())
+        self._records: object = None
+        """The records from which `_reachable` was made."""
+
+    async def session(self, node: NodeId) -> Session:
+        """The session with a node, dialled if need be.
+
+        Raises `UnreachableError`; `DeadlineError` when this takes longer than two small requests may: a node names
+        up to 16 addresses, and each of them may be silent. Dialling goes on then, for whoever asks next.
+        """
+        if (current := self._pool.current(node)) is not None:
+            return current
+        patience = 2 * self._timing.ask
+        try:
+            async with asyncio.timeout(patience):
+                return await self._pool.session(node, (*self._members.addresses(node), *self._relayed(node)))
+        except TimeoutError:
+            raise DeadlineError(f"The node was not reached within {patience:g} seconds.") from None
+
+    def connected(self) -> list[NodeId]:
+        """Nodes with an open session, by id."""
+        return sorted(self._pool.sessions)
+
+    def within_reach(self) -> list[NodeId]:
+        """Nodes to ask something of each, by id: those connected; in a large network also those that can be dialled."""
+        if not self._members.table.probing:
+            return self.connected()
+        return sorted({*self._pool.sessions, *self.reachable()})
+
+    def reachable(self) -> set[NodeId]:
+        """Nodes that are not gone, and have a session or may answer a dial; looked at anew when something changed."""
+        now, records = asyncio.get_running_loop().time(), self._members.records_by_node()
+        if records is not self._records or now - self._reachable[0] > _LOOK_AGAIN_SECONDS:
+            open_now = set(self._pool.sessions)
+            listed = (view for view in self._members.table.view(now) if view.record is not None)
+            found = {
+                view.node
+                for view in listed
+                if view.state is not NodeState.GONE
+                and (view.node in open_now or (view.record and view.record.addresses))
+            }
+            self._reachable, self._records = (now, found), records
+        return self._reachable[1]
+
+    def changed(self) -> None:
+        """A session opened or ended, a node went silent, or something was learnt."""
+        self._reachable = (float("-inf"), set())
+
+    def silent(self, node: NodeId) -> None:
+        """A node did not answer: end a relayed session with it, since another relay may do better."""
+        session = self._pool.sessions.get(node)
+        if session is not None and is_relayed(session.remote):
+            session.abort()
+
+    def renew(self, owners: Container[OwnerId]) -> None:
+        """End the sessions with these owners' nodes once idle: with the next one, those forget that we refused them."""
+        for node, session in list(self._pool.sessions.items()):
+            if self._members.roster.owner_of(node) in owners:
+                session.retire()
+
+    def distrust(self, node: NodeId) -> None:
+        """The node gave wrong bytes, or no answer: ask others first for a while."""
+        self._distrusted[node] = asyncio.get_running_loop().time() + DISTRUST_SECONDS
+
+    def distrusted(self, node: NodeId) -> bool:
+        """Whether the node gave wrong bytes, or no answer, lately."""
+        return self._distrusted.get(node, 0.0) > asyncio.get_running_loop().time()

@@ -1,0 +1,125 @@
+"""Listen for connections, and announce this node's addresses and free space."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Final
+from urllib.parse import urlsplit
+
+from capsa.core.messages import Sync
+from capsa.errors import CapsaError, RefusedError
+from capsa.net.base import Listener
+from capsa.net.pool import Pool
+from capsa.node.gossip import Gossiper
+from capsa.node.members.features import NodeFeatures
+from capsa.node.members.membership import Members
+from capsa.node.peers.absence import OwnAbsence
+from capsa.node.settings import NodeConfig
+from capsa.node.storage import Storage
+from capsa.runtime import Clock
+
+_log = logging.getLogger(__name__)
+_FREE_STEPS: Final = 64
+"""In how many steps a node tells what room it has."""
+_IPV4: Final = "0.0.0.0"
+_WILDCARDS: Final = {_IPV4, "::"}
+
+
+class Listeners:
+    """The listeners of a node, and the record that tells others of them."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        *,
+        storage: Storage,
+        members: Members,
+        pool: Pool,
+        gossiper: Gossiper,
+        features: NodeFeatures,
+        clock: Clock,
+    ) -> None:
+        self._config = config
+        self._storage = storage
+        self._members = members
+        self._pool = pool
+        self._gossiper = gossiper
+        self._features = features
+        self._listeners: list[Listener] = []
+        self.announced = asyncio.Event()
+        """Set once others were told where this node listens, or that failed."""
+        self.absence = OwnAbsence(clock)
+        self._said: tuple[Sequence[str], int, bool, int] | None = None
+        self._telling = asyncio.Lock()
+        self.is_leaving: Callable[[], bool] = lambda: False
+        """Whether this node takes nothing more because it leaves the network."""
+
+    def addresses(self) -> tuple[str, ...]:
+        """Where this node listens, ports resolved."""
+        return tuple(listener.address for listener in self._listeners)
+
+    async def listen(self) -> None:
+        """Listen at all addresses; where any port will do, at the one used last time, if it is free.
+
+        There the others look for us: when all of a network end and start again, nobody could tell them of a new one.
+        """
+        for address in self._config.listen:
+            self._listeners.append(await self._listen(address))
+
+    async def _listen(self, address: str) -> Listener:
+        url = urlsplit(address)
+        if url.port == 0 and self._config.advertise is None:
+            for told in map(urlsplit, self._members.addresses(self._config.node)):
+                if told.scheme == url.scheme and url.path in {"", told.path}:  # some transports add a key as the path
+                    last = url._replace(netloc=f"{url.netloc.removesuffix(':0')}:{told.port}")
+                    with suppress(RefusedError):
+                        return await self._pool.listen(last.geturl())
+        return await self._pool.listen(address)
+
+    def advertised(self) -> tuple[str, ...]:
+        """The addresses that others are told: those given for that, else where we listen, on our hosts if on all."""
+        if self._config.advertise is not None:
+            return self._config.advertise
+        told: list[str] = []
+        for address in self.addresses():
+            url = urlsplit(address)
+            if url.hostname in _WILDCARDS:
+                told += [url._replace(netloc=f"{host}:{url.port}").geturl() for host in self._hosts(url.hostname)]
+            else:
+                told.append(address)
+        return tuple(told)
+
+    def _hosts(self, wildcard: str | None) -> list[str]:
+        """Return this computer's addresses behind a wildcard: that of IPv4 means no others."""
+        both = wildcard != _IPV4
+        return [f"[{host}]" if ":" in host else host for host in self._config.hosts() if both or ":" not in host]
+
+    async def announce(self) -> None:
+        """Tell others where this node listens and what room it has: now, and whenever that has changed."""
+        is_new = True
+        while True:
+            try:
+                is_new = await self.tell() is not None or is_new  # first: an invite made now has to say where we listen
+                if is_new:
+                    await self._features.tell()
+                    is_new = False
+            except CapsaError as error:
+                _log.warning("this node's record could not be updated: %s", error.message)
+            self.announced.set()
+            await asyncio.sleep(self._config.timing.announce)
+
+    async def tell(self) -> Sync | None:
+        """Tell others of this node, and return what they are told; None if nothing has changed."""
+        capacity = self._config.capacity
+        free, full = await self._storage.room()
+        free -= free % max(1, capacity // _FREE_STEPS)
+        async with self._telling:
+            facts = (self.advertised(), free, full or free * 20 < capacity or self.is_leaving(), self.absence.until())
+            if facts == self._said:
+                return None
+            news = await self._gossiper.announce(*facts)
+            self._said = facts
+        return news

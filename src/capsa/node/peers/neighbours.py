@@ -1,0 +1,90 @@
+"""Connect to members that were found in the local network, whatever addresses they told before."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import Final
+
+from capsa.core.ids import NodeId
+from capsa.errors import CapsaError
+from capsa.net.lan import Discovery
+from capsa.net.pool import Pool
+from capsa.node.members.membership import Members
+from capsa.node.members.secrets import NetworkSecrets
+from capsa.node.peers.listeners import Listeners
+from capsa.node.settings import Timing
+
+_FOUND_MAX: Final = 64
+"""Addresses to remember; the oldest is forgotten first."""
+_FAILURES_MAX: Final = 10
+_log = logging.getLogger(__name__)
+
+
+class Neighbours:
+    """Dials the addresses found, repeatedly while their nodes are not connected. The handshake identifies the node."""
+
+    def __init__(
+        self,
+        discovery: Discovery,
+        *,
+        secrets: NetworkSecrets,
+        pool: Pool,
+        members: Members,
+        listening: Listeners,
+        timing: Timing,
+    ) -> None:
+        self._discovery = discovery
+        self._secrets = secrets
+        self._pool = pool
+        self._members = members
+        self._listening = listening
+        self._timing = timing
+        self._failures: dict[str, int] = {}
+        """How often in a row each address did not answer."""
+        self._nodes: dict[str, NodeId] = {}
+        self._news = asyncio.Event()
+
+    async def run(self) -> None:
+        """Look for members until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._discovery.run(self._listening.addresses(), self._found, lambda: self._secrets.held))
+            while True:
+                self._news.clear()
+                for address in list(self._failures):
+                    if self._members.admitted and not self._is_connected(address):
+                        await self._dial(address)
+                try:
+                    async with asyncio.timeout(self._timing.dial_retry_max):
+                        await self._news.wait()
+                except TimeoutError:
+                    continue
+
+    def _found(self, address: str) -> None:
+        if self._failures.pop(address, None) is None:
+            _log.debug("found a member in the local network, at %s", address)
+            if len(self._failures) >= _FOUND_MAX:
+                self._forget(next(iter(self._failures)))
+        self._failures[address] = 0
+        self._news.set()
+
+    def _forget(self, address: str) -> None:
+        self._failures.pop(address, None)
+        self._nodes.pop(address, None)
+
+    def _is_connected(self, address: str) -> bool:
+        """Whether there is a session with the node that answered here, or that says it listens here."""
+        node = self._nodes.get(address)
+        if node is not None:
+            return node in self._pool.sessions
+        return any(address in self._members.addresses(connected) for connected in self._pool.sessions)
+
+    async def _dial(self, address: str) -> None:
+        try:
+            self._nodes[address] = (await self._pool.dial(address)).peer.node
+            self._failures[address] = 0
+        except CapsaError as error:
+            _log.debug("no member answers at %s: %s", address, error.message)
+            self._failures[address] = self._failures.get(address, 0) + 1
+            if self._failures[address] >= _FAILURES_MAX:
+                self._forget(address)

@@ -1,0 +1,225 @@
+"""Carry out what the membership table asks for: ping, probe for others, and close sessions that are not needed.
+
+`capsa.core.peers.failure_detector` decides whom, and what follows from the answers.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from typing import Final
+
+from capsa.core.ids import NodeId
+from capsa.core.members.features import PROBES
+from capsa.core.messages import Ping
+from capsa.core.peers.failure_detector import NodeState
+from capsa.core.peers.relays import is_relayed
+from capsa.core.peers.rumours import (
+    ProbedFor,
+    ProbeFor,
+    ProbePing,
+    ProbePong,
+    Rumour,
+    is_genuine,
+    is_there,
+    prove_there,
+)
+from capsa.core.peers.suspicion import Ask
+from capsa.errors import BusyError, CapsaError, DeadlineError, NotFoundError
+from capsa.net.pool import Pool
+from capsa.net.rpc import Answer
+from capsa.net.session import Session
+from capsa.node.members.membership import Members
+from capsa.node.peers.links import Links
+from capsa.node.settings import NodeConfig
+from capsa.runtime import Entropy
+
+NONCE_SIZE: Final = 16
+IDLE_MAX: Final = 32
+"""Sessions that stay open in a large network though nothing passes; others are dialled again when needed."""
+IDLE_SECONDS: Final = 10.0
+"""After which a session counts as idle. One that ends sooner shows that something happened to the other node."""
+CAME_IN_MAX: Final = 1024
+"""Up to so many sessions, those that others opened stay: they may be behind routers."""
+FOR_OTHERS_MAX: Final = 8
+"""Nodes that this one probes for others at once: it dials them."""
+
+_log = logging.getLogger(__name__)
+
+
+class Prober:
+    """Knows who was heard, by all that comes from others, and asks those who say nothing."""
+
+    def __init__(self, config: NodeConfig, *, pool: Pool, members: Members, links: Links, entropy: Entropy) -> None:
+        self._config = config
+        self._pool = pool
+        self._members = members
+        self._links = links
+        self._entropy = entropy
+        self._for_others: set[NodeId] = set()
+        self._away: set[NodeId] = set()
+        """Nodes that were gone, and are not connected since."""
+        self.tried: set[NodeId] = set()
+        """Nodes that were asked whether they are there, or connected, since this one started."""
+
+    # --- what happens to sessions
+
+    def is_back(self, session: Session) -> bool:
+        """Whether a session that just opened means more than that an idle one had ended in between."""
+        node = session.peer.node
+        back = node in self._away or not self._members.table.is_probed(node)
+        self._away.discard(node)
+        return back
+
+    def opened(self, session: Session) -> None:
+        """A session with a member opened."""
+        self.heard(session)
+        self.tried.add(session.peer.node)
+        if session.hello is not None:
+            self._members.table.able(session.peer.node, able=_takes_part(session))
+
+    def closed(self, session: Session) -> None:
+        """A session ended; in a large network, idle ones do so without a reason to worry."""
+        node = session.peer.node
+        expected = session.retiring or self._now() - session.used_at > IDLE_SECONDS
+        if node not in self._pool.sessions and not (expected and self._members.table.is_probed(node)):
+            self._members.table.lost(node, self._now())
+
+    def heard(self, session: Session) -> None:
+        """Something came from a peer."""
+        if self._members.roster.owner_of(session.peer.node) is not None:
+            self._members.table.heard(session.peer.node, self._now())
+
+    # --- asking
+
+    async def run(self, group: asyncio.TaskGroup, each_time: Callable[[], None]) -> None:
+        """Look at the table at each tick, until cancelled; `group` gets the tasks, and `each_time` is called after."""
+        while True:
+            step = self._members.table.tick(self._now(), self._pool.sessions)
+            for event in step.events:
+                _log.debug("node %s is %s", event.node.hex()[:8], event.state)
+                self._links.changed()
+                if event.state is NodeState.GONE:
+                    self._away.add(event.node)
+                if event.state is NodeState.GONE and event.node in self._pool.sessions:
+                    self._pool.sessions[event.node].abort(DeadlineError("The node has not answered for too long."))
+            if self._members.admitted:
+                for node in step.pings:
+                    group.create_task(self._ping(node))
+                for ask in step.asks:
+                    for helper in ask.through:
+                        group.create_task(self._ask(helper, ask))
+                if self._members.table.probing:
+                    self._close_idle()
+            each_time()
+            await asyncio.sleep(self._config.timing.tick)
+
+    async def _ping(self, node: NodeId) -> None:
+        try:
+            session = await self._links.session(node)
+            await self._ask_whether_there(session)
+        except CapsaError as error:
+            _log.debug("node %s does not answer: %s", node.hex()[:8], error.message)
+            self._members.table.missed(node)
+            self._links.silent(node)
+        finally:
+            self.tried.add(node)
+
+    async def _ask_whether_there(self, session: Session, nonce: bytes = b"") -> bytes:
+        """Ping a node, in words that it knows; return its proof, if it was given a nonce and gives one."""
+        node, timeout = session.peer.node, self._config.timing.ask
+        if not _takes_part(session):
+            await session.call(Ping(), timeout=timeout)
+            self.heard(session)
+            return b""
+        reply = await session.call(ProbePing(self._members.table.rumours(node), nonce), timeout=timeout)
+        self.heard(session)
+        if not isinstance(reply.body, ProbePong):
+            return b""
+        self._take(reply.body.rumours)
+        return reply.body.proof
+
+    async def _ask(self, helper: NodeId, ask: Ask) -> None:
+        """Ask another node to probe one that did not answer this one."""
+        nonce = self._entropy.take(NONCE_SIZE)
+        try:
+            session = await self._links.session(helper)
+            reply = await session.call(ProbeFor(ask.target, nonce), timeout=self._config.timing.ask)
+        except CapsaError as error:
+            _log.debug("node %s did not probe another one: %s", helper.hex()[:8], error.message)
+            return
+        if isinstance(reply.body, ProbedFor):
+            proof = reply.body.proof
+            there = reply.body.reached and is_there(ask.target, self._config.network, nonce, proof)
+            self._members.table.helped(ask.target, reached=there)
+
+    # --- answering
+
+    async def answer(self, session: Session, message: ProbePing, payload: memoryview) -> Answer:
+        """Say that this node is there, and what it heard of others."""
+        self._take(message.rumours)
+        proof = b""
+        if len(message.nonce) == NONCE_SIZE:
+            proof = prove_there(self._config.device, self._config.network, message.nonce)
+        return ProbePong(self._members.table.rumours(session.peer.node), proof), ()
+
+    async def probe_for(self, session: Session, message: ProbeFor, payload: memoryview) -> Answer:
+        """Probe a member's node for another one; it may be of any version."""
+        target = NodeId(message.target)
+        if target == self._config.node or self._members.roster.owner_of(target) is None:
+            raise NotFoundError("That is no member's node that this one could ask.")
+        if target in self._for_others or len(self._for_others) >= FOR_OTHERS_MAX:
+            raise BusyError("This node probes too many others already.")
+        self._for_others.add(target)
+        try:
+            proof = await self._ask_whether_there(await self._links.session(target), message.nonce)
+        except CapsaError:
+            return ProbedFor(False), ()
+        finally:
+            self._for_others.discard(target)
+        return ProbedFor(True, proof), ()
+
+    def _take(self, rumours: tuple[Rumour, ...]) -> None:
+        """Take in what members say, once its signature was checked; most of it is no news, and costs nothing."""
+        table, roster = self._members.table, self._members.roster
+        said = [rumour for rumour in table.news(rumours) if roster.owner_of(NodeId(rumour.by)) is not None]
+        table.take([rumour for rumour in said if is_genuine(self._config.network, rumour)], self._now())
+
+    # --- sessions
+
+    def keeps(self, node: NodeId) -> bool:
+        """Whether the idle session with a node stays open, however many there are: nobody else may be able to dial."""
+        session = self._pool.sessions.get(node)
+        came_in = session is not None and not session.dialled
+        return not self._config.dialable or (came_in and len(self._pool.sessions) <= CAME_IN_MAX)
+
+    def _close_idle(self) -> None:
+        """Close the sessions idle longest, beyond `IDLE_MAX`: only such as either side can open again.
+
+        The side that dialled closes, if others can dial it, too. A node behind a router keeps its sessions, since
+        others need them.
+        """
+        sessions = self._pool.sessions.values()
+        if not self._config.dialable or not any(_came_in(session) for session in sessions):
+            return
+        idle = [session for session in sessions if self._is_idle(session)]
+        for session in sorted(idle, key=lambda one: one.used_at)[: max(0, len(idle) - IDLE_MAX)]:
+            session.retire()
+
+    def _is_idle(self, session: Session) -> bool:
+        dialled = session.dialled and not is_relayed(session.remote)
+        unused = session.idle and not session.retiring and self._now() - session.used_at > IDLE_SECONDS
+        return dialled and unused and self._members.table.is_probed(session.peer.node)
+
+    def _now(self) -> float:
+        return asyncio.get_running_loop().time()
+
+
+def _takes_part(session: Session) -> bool:
+    return session.hello is not None and PROBES in session.hello.features
+
+
+def _came_in(session: Session) -> bool:
+    """Whether the other side dialled this node itself."""
+    return not session.dialled and not is_relayed(session.remote)

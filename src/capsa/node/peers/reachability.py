@@ -1,0 +1,120 @@
+"""Find out whether others can connect to this node, by asking members to try, and do the same for them."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from typing import Final
+
+from capsa.core.ids import NodeId
+from capsa.core.members.features import DIAL_BACK
+from capsa.core.messages import DialBack, DialledBack
+from capsa.core.peers.relays import is_relayed
+from capsa.errors import CapsaError
+from capsa.net.dialling_back import addresses_back, is_outside, is_telling
+from capsa.net.pool import Pool
+from capsa.net.rpc import Answer
+from capsa.net.session import Session
+from capsa.node.members.membership import Members
+from capsa.node.settings import NodeConfig
+
+ASK_AGAIN_SECONDS: Final = 1800.0
+ASKED_MAX: Final = 3
+"""Members that must have failed to connect before the answer is no; fewer, if there are no more."""
+DIAL_SECONDS: Final = 5.0
+"""How long a node that is dialled for a member may take to answer."""
+_FIRST_TICKS: Final = 5
+"""Ticks of the node, half of the time after which it asks again; doubles as long as no member can tell."""
+_AT_ONCE_MAX: Final = 8
+
+_YES, _NO, _UNKNOWN = "yes", "no", "unknown"
+
+
+class Reachability:
+    """What is known of it, and who asked us."""
+
+    def __init__(self, config: NodeConfig, *, pool: Pool, members: Members) -> None:
+        self._config = config
+        self._pool = pool
+        self._members = members
+        self._found = _UNKNOWN
+        self._askers: set[NodeId] = set()
+        self._moved = asyncio.Event()
+
+    def state(self) -> str:
+        """Return whether others can dial this node: yes, no or unknown."""
+        return self._found if self._config.dialable else _NO
+
+    def opened(self, session: Session) -> None:
+        """Note that a session opened: if the other side dialled, that is the proof."""
+        if session.peer.admitted and _came_in(session):
+            self._found = _YES
+
+    def moved(self) -> None:
+        """Forget the answers: this computer changed networks."""
+        self._found = _UNKNOWN
+        self._moved.set()
+
+    async def run(self) -> None:
+        """Ask members now and then, while none is connected that dialled this node, until cancelled."""
+        first = _FIRST_TICKS * self._config.timing.tick
+        pause = first
+        while self._config.serving and self._config.dialable:
+            if not any(map(_came_in, self._pool.sessions.values())):
+                self._found = await self._ask() or self._found
+            pause = min(2 * pause, ASK_AGAIN_SECONDS) if self._found == _UNKNOWN else ASK_AGAIN_SECONDS
+            with suppress(TimeoutError):
+                async with asyncio.timeout(pause):
+                    await self._moved.wait()
+                    self._moved.clear()
+                    pause = first
+
+    async def _ask(self) -> str:
+        """Return what members found out; empty if none could tell."""
+        able = [session for session in self._pool.sessions.values() if _can_tell(session)]
+        outside = [session for session in able if is_outside(session.remote)]
+        found = ""
+        for session in sorted(outside or able, key=lambda each: each.peer.node)[:ASKED_MAX]:
+            try:
+                reply = await session.call(DialBack(), timeout=DIAL_SECONDS + self._config.timing.ask)
+            except CapsaError:
+                continue
+            if isinstance(reply.body, DialledBack) and reply.body.works is not None:
+                found = _YES if reply.body.works else _NO
+            if found == _YES:
+                break
+        return found
+
+    async def answer(self, session: Session, message: DialBack, payload: memoryview) -> Answer:
+        """Dial a member at the address that it is connected from; None says that this proves nothing."""
+        node = session.peer.node
+        addresses = () if session.dialled else addresses_back(session.remote, self._members.addresses(node))
+        if not addresses or node in self._askers or len(self._askers) >= _AT_ONCE_MAX:
+            return DialledBack(None), ()
+        self._askers.add(node)
+        try:
+            async with asyncio.TaskGroup() as group:
+                tasks = [group.create_task(self._answers(address, node)) for address in addresses]
+        finally:
+            self._askers.discard(node)
+        if any(task.result() for task in tasks):
+            return DialledBack(True), ()
+        return DialledBack(False if any(map(is_telling, addresses)) else None), ()
+
+    async def _answers(self, address: str, node: NodeId) -> bool:
+        try:
+            async with asyncio.timeout(DIAL_SECONDS):
+                await self._pool.check(address, expect=node)
+        except (CapsaError, TimeoutError):
+            return False
+        return True
+
+
+def _came_in(session: Session) -> bool:
+    """Whether the other side dialled this node itself."""
+    return not session.dialled and not is_relayed(session.remote)
+
+
+def _can_tell(session: Session) -> bool:
+    able = session.hello is not None and DIAL_BACK in session.hello.features
+    return able and session.dialled and is_telling(session.remote)

@@ -1,0 +1,111 @@
+"""Reach nodes that cannot be dialled through members that can, and pass on connections of others."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine, Mapping
+from contextlib import suppress
+from typing import Any, Final
+
+from capsa.core.ids import NodeId
+from capsa.core.members.features import RELAY
+from capsa.core.messages import Message, Pong
+from capsa.core.peers.relays import (
+    EndRelayed,
+    OfferRelayed,
+    OpenRelayed,
+    RelayAddress,
+    Relayed,
+    choose_relays,
+    is_relayed,
+)
+from capsa.errors import CapsaError
+from capsa.net.pool import Pool
+from capsa.net.relay import Relay
+from capsa.net.relayed import RelayedTransport
+from capsa.net.rpc import Answer
+from capsa.net.session import MessageHandler, Session
+from capsa.runtime import Entropy, TaskOwner
+
+FAILURES_MAX: Final = 4096
+"""Failures to remember: each relay may fail for each node, and nodes that are gone fail for ever."""
+
+
+class Relays(TaskOwner):
+    """Both sides of it: this node's own relayed connections, and those that it passes on for others."""
+
+    def __init__(self, here: NodeId, *, limit: int, pool: Callable[[], Pool], entropy: Entropy) -> None:
+        """`limit` is how many connections of others are passed on at once; `pool` returns the one that uses this."""
+        self._here = here
+        self._pool = pool
+        self._failed_at: dict[RelayAddress, float] = {}
+        self.transport = RelayedTransport(
+            here, self._sessions, entropy=entropy, spawn=self._spawn, on_failed=self._note_failure
+        )
+        self._relay = Relay(self._sessions, limit=limit, spawn=self._spawn)
+        self._handlers: Mapping[type[Message], MessageHandler] = {
+            OpenRelayed: self._relay.open,
+            OfferRelayed: self.transport.offered,
+            Relayed: self._take,
+            EndRelayed: self._end,
+        }
+
+    def __len__(self) -> int:
+        """Return how many connections of others are passed on now."""
+        return len(self._relay)
+
+    @property
+    def address(self) -> str:
+        """Where the pool accepts relayed connections."""
+        return str(RelayAddress(self._here, self._here))
+
+    def addresses(self, node: NodeId) -> tuple[str, ...]:
+        """Return where to dial a node through members that pass on connections."""
+        able = [
+            relay
+            for relay, session in self._sessions().items()
+            if session.hello is not None and RELAY in session.hello.features and not is_relayed(session.remote)
+        ]
+        return tuple(map(str, choose_relays(self._here, node, able, self._failed_at)))
+
+    async def answer(self, session: Session, message: Message, payload: memoryview) -> Answer:
+        """Answer one of `RELAY_MESSAGES`."""
+        return await self._handlers[type(message)](session, message, payload)
+
+    def closed(self, session: Session) -> None:
+        """A session ended."""
+        self._relay.closed(session)
+        self.transport.closed(session)
+        lost = session.dialled and not session.retiring and session.peer.node not in self._sessions()
+        if lost and is_relayed(session.remote):
+            self._spawn(self._replace(session.peer.node))
+
+    async def _replace(self, node: NodeId) -> None:
+        """Connect to a node through another member at once: its own addresses may be silent, for seconds each."""
+        if addresses := self.addresses(node):
+            with suppress(CapsaError):
+                await self._pool().session(node, addresses)
+
+    def _sessions(self) -> Mapping[NodeId, Session]:
+        return self._pool().sessions
+
+    async def _take(self, session: Session, message: Relayed, payload: memoryview) -> Answer:
+        ours = self.transport.holds(session, message.connection)
+        return await (self.transport.take if ours else self._relay.pass_on)(session, message, payload)
+
+    async def _end(self, session: Session, message: EndRelayed, payload: memoryview) -> Answer:
+        self.transport.ended(session, message)
+        self._relay.ended(session, message)
+        return Pong(), ()
+
+    def _note_failure(self, address: RelayAddress) -> None:
+        self._failed_at.pop(address, None)  # so that the oldest comes first
+        self._failed_at[address] = asyncio.get_running_loop().time()
+        if len(self._failed_at) > FAILURES_MAX:
+            del self._failed_at[next(iter(self._failed_at))]
+
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        if self._tasks is None:
+            work.close()  # this node is stopping
+        else:
+            self._tasks.create_task(work)

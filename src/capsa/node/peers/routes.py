@@ -1,0 +1,139 @@
+"""Track the addresses of other nodes: which work from here, why others do not, and whether a cheaper one does now."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+from capsa.core.control.status import ROADS_FOUND_MAX, MemberRoads, Road
+from capsa.core.ids import NodeId
+from capsa.errors import CapsaError, LostConnectionError, UnreachableError
+from capsa.net.addresses import OwnAddressError
+from capsa.net.pool import Pool
+from capsa.net.transports.table import cost_of
+from capsa.net.transports.tcp import has_host
+from capsa.node.members.membership import Members
+from capsa.node.members.node_lists import peer_lines
+from capsa.node.settings import NodeConfig
+
+PROBE_SECONDS: Final = 3.0
+"""How long the node at an address may take to prove its identity."""
+FIND_SECONDS: Final = 6.0
+"""How long all addresses of all nodes are tried."""
+_LOOK_TICKS: Final = 4
+"""Ticks of the node between looks at the roads in use."""
+_AT_ONCE_MAX: Final = 64
+_PROBLEM_SIZE_MAX: Final = 200
+
+_log = logging.getLogger(__name__)
+_EXPECTED, _OTHER, _SILENT = "expected", "other", "silent"
+
+
+class Routes:
+    """Knows the roads to others, and keeps the sessions on the best ones."""
+
+    def __init__(
+        self, config: NodeConfig, *, pool: Pool, members: Members, on_moved: Callable[[], None] = lambda: None
+    ) -> None:
+        """`on_moved` is called when this computer has changed networks."""
+        self._config = config
+        self._pool = pool
+        self._members = members
+        self._on_moved = on_moved
+        self._next_tries: dict[NodeId, tuple[float, float]] = {}
+        """When to look for a cheaper road to a node, and how long to wait after that."""
+
+    async def run(self) -> None:
+        """Leave roads that ended, and dear ones for cheaper ones, until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            while True:
+                await asyncio.sleep(_LOOK_TICKS * self._config.timing.tick)
+                self._leave_old_network()
+                for node, cheaper in self._due():
+                    group.create_task(self._try(node, cheaper))
+
+    def _leave_old_network(self) -> None:
+        """End sessions from addresses that this computer no longer has: nothing will ever tell that they are dead."""
+        local = {session: session.channel.local for session in self._pool.sessions.values()}
+        for address in {address for address in local.values() if not has_host(address)}:
+            _log.warning("this computer no longer has the address of %s: the session ends", address)
+            for session in [session for session in local if local[session] == address]:
+                session.abort(LostConnectionError("This computer no longer has the address of the connection."))
+            self._on_moved()
+
+    def _due(self) -> list[tuple[NodeId, list[str]]]:
+        """Return nodes with cheaper addresses than that of their session, whose turn it is."""
+        now, due = asyncio.get_running_loop().time(), []
+        tries, timing = {}, self._config.timing
+        for node, session in self._pool.sessions.items():
+            cost = cost_of(session.remote)
+            if cheaper := [address for address in self._members.addresses(node) if cost_of(address) < cost]:
+                at, pause = self._next_tries.get(node, (now + timing.cheaper, timing.cheaper))
+                if now >= at:
+                    due.append((node, cheaper))
+                    pause = min(2 * pause, timing.cheaper_max)
+                    at = now + pause
+                tries[node] = at, pause
+        self._next_tries = tries
+        return due
+
+    async def _try(self, node: NodeId, cheaper: list[str]) -> None:
+        try:
+            session = await self._pool.redial(node, cheaper)
+            _log.debug("node %s is connected at %s", node.hex()[:8], session.remote)
+        except CapsaError as error:
+            _log.debug("no cheaper road leads to node %s: %s", node.hex()[:8], error.message)
+
+    async def find(self) -> tuple[MemberRoads, ...]:
+        """Try all addresses of all other nodes at the same time."""
+        lines = [line for line in peer_lines(self._members, self._config.node) if line.node != self._config.node][
+            :ROADS_FOUND_MAX
+        ]
+        problems: dict[tuple[bytes, str], str] = {}
+        limit = asyncio.Semaphore(_AT_ONCE_MAX)
+
+        async def look(node: bytes, address: str) -> None:
+            async with limit:
+                outcome, problem = await self.probe(address, NodeId(node))
+            problems[node, address] = "" if outcome == _EXPECTED else problem[:_PROBLEM_SIZE_MAX]
+
+        with suppress(TimeoutError):
+            async with asyncio.timeout(FIND_SECONDS), asyncio.TaskGroup() as group:
+                for line in lines:
+                    for address in line.addresses:
+                        group.create_task(look(line.node, address))
+        return tuple(
+            MemberRoads(
+                line.node,
+                line.name,
+                session.remote if (session := self._pool.sessions.get(NodeId(line.node))) else "",
+                tuple(
+                    Road(address, problems.get((line.node, address), f"There was no time left to try {address}."))
+                    for address in line.addresses
+                ),
+            )
+            for line in lines
+        )
+
+    async def probe(self, address: str, node: NodeId) -> tuple[str, str]:
+        """Return `expected` if this node answers at an address, `other` if another program does, or `silent`, and why.
+
+        It may be this very node.
+        """
+        try:
+            async with asyncio.timeout(PROBE_SECONDS):
+                await self._pool.check(address, expect=node)
+        except TimeoutError:
+            return _SILENT, f"No answer from {address} within {PROBE_SECONDS:g} seconds."
+        except OwnAddressError as error:
+            return _EXPECTED if node == self._config.node else _OTHER, error.message
+        except LostConnectionError as error:  # a program answered, and ended the connection
+            return _OTHER, error.message
+        except UnreachableError as error:
+            return _SILENT, error.message
+        except CapsaError as error:
+            return _OTHER, error.message
+        return _EXPECTED, ""

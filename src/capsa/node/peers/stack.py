@@ -1,0 +1,193 @@
+"""What talks to other members: sessions, lists of members, clocks, and the way into the network."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+
+from capsa.core.ids import NodeId
+from capsa.core.members.features import ABILITIES, RELAY
+from capsa.core.members.secrets import SECRET_MESSAGES
+from capsa.core.messages import PEER_MESSAGES, Hello, Message
+from capsa.core.peers.relays import RELAY_MESSAGES
+from capsa.core.peers.rumours import PROBE_MESSAGES
+from capsa.core.publications import PUBLICATION_MESSAGES
+from capsa.net.base import Transport
+from capsa.net.lan import Discovery
+from capsa.net.pool import VERSION, Pool, SessionMaker
+from capsa.net.rpc import Answer
+from capsa.net.session import Handler, Session
+from capsa.node.gossip import Gossiper
+from capsa.node.members.admission import Admissions
+from capsa.node.members.duplicates import Duplicates
+from capsa.node.members.features import NodeFeatures
+from capsa.node.members.identity import Identity
+from capsa.node.members.membership import Members
+from capsa.node.members.rotation import SecretExchange
+from capsa.node.members.secrets import NetworkSecrets
+from capsa.node.members.succession import TakeoverWitness
+from capsa.node.peers.clocks import Clocks
+from capsa.node.peers.links import Links
+from capsa.node.peers.listeners import Listeners
+from capsa.node.peers.liveness import Liveness
+from capsa.node.peers.neighbours import Neighbours
+from capsa.node.peers.reachability import Reachability
+from capsa.node.peers.relays import Relays
+from capsa.node.peers.reputation import Reputations
+from capsa.node.peers.routes import Routes
+from capsa.node.publications import PublicationKeeper
+from capsa.node.settings import NodeConfig
+from capsa.node.state.addresses import AddressKeeper
+from capsa.node.storage import Storage
+from capsa.runtime import Clock, Entropy, Workers
+
+
+class PeerStack:
+    """The parts that all use the sessions with other nodes. None of these opens before `serve` is called."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        *,
+        storage: Storage,
+        transports: Mapping[str, Transport],
+        make_session: SessionMaker,
+        discovery: Discovery | None,
+        boot: bytes,
+        workers: Workers,
+        clock: Clock,
+        entropy: Entropy,
+    ) -> None:
+        self._clock = clock
+        self._boot = boot
+        self._abilities = (*ABILITIES, RELAY) if config.relay else ABILITIES
+        self._answer: Handler
+        self._on_open: Callable[[Session], None]
+        self.members = members = Members(config, state=storage.state, workers=workers, clock=clock)
+        self.secrets = secrets = NetworkSecrets(config, state=storage.state, members=members, workers=workers)
+        self.standings = Reputations(config, state=storage.state, workers=workers)
+        self.attendance = Liveness(
+            config, state=storage.state, members=members, standings=self.standings, workers=workers, clock=clock
+        )
+        self.admissions = Admissions(config, members=members, clock=clock)
+        self.duplicates = Duplicates(config, boot)
+        self.relaying = relaying = Relays(config.node, limit=config.relay, pool=lambda: self.pool, entropy=entropy)
+        self._addresses = AddressKeeper(state=storage.state, workers=workers, clock=clock, timing=config.timing)
+        self.pool = pool = Pool(
+            {**transports, relaying.transport.scheme: relaying.transport},
+            Identity(config, members, clock, secrets),
+            self._handle,
+            entropy=entropy,
+            messages=(*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES),
+            greet=self._greet,
+            on_open=self._opened,
+            on_close=self._closed,
+            on_rival=self.duplicates.suspect,
+            keep=self._keeps,
+            worked=self._addresses.memory,
+            make_session=make_session,
+        )
+        self.links = links = Links(pool, members, config.timing, relaying.addresses)
+        self.clocks = Clocks(config, members=members, links=links, clock=clock, greet=self._greet)
+        self.gossiper = gossiper = Gossiper(
+            config,
+            pool=pool,
+            members=members,
+            links=links,
+            state=storage.state,
+            workers=workers,
+            clock=clock,
+            entropy=entropy,
+        )
+        self.features = NodeFeatures(config, pool=pool, members=members, gossiper=gossiper, clock=clock)
+        self.rotating = SecretExchange(
+            config,
+            secrets=secrets,
+            pool=pool,
+            members=members,
+            gossiper=gossiper,
+            features=self.features,
+            entropy=entropy,
+        )
+        self.publications = PublicationKeeper(
+            config, pool=pool, members=members, state=storage.state, workers=workers, entropy=entropy
+        )
+        self.witness = TakeoverWitness(config, members=members, features=self.features, gossiper=gossiper)
+        self.reachability = Reachability(config, pool=pool, members=members)
+        self.roads = Routes(config, pool=pool, members=members, on_moved=self.reachability.moved)
+        self.listening = Listeners(
+            config, storage=storage, members=members, pool=pool, gossiper=gossiper, features=self.features, clock=clock
+        )
+        self._neighbours = (
+            None
+            if discovery is None
+            else Neighbours(
+                discovery,
+                secrets=secrets,
+                pool=pool,
+                members=members,
+                listening=self.listening,
+                timing=config.timing,
+            )
+        )
+
+    async def open(self) -> None:
+        """Recall who the members are, and who was away."""
+        await self.members.open()
+        await self.secrets.open()
+        await self.standings.open()
+        await self.attendance.open()
+        await self._addresses.open()
+        await self.publications.open()
+
+    async def serve(self, answer: Handler, on_open: Callable[[Session], None]) -> None:
+        """Own all sessions until cancelled; `on_open` is called for each, and `answer` for each request."""
+        self._answer, self._on_open = answer, on_open
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self.relaying.run())
+                await self.pool.run()
+        finally:
+            await self.members.close()
+
+    async def run(self) -> None:
+        """Become a member if this node is none, and stay in touch with the others, until cancelled."""
+        await self.pool.listen(self.relaying.address)
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self.gossiper.run())
+            group.create_task(self.duplicates.run())
+            group.create_task(self.witness.run())
+            group.create_task(self.reachability.run())
+            group.create_task(self.roads.run())
+            group.create_task(self.rotating.run())
+            group.create_task(self.publications.run())
+            group.create_task(self._addresses.run())
+            if self._neighbours is not None:
+                group.create_task(self._neighbours.run())
+            await self.admissions.seek(self.pool)
+            await self.listening.announce()
+
+    async def _handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
+        return await self._answer(session, message, payload)
+
+    def _opened(self, session: Session) -> None:
+        self.members.floods.met(self.members.roster.owner_of(session.peer.node))
+        back = self.gossiper.probing.is_back(session)
+        self.features.met(session)
+        self.admissions.opened(session)
+        self.gossiper.opened(session)
+        self.clocks.met(session)
+        self.publications.opened(session)
+        self.reachability.opened(session)
+        if back:
+            self._on_open(session)
+
+    def _keeps(self, node: NodeId) -> bool:
+        return self.gossiper.probing.keeps(node)
+
+    def _closed(self, session: Session) -> None:
+        self.relaying.closed(session)
+        self.gossiper.closed(session)
+
+    def _greet(self, session: Session) -> Hello:
+        return Hello(VERSION, self._clock.now(), self._boot, self._abilities, observed=session.remote)

@@ -1,0 +1,111 @@
+"""Observe how long this node and the others are up and away at a stretch, and keep it in `state.db`."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.copies.repair import HolderStatus
+from capsa.core.encoding import decode, encode
+from capsa.core.ids import NodeId
+from capsa.core.peers.failure_detector import NodeState
+from capsa.core.peers.uptime import Uptime, is_back_late
+from capsa.errors import FormatError
+from capsa.node.peers.stack import PeerStack
+from capsa.node.settings import NodeConfig
+from capsa.node.state.tables import State
+from capsa.runtime import Clock, Lane, Workers
+
+_KEY: Final = "habits"
+_SIZE_MAX: Final = 1024 * 1024
+_LOOK_SECONDS_MAX: Final = 300.0
+_LOOK_SECONDS_MIN: Final = 2.0
+"""Each look writes to the disk."""
+_LOOKS: Final = 144
+"""Looks within `repair_after`, where that makes them more frequent."""
+_BRIEF_LOOKS: Final = 4
+_LONG_LOOKS: Final = 2016
+"""A week: a node that leaves more often is none to rely on while others are away."""
+
+
+class _Kept(Struct, frozen=True, array_like=True):
+    """What is kept over a restart, and when it was (Unix time)."""
+
+    at: float = 0.0
+    habits: tuple[tuple[NodeId, Uptime], ...] = ()
+
+
+class UptimeHistory:
+    """When nodes come and go."""
+
+    def __init__(self, config: NodeConfig, *, state: State, peers: PeerStack, workers: Workers, clock: Clock) -> None:
+        self._config = config
+        self._state = state
+        self._peers = peers
+        self._workers = workers
+        self._clock = clock
+        self.every_s = min(_LOOK_SECONDS_MAX, max(_LOOK_SECONDS_MIN, config.timing.repair_after / _LOOKS))
+        """Between looks."""
+        self._brief_s = _BRIEF_LOOKS * self.every_s
+        self._of: dict[NodeId, Uptime] = {}
+        self._looked_at = self._now()
+        self._clock_showed = clock.now()
+
+    async def open(self) -> None:
+        """Recall what was observed before this node was away."""
+        packed = await self._workers.run(Lane.DISK, self._state.value, _KEY)
+        try:
+            kept = decode(_Kept, packed, size_max=_SIZE_MAX) if packed else _Kept()
+        except FormatError:
+            kept = _Kept()
+        self._of = dict(kept.habits)
+        if kept.at:
+            self._note(self._config.node, self._clock.now() - kept.at, up=False)
+
+    async def observe(self) -> None:
+        """Note who has been there since the last look, durably."""
+        now, shown = self._now(), self._clock.now()
+        passed, by_clock = now - self._looked_at, shown - self._clock_showed
+        self._looked_at, self._clock_showed = now, shown
+        if passed > self._brief_s:  # this computer slept, and its monotonic clock went on
+            passed, by_clock = 0.0, max(passed, by_clock)
+        if by_clock - passed > self._brief_s:
+            self._note(self._config.node, by_clock - passed, up=False)
+        self._note(self._config.node, passed, up=True)
+        views = self._peers.members.table.view(now)
+        if any(view.state is NodeState.ALIVE for view in views):  # else it is this node that is away
+            for view in views:
+                if view.record is not None:
+                    self._note(view.node, passed, up=view.state is NodeState.ALIVE)
+        known = {self._config.node, *self._peers.members.others()}
+        self._of = {node: habit for node, habit in self._of.items() if node in known}
+        packed = encode(_Kept(shown, tuple(self._of.items())))
+        await self._workers.run(Lane.DISK, self._state.set_value, _KEY, packed)
+
+    def back_late(self) -> set[NodeId]:
+        """Return the nodes whose copies count though they are away, and that will be back after this one has left."""
+        attendance = self._peers.attendance
+        absences, me = self._peers.members.table.absences(), self._habit(self._config.node)
+        repair_after = self._config.timing.repair_after
+        return {
+            node
+            for node, status in attendance.holders().items()
+            if status is HolderStatus.OFFLINE
+            and self._habit(node).lasted(up=False) >= self._brief_s
+            and is_back_late(me, self._habit(node), replaced_in_s=repair_after - absences.get(node, 0.0))
+        }
+
+    def stays(self, node: NodeId) -> bool:
+        """Whether a node does not leave each night; one of which little is known does not."""
+        return not self._habit(node).leaves_within(_LONG_LOOKS * self.every_s)
+
+    def _habit(self, node: NodeId) -> Uptime:
+        return self._of.get(node, Uptime())
+
+    def _note(self, node: NodeId, seconds: float, *, up: bool) -> None:
+        self._of[node] = self._habit(node).after(seconds, up=up, brief_s=self._brief_s)
+
+    def _now(self) -> float:
+        return asyncio.get_running_loop().time()

@@ -1,0 +1,319 @@
+"""Track each claim of this home from the put that opens it until every node has its release.
+
+| a claim becomes | from | by |
+|---|---|---|
+| open | | `open`: a put begins |
+| kept | open, stale | `publish` of a catalog that names it; `keep` |
+| stale | open | `forget`, `give_up`, or a later `open` of the same put |
+| stale | kept | `replace`: another claim takes its place |
+| due | open, stale | `hand_out`; `take_due`, once it is old and its successor complete. No catalog can name it now |
+| an old page | kept | `publish` of a catalog that does without it; `check_pages` says when it can be released |
+| withheld | kept, due, an old page | `publish` of a catalog, with which a command hands in its release |
+| released | any | `release`; `end`, if another device of the owner did it |
+| forgotten | released | `release_sent`, once each node has confirmed the release |
+
+Open claims are in the table `puts`, stale and due ones in `stale` (due since -1), old pages in `replaced_pages`,
+withheld releases in `withheld` and others in `releases`; a claim that is kept is in none. How many copies it has is
+independent of this: see `capsa.node.state.copies`, whose table `short` is read here.
+
+A catalog's head is *complete* once every page of its tree had all copies that are wanted. Where the newest tree cannot
+be had, others read that of the newest complete head: what that one needs is kept until a later head is complete. What
+only incomplete heads needed is kept until a later tree is on other nodes, unless no other node has it anyway.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.claims import ReleaseNote
+from capsa.core.control.commands import PAGES_MAX
+from capsa.core.ids import ClaimId, NodeId
+from capsa.errors import ChangedError
+from capsa.node.state.copies import CopyRecords
+from capsa.node.state.database import Database, durably
+
+CLAIMS: Final = """
+CREATE TABLE IF NOT EXISTS puts(name BLOB PRIMARY KEY, claim BLOB NOT NULL, touched REAL NOT NULL) WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS puts_by_claim ON puts(claim);
+CREATE TABLE IF NOT EXISTS secrets(name BLOB PRIMARY KEY, claim BLOB NOT NULL, sealed BLOB NOT NULL) WITHOUT ROWID;
+DROP TABLE IF EXISTS put_items;
+DROP TABLE IF EXISTS put_secrets;
+CREATE TABLE IF NOT EXISTS stale(claim BLOB PRIMARY KEY, since REAL NOT NULL) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS replaced(claim BLOB, successor BLOB, PRIMARY KEY(claim, successor)) WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS replaced_by_successor ON replaced(successor);
+CREATE TABLE IF NOT EXISTS pages(claim BLOB PRIMARY KEY) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS replaced_pages(claim BLOB PRIMARY KEY, complete INTEGER NOT NULL) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS releases(digest BLOB, node BLOB, signed BLOB NOT NULL, PRIMARY KEY(digest, node))
+    WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS withheld(digest BLOB PRIMARY KEY, signed BLOB NOT NULL) WITHOUT ROWID;
+"""
+
+NEWEST: Final = "head of the pages"
+"""Single value: the digest of the head that this home published last."""
+_COMPLETE: Final = "complete head"
+_DUE: Final = -1.0
+"""In place of the time since which a claim is stale: some command was told, and may release it at any moment."""
+
+_OPEN = "SELECT name, claim FROM carray(?1) AS asked CROSS JOIN puts ON name = asked.value"
+_STILL_OPEN = "SELECT claim FROM carray(?1) AS asked CROSS JOIN puts ON claim = asked.value"
+_GONE = """
+SELECT 1 FROM carray(?1) AS asked WHERE NOT EXISTS (SELECT 1 FROM puts WHERE claim = asked.value)
+    AND NOT EXISTS (SELECT 1 FROM stale WHERE claim = asked.value AND since <> ?2) LIMIT 1
+"""
+_OLD = """
+SELECT claim FROM stale WHERE since < ? AND NOT EXISTS (
+    SELECT 1 FROM replaced WHERE replaced.claim = stale.claim AND (
+        successor IN (SELECT claim FROM short) OR successor IN (SELECT claim FROM puts)))
+LIMIT 1024
+"""
+_INCOMPLETE = "SELECT 1 FROM pages JOIN short USING (claim) LIMIT 1"
+_AT_HOME_ONLY = "SELECT 1 FROM pages JOIN short USING (claim) WHERE durable < 2 LIMIT 1"
+_ALL = "SELECT claim FROM replaced_pages LIMIT ?"
+_NEVER_COMPLETE = "SELECT claim FROM replaced_pages WHERE NOT complete LIMIT ?"
+_NEVER_OUT = """
+SELECT claim FROM replaced_pages WHERE NOT complete AND claim IN (SELECT claim FROM short WHERE durable < 2) LIMIT ?
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class PutSecret:
+    """The secret of a private put, and the claim id that it was sealed with: that of the first try."""
+
+    claim: ClaimId
+    sealed: bytes = field(repr=False)
+
+
+class PageChange(Struct, frozen=True):
+    """How a new head's tree differs from that of the head it builds on, whose digest is `previous`, by pages' claims.
+
+    `replaced` are those that are not released along with this head.
+    """
+
+    previous: bytes
+    complete: bool
+    written: Sequence[bytes]
+    replaced: Sequence[bytes]
+
+
+class PageStatus(Struct, frozen=True):
+    """The digest of the newest complete head, or nothing, and claims of replaced pages that no catalog needs."""
+
+    complete: bytes
+    due: list[ClaimId]
+
+
+class ClaimRecords:
+    """The claims of a home, in its `state.db`."""
+
+    def __init__(self, database: Database, copies: CopyRecords) -> None:
+        self.database = database
+        self._copies = copies
+
+    # --- open
+
+    @durably
+    def open(
+        self, names: Sequence[bytes], claims: Sequence[bytes], now: float, secrets: Sequence[bytes] = ()
+    ) -> list[PutSecret]:
+        """Open a put of each name, with a claim id that was never used; of those with secrets, return the ones to use.
+
+        An earlier put of that name, perhaps of a command that died, becomes stale, but its secret stays. Its claim id
+        is not used again: in a home that was restored from an old copy, it may have been released. What the earlier
+        put kept is kept until this one keeps it.
+        """
+        successors = dict(zip(names, claims, strict=True))
+        for name, earlier in self.database.among(_OPEN, names):
+            if isinstance(name, bytes) and isinstance(earlier, bytes) and (claim := successors[name]) != earlier:
+                self._make_stale([earlier])
+                self.database.rows("UPDATE OR REPLACE replaced SET successor=? WHERE successor=?", claim, earlier)
+                self.database.rows("INSERT OR IGNORE INTO replaced VALUES(?,?)", earlier, claim)
+        lines = list(zip(names, claims, secrets or [b""] * len(names), strict=True))
+        self.database.each("INSERT OR REPLACE INTO puts VALUES(?,?,?)", [(n, claim, now) for n, claim, _ in lines])
+        self.database.each("INSERT OR IGNORE INTO secrets VALUES(?,?,?)", [line for line in lines if line[2]])
+        return [secret for name, _, sealed in lines if sealed for secret in self._secret(name)]
+
+    def _secret(self, name: bytes) -> list[PutSecret]:
+        rows = self.database.rows("SELECT claim, sealed FROM secrets WHERE name=?", name)
+        return [PutSecret(ClaimId(a), b) for a, b in rows if isinstance(a, bytes) and isinstance(b, bytes)]
+
+    @durably
+    def touch(self, claims: Sequence[bytes], now: float) -> None:
+        """Note that commands work on these puts, even if a later put of the same name made them stale."""
+        self.database.among("UPDATE puts SET touched=?2 WHERE claim IN carray(?1)", claims, now)
+        self.database.among("UPDATE stale SET since=?2 WHERE claim IN carray(?1) AND since<>?3", claims, now, _DUE)
+
+    def unfinished(self) -> list[ClaimId]:
+        """Return the claims of all puts that are open, and all that are stale."""
+        return [ClaimId(claim) for claim in self.database.blobs("SELECT claim FROM puts UNION SELECT claim FROM stale")]
+
+    def _close(self, claims: Sequence[bytes]) -> None:
+        self.database.among(
+            "DELETE FROM secrets WHERE name IN (SELECT name FROM puts WHERE claim IN carray(?1))", claims
+        )
+        self._delete(claims, "puts")
+
+    # --- stale
+
+    @durably
+    def forget(self, names: Sequence[bytes]) -> None:
+        """Close these open puts: no command goes on with them."""
+        self._give_up([claim for _, claim in self.database.among(_OPEN, names) if isinstance(claim, bytes)])
+
+    @durably
+    def give_up(self, claims: Sequence[bytes]) -> None:
+        """Close those of these puts that are open. Their claims may be released at once."""
+        self._give_up(claims, 0.0)
+
+    @durably
+    def replace(self, pairs: Sequence[tuple[bytes, bytes]], now: float) -> None:
+        """Make the first claim of each pair stale: the second one takes its place."""
+        self.database.each("INSERT OR IGNORE INTO stale VALUES(?,?)", [(claim, now) for claim, _ in pairs])
+        self.database.each("INSERT OR IGNORE INTO replaced VALUES(?,?)", pairs)
+
+    @durably
+    def keep(self, claims: Sequence[bytes]) -> None:
+        """Make these claims stale no more."""
+        self._delete(claims, "stale", "replaced")
+
+    def _give_up(self, claims: Sequence[bytes], since: float | None = None) -> None:
+        self._make_stale(claims, since)
+        self._close(claims)
+
+    def _make_stale(self, claims: Sequence[bytes], since: float | None = None) -> None:
+        """Make the claims of open puts stale, since the put was touched last if not told otherwise."""
+        self.database.among(
+            "INSERT INTO stale SELECT claim, coalesce(?2, touched) FROM puts WHERE claim IN carray(?1)"
+            " ON CONFLICT DO UPDATE SET since=min(since, excluded.since)",
+            claims,
+            since,
+        )
+
+    # --- due
+
+    @durably
+    def hand_out(self, claims: Sequence[bytes]) -> list[ClaimId]:
+        """Give up those of these puts that are open, and return their claims: the caller releases them."""
+        found = [ClaimId(claim) for (claim,) in self.database.among(_STILL_OPEN, claims) if isinstance(claim, bytes)]
+        self._give_up(found, _DUE)
+        return found
+
+    @durably
+    def take_due(self, before: float) -> list[ClaimId]:
+        """Return at most 1,024 claims that have been stale, or open and untouched, since `before`, to be released.
+
+        Not sooner: another command may still work on the put. Nor one that was replaced, while its successor is open
+        or lacks copies: what the old claim keeps may be more than the new one has.
+        """
+        self._give_up(self.database.blobs("SELECT claim FROM puts WHERE touched<? LIMIT 1024", before))
+        due = [ClaimId(claim) for claim in self.database.blobs(_OLD, before)]
+        self.database.each("UPDATE stale SET since=? WHERE claim=?", [(_DUE, claim) for claim in due])
+        return due
+
+    # --- kept
+
+    def publish(
+        self, head: bytes, recorded: Sequence[bytes], withheld: Sequence[ReleaseNote], change: PageChange | None
+    ) -> None:
+        """Move on what a new head (its digest) names, and what it does without: part of the transaction that keeps it.
+
+        Raises `ChangedError` if one of the `recorded` claims is neither open nor stale: its blocks would not be kept.
+        """
+        if self.database.among(_GONE, recorded, _DUE):
+            raise ChangedError(
+                "Another command of this home has finished or cancelled one of these puts.",
+                "Run the command again.",
+            )
+        self._close(recorded)
+        self.keep(recorded)
+        for note in withheld:
+            self.database.rows("INSERT OR IGNORE INTO withheld VALUES(?,?)", note.digest, note.signed)
+            self.end(note.claims)
+        if change is not None:
+            self._change_pages(head, change)
+
+    # --- catalog pages
+
+    def _change_pages(self, head: bytes, change: PageChange) -> None:
+        if self.database.value(NEWEST) != change.previous:
+            # This home was restored from an old copy, and got that head from other nodes: its pages are not known.
+            self.database.rows("DELETE FROM pages")
+        self.database.set_value(NEWEST, head)
+        if change.complete:
+            self._make_complete(head)
+            return
+        for claim in change.replaced:
+            needed = not self.database.rows("SELECT 1 FROM pages WHERE claim=?", claim)
+            self.database.rows("INSERT OR IGNORE INTO replaced_pages VALUES(?,?)", claim, needed)
+        self._delete(change.replaced, "pages")
+        self.database.each("INSERT OR IGNORE INTO pages VALUES(?)", [(claim,) for claim in change.written])
+
+    @durably
+    def check_pages(self, newest: bytes) -> PageStatus:
+        """Return which head is complete, and which pages can go, where `newest` is this home's newest head (a digest).
+
+        The newest head becomes complete here, if its pages have got their copies meanwhile. Call this with the head
+        lock held: a head that is signed at the same time would name the wrong one as complete. At most `PAGES_MAX`
+        claims are returned at once.
+        """
+        known, complete = self.database.value(NEWEST) == newest, self.database.value(_COMPLETE) or b""
+        if known and complete != newest and not self.database.rows(_INCOMPLETE):
+            self._make_complete(newest)
+            complete = newest
+        if complete == newest:
+            due = _ALL
+        elif known and not self.has_pages_only_here():
+            due = _NEVER_COMPLETE
+        else:
+            due = _NEVER_OUT
+        return PageStatus(complete, [ClaimId(claim) for claim in self.database.blobs(due, PAGES_MAX)])
+
+    def has_pages_only_here(self) -> bool:
+        """Whether the newest catalog has pages that want copies, and have none on another node."""
+        return bool(self.database.rows(_AT_HOME_ONLY))
+
+    def _make_complete(self, head: bytes) -> None:
+        self.database.set_value(_COMPLETE, head)
+        self.database.rows("DELETE FROM pages")
+
+    # --- released
+
+    @durably
+    def release(self, note: ReleaseNote, nodes: Collection[NodeId]) -> None:
+        """End these claims, and have these nodes told."""
+        lines = [(note.digest, node, note.signed) for node in nodes]
+        self.database.each("INSERT OR IGNORE INTO releases VALUES(?,?,?)", lines)
+        self.database.rows("DELETE FROM withheld WHERE digest=?", note.digest)
+        self.end(note.claims)
+
+    @durably
+    def end(self, claims: Sequence[bytes]) -> None:
+        """Forget the state and the copies of claims that are released, here or by another device of their owner."""
+        self._close(claims)
+        self._delete(claims, "stale", "replaced", "replaced_pages")
+        self._copies.end(claims)
+
+    def withheld(self) -> list[bytes]:
+        """Return at most 64 signed releases that are withheld."""
+        return self.database.blobs("SELECT signed FROM withheld LIMIT 64")
+
+    def owed_releases(self) -> set[bytes]:
+        """Return the nodes that have not confirmed all releases meant for them."""
+        return set(self.database.blobs("SELECT DISTINCT node FROM releases"))
+
+    def queued_releases(self, node: NodeId) -> list[tuple[bytes, bytes]]:
+        """Return (digest, signed) of at most 1,024 releases that this node has not confirmed."""
+        rows = self.database.rows("SELECT digest, signed FROM releases WHERE node=? LIMIT 1024", node)
+        return [(bytes(a), bytes(b)) for a, b in rows if isinstance(a, bytes) and isinstance(b, bytes)]
+
+    @durably
+    def release_sent(self, digest: bytes, node: NodeId) -> None:
+        """Note that a node has confirmed a release."""
+        self.database.rows("DELETE FROM releases WHERE digest=? AND node=?", digest, node)
+
+    def _delete(self, claims: Sequence[bytes], *tables: str) -> None:
+        for table in tables:
+            self.database.among(f"DELETE FROM {table} WHERE claim IN carray(?1)", claims)

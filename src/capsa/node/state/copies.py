@@ -1,0 +1,359 @@
+"""Record in `state.db` which nodes confirmed copies of this home's claims, and when.
+
+`capsa.core.copies.repair` decides how many copies that makes, by which nodes are present at that moment. Every part that this
+home signed stays known here, with its holders, until all its claims are released. Those under-replicated when last
+counted are listed besides (`short`): the node's work, and what `status` counts.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Final
+
+import apsw
+from msgspec import Struct
+
+from capsa.core.claims import PAGE_MARK, ClaimPart
+from capsa.core.copies.repair import SILENT, ClaimRange, CopyStatus, HolderStatus, count_copies, worst
+from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
+from capsa.node.state.database import Database, durably
+
+COPIES: Final = """
+CREATE TABLE IF NOT EXISTS short(claim BLOB, part BLOB, durable INTEGER NOT NULL, wanted INTEGER NOT NULL,
+    PRIMARY KEY(part, claim)) WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS short_by_claim ON short(claim);
+CREATE TABLE IF NOT EXISTS parts(number INTEGER PRIMARY KEY, digest BLOB NOT NULL UNIQUE);
+CREATE TABLE IF NOT EXISTS claims(part INTEGER, first INTEGER, claim BLOB NOT NULL, blocks INTEGER NOT NULL,
+    copies INTEGER NOT NULL, PRIMARY KEY(part, first)) WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS claims_by_id ON claims(claim);
+CREATE TABLE IF NOT EXISTS receipts(part INTEGER, node BLOB, held BLOB NOT NULL, blocks INTEGER NOT NULL,
+    confirmed REAL NOT NULL, PRIMARY KEY(part, node)) WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS receipts_by_node ON receipts(node, blocks);
+CREATE TABLE IF NOT EXISTS offloaded(part INTEGER, claim BLOB, blocks INTEGER NOT NULL, size INTEGER NOT NULL,
+    PRIMARY KEY(claim, part)) WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS offloaded_by_part ON offloaded(part);
+"""
+
+_COUNTED: Final = "copies counted"
+_RANGE: Final = """
+claims.claim, first, claims.blocks, copies,
+    EXISTS (SELECT 1 FROM offloaded WHERE offloaded.claim = claims.claim AND offloaded.part = claims.part)
+"""
+_CLAIMS_OF: Final = f"SELECT {_RANGE} FROM claims WHERE part=?"
+_ASKED: Final = f"""
+SELECT part, {_RANGE} FROM carray(?1) AS asked CROSS JOIN claims ON claims.claim = asked.value
+"""
+_RANGES: Final = f"""
+SELECT part, digest, {_RANGE} FROM carray(?1) AS asked CROSS JOIN claims ON claims.claim = asked.value
+    CROSS JOIN parts ON number = part WHERE part > ?2 OR (part = ?2 AND first + claims.blocks > ?3)
+    ORDER BY part, first LIMIT ?4
+"""
+_HELD: Final = """
+SELECT part, node, held FROM receipts WHERE part IN
+    (SELECT part FROM carray(?1) AS asked CROSS JOIN claims ON claim = asked.value)
+"""
+_HELD_BY: Final = """
+SELECT DISTINCT digest FROM carray(?1) AS asked CROSS JOIN receipts ON node = asked.value JOIN parts ON number = part
+"""
+
+
+class OpenQuestion:
+    """The blocks that something is noted of while nodes are asked for them, as bits by part and node."""
+
+    def __init__(self) -> None:
+        self.noted: defaultdict[tuple[bytes, NodeId], int] = defaultdict(int)
+
+
+class HeldBlocks(Struct, frozen=True):
+    """The blocks of a part that a node was asked for, and those of them that it has, as bits by their index.
+
+    For blocks that something else was noted of while it was `asking`, the answer is outdated: it may have got them.
+    """
+
+    asked: int
+    held: int
+    asking: OpenQuestion | None = None
+
+
+class PartHeld(Struct, frozen=True):
+    """A part of which a node has blocks: which, and when it last said so (Unix time; 0: that is only assumed)."""
+
+    digest: bytes
+    held: int
+    confirmed: float
+
+
+class PartRange(Struct, frozen=True):
+    """The blocks of one claim within a part, which is given by its number here and its digest."""
+
+    part: int
+    digest: bytes
+    blocks: ClaimRange
+
+
+class CopyRecords:
+    """The copies of a home's claims."""
+
+    def __init__(self, database: Database) -> None:
+        self.database = database
+        self._asking: set[OpenQuestion] = set()
+
+    # --- what a part is known by
+
+    def are_counted(self) -> bool:
+        """Whether the copies of everything that this home ever put are counted."""
+        return self.database.value(_COUNTED) is not None
+
+    def set_counted(self) -> None:
+        """Note that they are from now on."""
+        self.database.set_value(_COUNTED, b"yes")
+
+    @durably
+    def expect(
+        self, part: ClaimPart, statuses: Mapping[NodeId, HolderStatus], without: Collection[ClaimId] = ()
+    ) -> None:
+        """Count the copies of a signed part from now on, but for claims that were released before (`without`).
+
+        A part that is known already keeps the copies that it has.
+        """
+        self.database.rows("INSERT OR IGNORE INTO parts(digest) VALUES(?)", part.digest)
+        number, lines, first = self._number(part.digest), [], 0
+        for item in part.items:
+            if item.claim not in without:
+                lines.append((number, first, item.claim, len(item.ids), item.copies))
+            first += len(item.ids)
+        self.database.each("INSERT OR IGNORE INTO claims VALUES(?,?,?,?,?)", lines)
+        self._recount(part.digest, number, statuses)
+
+    @durably
+    def adopt(
+        self,
+        part: ClaimPart,
+        without: Collection[ClaimId],
+        assumed: Mapping[NodeId, int],
+        statuses: Mapping[NodeId, HolderStatus],
+    ) -> None:
+        """Count the copies of a part that was signed before any were counted: by the blocks that nodes should have."""
+        self.expect(part, statuses, without)
+        self.note(part.digest, {node: HeldBlocks(bits, bits) for node, bits in assumed.items()}, statuses, 0.0)
+
+    def known_parts(self) -> list[bytes]:
+        """Return the parts whose copies are counted here."""
+        return self.database.blobs("SELECT digest FROM parts")
+
+    def unknown(self, digests: Sequence[bytes]) -> list[bytes]:
+        """Return those of these parts whose copies are not counted here."""
+        sql = "SELECT digest FROM carray(?1) AS asked CROSS JOIN parts ON digest = asked.value"
+        known = {digest for (digest,) in self.database.among(sql, digests)}
+        return [digest for digest in digests if digest not in known]
+
+    @durably
+    def forget(self, digests: Sequence[bytes]) -> None:
+        """Forget all about parts that are lost here."""
+        for digest in digests:
+            number = self._number(digest)
+            for table in ("claims", "receipts", "offloaded"):
+                self.database.rows(f"DELETE FROM {table} WHERE part=?", number)
+            self.database.rows("DELETE FROM parts WHERE number=?", number)
+            self.database.rows("DELETE FROM short WHERE part=?", digest)
+
+    @durably
+    def end(self, claims: Sequence[bytes]) -> None:
+        """Stop counting the copies of claims that are released, and forget parts that have no others."""
+        ended = self.database.among("SELECT DISTINCT part FROM claims WHERE claim IN carray(?1)", claims)
+        for table in ("claims", "short", "offloaded"):
+            self.database.among(f"DELETE FROM {table} WHERE claim IN carray(?1)", claims)
+        for (number,) in ended:
+            if not self.database.rows("SELECT 1 FROM claims WHERE part=? LIMIT 1", number):
+                self.database.rows("DELETE FROM receipts WHERE part=?", number)
+                self.database.rows("DELETE FROM parts WHERE number=?", number)
+
+    # --- who has it
+
+    def held(self, digest: bytes) -> dict[NodeId, int]:
+        """Return the nodes that have blocks of a part, as far as is known, and which."""
+        return self._held(self._number(digest))
+
+    @contextmanager
+    def asking(self) -> Iterator[OpenQuestion]:
+        """Find out which answers are outdated when they are noted. Begin before nodes are asked."""
+        asking = OpenQuestion()
+        self._asking.add(asking)
+        try:
+            yield asking
+        finally:
+            self._asking.discard(asking)
+
+    @durably
+    def note(
+        self, digest: bytes, answers: Mapping[NodeId, HeldBlocks], statuses: Mapping[NodeId, HolderStatus], now: float
+    ) -> dict[ClaimId, CopyStatus]:
+        """Keep what nodes confirmed at Unix time `now` (0: that is only assumed); return the copies of each claim."""
+        if not (number := self._number(digest)):
+            return {}  # its claims were released meanwhile
+        known = self._held(number) if answers else {}
+        for node, answer in answers.items():
+            outdated = answer.asking.noted[digest, node] if answer.asking else 0
+            asked, confirmed = answer.asked & ~outdated, answer.held & ~outdated
+            for asking in tuple(self._asking):
+                asking.noted[digest, node] |= asked | confirmed
+            held = known.get(node, 0) & ~asked | confirmed
+            if confirmed:
+                line = (number, node, _packed(held), held.bit_count(), now)
+                self.database.rows("INSERT OR REPLACE INTO receipts VALUES(?,?,?,?,?)", *line)
+            elif held:
+                sql = "UPDATE receipts SET held=?, blocks=? WHERE part=? AND node=?"
+                self.database.rows(sql, _packed(held), held.bit_count(), number, node)
+            elif node in known:
+                self.database.rows("DELETE FROM receipts WHERE part=? AND node=?", number, node)
+        return self._recount(digest, number, statuses)
+
+    @durably
+    def lose(
+        self,
+        node: NodeId,
+        held: Mapping[bytes, int],
+        asking: OpenQuestion,
+        digests: Iterable[bytes],
+        statuses: Mapping[NodeId, HolderStatus],
+    ) -> None:
+        """Note that a node has nothing of these parts, of which it `held` blocks; `asking` as in `HeldBlocks`."""
+        for digest in digests:
+            self.note(digest, {node: HeldBlocks(held[digest], 0, asking)}, statuses, 0.0)
+
+    @durably
+    def recount(self, digests: Iterable[bytes], statuses: Mapping[NodeId, HolderStatus]) -> None:
+        """List anew what is under-replicated of these parts: the copies of other nodes count now."""
+        for digest in digests:
+            self._recount(digest, self._number(digest), statuses)
+
+    def holders(self) -> dict[NodeId, int]:
+        """Return the nodes that have copies of this home's claims, and of how many blocks."""
+        rows = self.database.rows("SELECT node, sum(blocks) FROM receipts GROUP BY node")
+        return {NodeId(node): int(str(blocks)) for node, blocks in rows if isinstance(node, bytes)}
+
+    def parts_of(self, node: NodeId) -> list[PartHeld]:
+        """Return the parts of which a node has blocks."""
+        sql = "SELECT digest, held, confirmed FROM receipts JOIN parts ON number=part WHERE node=? ORDER BY number"
+        rows = self.database.rows(sql, node)
+        return [PartHeld(bytes(a), _bits(b), float(str(c))) for a, b, c in rows if isinstance(a, bytes)]
+
+    def statuses(
+        self, claims: Sequence[bytes], statuses: Mapping[NodeId, HolderStatus]
+    ) -> tuple[list[CopyStatus | None], set[NodeId]]:
+        """Return the copies of each claim, None of those not counted here; and the offline nodes that have some."""
+        ranges: defaultdict[object, list[ClaimRange]] = defaultdict(list)
+        for part, *line in self.database.among(_ASKED, claims):
+            ranges[part].append(_range(line))
+        held: defaultdict[object, dict[NodeId, int]] = defaultdict(dict)
+        offline: set[NodeId] = set()
+        for part, node, bits in self.database.among(_HELD, claims):
+            if isinstance(node, bytes):
+                held[part][NodeId(node)] = _bits(bits)
+        found: dict[ClaimId, CopyStatus] = {}
+        for part, asked in ranges.items():
+            there = held[part]
+            for claim, status in count_copies(asked, there, statuses).items():
+                found[claim] = worst((status, found.get(claim, status)))
+            reach = sum(((1 << one.blocks) - 1) << one.first for one in asked)
+            away = (node for node in there if statuses.get(node) in SILENT)
+            offline.update(node for node in away if there[node] & reach)
+        return [found.get(ClaimId(claim)) for claim in claims], offline
+
+    def ranges(self, claims: Sequence[bytes], part: int, index: int, limit: int) -> list[PartRange]:
+        """Return up to `limit` ranges of these claims in order, from one with blocks at or behind this place."""
+        rows = self.database.among(_RANGES, claims, part, index, limit)
+        return [
+            PartRange(int(str(number)), digest, _range(line))
+            for number, digest, *line in rows
+            if isinstance(digest, bytes)
+        ]
+
+    # --- what is under-replicated
+
+    def under_replicated_parts(self) -> list[bytes]:
+        """Return the digests of the parts that have under-replicated claims, those with the rarest blocks first."""
+        return self.database.blobs("SELECT part FROM short GROUP BY part ORDER BY min(durable)")
+
+    def under_replicated_pages(self) -> set[bytes]:
+        """Return the digests of those of these parts that claim catalog pages."""
+        sql = "SELECT DISTINCT part FROM short WHERE claim BETWEEN ? AND ?"
+        return set(self.database.blobs(sql, PAGE_MARK, PAGE_MARK + b"\xff" * CLAIM_ID_SIZE))
+
+    def parts_that_can_wait(self, statuses: Mapping[NodeId, HolderStatus]) -> set[bytes]:
+        """Return the parts whose missing copies exist if it is this node that is cut off: on nodes that count as lost.
+
+        Not among them are parts with a block of which only the home's own copy is left.
+        """
+        lost = [node for node in self.holders() if statuses.get(node, HolderStatus.LOST) is HolderStatus.LOST]
+        last = set(self.database.blobs("SELECT DISTINCT part FROM short WHERE durable<=1"))
+        return {digest for (digest,) in self.database.among(_HELD_BY, lost) if isinstance(digest, bytes)} - last
+
+    def under_replicated_claims(self, part: bytes) -> list[ClaimId]:
+        """Return the under-replicated claims of a part."""
+        return [ClaimId(claim) for claim in self.database.blobs("SELECT claim FROM short WHERE part=?", part)]
+
+    def under_replicated_count(self) -> int:
+        """Return how many claims are under-replicated."""
+        return int(str(self.database.rows("SELECT count(DISTINCT claim) FROM short")[0][0]))
+
+    def alone_count(self, present: Container[NodeId]) -> int:
+        """Return how many claims have blocks that none of the nodes that are `present` has, as far as is known."""
+        alone = "SELECT claim FROM short WHERE durable<=1 UNION SELECT claim FROM claims WHERE copies=0"
+        found = set(self.database.blobs(alone))
+        absent = [node for node in self.holders() if node not in present]
+        for digest in {part.digest for node in absent for part in self.parts_of(node)}:
+            number, there = self._number(digest), 0
+            for node, bits in self._held(number).items():
+                there |= bits if node in present else 0
+            for one in map(_range, self.database.rows(_CLAIMS_OF, number)):
+                every = ((1 << one.blocks) - 1) << one.first
+                if there & every != every:
+                    found.add(one.claim)
+        return len(found)
+
+    def under_replicated_summary(self) -> list[tuple[int, int, int]]:
+        """Return (durable, wanted, claims) of at most 64 kinds of under-replicated claims, the worst first."""
+        rows = self.database.rows(
+            "SELECT durable, wanted, count(*) FROM"
+            " (SELECT claim, min(durable) AS durable, wanted FROM short GROUP BY claim)"
+            " GROUP BY durable, wanted ORDER BY wanted - durable DESC, durable LIMIT 64"
+        )
+        return [(int(str(durable)), int(str(wanted)), int(str(claims))) for durable, wanted, claims in rows]
+
+    # --- rows
+
+    def _number(self, digest: bytes) -> int:
+        """Return the number of a part; 0, which none has, if it is not known."""
+        rows = self.database.rows("SELECT number FROM parts WHERE digest=?", digest)
+        return int(str(rows[0][0])) if rows else 0
+
+    def _held(self, number: int) -> dict[NodeId, int]:
+        rows = self.database.rows("SELECT node, held FROM receipts WHERE part=?", number)
+        return {NodeId(node): _bits(held) for node, held in rows if isinstance(node, bytes)}
+
+    def _recount(
+        self, digest: bytes, number: int, statuses: Mapping[NodeId, HolderStatus]
+    ) -> dict[ClaimId, CopyStatus]:
+        ranges = [_range(line) for line in self.database.rows(_CLAIMS_OF, number)]
+        found = count_copies(ranges, self._held(number), statuses)
+        lines = [(claim, digest, one.durable, one.wanted) for claim, one in found.items() if one.under_replicated]
+        self.database.rows("DELETE FROM short WHERE part=?", digest)
+        self.database.each("INSERT INTO short VALUES(?,?,?,?)", lines)
+        return found
+
+
+def _range(line: Sequence[apsw.SQLiteValue]) -> ClaimRange:
+    claim, first, blocks, copies, offloaded = line
+    assert isinstance(claim, bytes)
+    return ClaimRange(ClaimId(claim), int(str(first)), int(str(blocks)), int(str(copies)), bool(offloaded))
+
+
+def _packed(bits: int) -> bytes:
+    return bits.to_bytes(-(-bits.bit_length() // 8), "little")
+
+
+def _bits(packed: apsw.SQLiteValue) -> int:
+    return int.from_bytes(packed, "little") if isinstance(packed, bytes) else 0

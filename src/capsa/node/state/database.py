@@ -1,0 +1,138 @@
+"""The writing connection to `state.db`, which raises capsa's own errors. The tables are defined elsewhere.
+
+Everything here is synchronous and runs on the disk lane. The connection is opened with `synchronous=FULL`: what was
+written is durable when the call returns. A call that fails raises `NoSpaceError` or `DiskError`, and changed nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import wraps
+from typing import Concatenate, ParamSpec, Protocol, TypeVar
+
+import apsw
+
+from capsa.errors import DiskError, NoSpaceError
+from capsa.stores.pins import Pins
+from capsa.stores.reserve import Reserve
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+
+class Database:
+    """A connection, and the transactions over it."""
+
+    def __init__(self, connection: apsw.Connection, pins: Pins | None = None) -> None:
+        """With the `pins` of its files, nothing is committed that a restart would not find."""
+        self._pins = pins
+        self._connection = connection
+        self._reserve: Reserve | None = None
+        self._writing = False
+
+    def close(self) -> None:
+        """Let go of the connection."""
+        self._connection.close()
+
+    def count_on(self, reserve: Reserve) -> None:
+        """Let what is written have this room where there is no other."""
+        self._reserve = reserve
+
+    def rows(self, sql: str, *values: apsw.SQLiteValue) -> list[tuple[apsw.SQLiteValue, ...]]:
+        """What a statement comes to."""
+        with _telling():
+            return list(self._connection.execute(sql, values))
+
+    def blobs(self, sql: str, *values: apsw.SQLiteValue) -> list[bytes]:
+        """The first column of what a statement comes to, where it holds bytes."""
+        return [bytes(row[0]) for row in self.rows(sql, *values) if isinstance(row[0], bytes)]
+
+    def among(self, sql: str, values: Sequence[bytes], *others: apsw.SQLiteValue) -> list[tuple[apsw.SQLiteValue, ...]]:
+        """What one statement comes to for many values, which are its table `carray(?1)`; nothing where there are none.
+
+        For a thousand values that is ten times as fast as a thousand statements.
+        """
+        if not values:
+            return []
+        with _telling():
+            return list(self._connection.execute(sql, (apsw.carray(tuple(values)), *others)))
+
+    def each(self, sql: str, lines: Iterable[Sequence[apsw.SQLiteValue]]) -> None:
+        """Carry a statement out for each line of values."""
+        with _telling():
+            self._connection.executemany(sql, lines)
+
+    def value(self, key: str) -> bytes | None:
+        """Return a single value (table `meta`), or None."""
+        found = self.blobs("SELECT value FROM meta WHERE key=?", key)
+        return found[0] if found else None
+
+    def set_value(self, key: str, value: bytes) -> None:
+        """Keep a single value in place of an earlier one."""
+        sql = "INSERT INTO meta VALUES(?,?) ON CONFLICT(key) DO UPDATE SET value=excluded.value"
+        self.write(lambda: self.rows(sql, key, value))
+
+    def script(self, sql: str) -> None:
+        """Carry out several statements without values."""
+        with _telling():
+            self._connection.execute(sql)
+
+    def write(self, work: Callable[[], R]) -> R:
+        """All of what `work` does, or nothing; within other such work it is part of that.
+
+        Where it finds no room it is called once more, with what the reserve held.
+        """
+        if self._writing:
+            return work()
+        if self._reserve is None:
+            return self._once(work)
+        # SQLite cannot always tell the lack of room from a failing disk, so that it had better not come to it.
+        self._reserve.ease()
+        return self._reserve.retrying(self._once, work)
+
+    def _once(self, work: Callable[[], R]) -> R:
+        self._writing = True
+        try:
+            with _telling():
+                self._connection.execute("BEGIN IMMEDIATE")
+                outcome = work()
+                if self._pins is not None:
+                    self._pins.check()
+                self._connection.execute("COMMIT")
+            return outcome
+        finally:
+            self._writing = False
+            if self._connection.in_transaction:  # SQLite itself has rolled back where the disk is full, or failed
+                with _telling():
+                    self._connection.execute("ROLLBACK")
+
+
+class Stored(Protocol):
+    """Something that lies in the database."""
+
+    database: Database
+
+
+K = TypeVar("K", bound=Stored)
+
+
+def durably(method: Callable[Concatenate[K, P], R]) -> Callable[Concatenate[K, P], R]:
+    """Let a method be one transaction (`Database.write`). It may be called twice, so that it takes no iterators."""
+
+    @wraps(method)
+    def carried_out(self: K, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        return self.database.write(lambda: method(self, *args, **kwargs))
+
+    return carried_out
+
+
+@contextmanager
+def _telling() -> Iterator[None]:
+    """Turn the database's errors into ours."""
+    try:
+        yield
+    except apsw.FullError as error:
+        raise NoSpaceError("The disk of this home is full.", "Free some space on it.") from error
+    except apsw.Error as error:
+        raise DiskError(f"The home's state.db cannot be used ({error}).", "Check the disk of the home.") from error

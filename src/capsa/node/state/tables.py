@@ -1,0 +1,237 @@
+"""`state.db`: what cannot be rebuilt from segments or peers. Claims and their copies are in `capsa.node.state`, and
+who was away in `capsa.node.state.presence`.
+
+Every method is synchronous and runs on the disk lane; the database is opened with `synchronous=FULL`, so
+what a method wrote is durable when it returns. One that fails raises `NoSpaceError` or `DiskError`, and has changed
+nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from types import MappingProxyType
+
+import apsw
+
+from capsa.core.batches import batched
+from capsa.core.catalog.heads import Chain
+from capsa.core.claims import ReleaseNote
+from capsa.core.ids import NodeId, OwnerId
+from capsa.errors import DiskError, HomeError, NoSpaceError
+from capsa.node.state.claims import CLAIMS, ClaimRecords, PageChange
+from capsa.node.state.copies import COPIES, CopyRecords
+from capsa.node.state.database import Database, durably
+from capsa.node.state.offloaded import OffloadedClaims
+from capsa.node.state.presence import PRESENCE, PresenceRecords
+from capsa.stores.disk import Disk
+from capsa.stores.pins import Pins
+from capsa.stores.reserve import Reserve
+
+STATE_NAME = "state.db"
+VERSION = 4
+_OPENING_SPACE = 256 * 1024
+_NAMES_TOGETHER = 256
+"""Names that are looked up with one statement: by itself, each would take three times as long."""
+_SCHEMA = """
+CREATE TABLE IF NOT EXISTS meta(key TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS statements(digest BLOB PRIMARY KEY, signed BLOB NOT NULL) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS records(node BLOB PRIMARY KEY, signed BLOB NOT NULL) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS heads(digest BLOB PRIMARY KEY, signed BLOB NOT NULL) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS floors(owner BLOB, device BLOB, sequence INTEGER NOT NULL, PRIMARY KEY(owner, device))
+    WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS fallbacks(newest BLOB PRIMARY KEY, used BLOB NOT NULL) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS stamps(name BLOB PRIMARY KEY, stamp BLOB NOT NULL) WITHOUT ROWID;
+"""
+
+_NO_FLOORS: Mapping[Chain, int] = MappingProxyType({})
+_NO_VALUES: Mapping[str, bytes] = MappingProxyType({})
+
+
+class State:
+    """The one writer of `state.db`; raises `HomeError` if a newer capsa wrote it."""
+
+    def __init__(self, connection: apsw.Connection, pins: Pins | None = None) -> None:
+        self.database = Database(connection, pins)
+        self.copies = CopyRecords(self.database)
+        self.claims = ClaimRecords(self.database, self.copies)
+        self.offloaded = OffloadedClaims(self.database, self.copies)
+        self.presence = PresenceRecords(self.database)
+        self.database.write(self._prepare)
+
+    def _prepare(self) -> None:
+        [(version,)] = self.database.rows("PRAGMA user_version")
+        if int(str(version)) > VERSION:
+            raise HomeError("This home was written by a newer capsa.", "Update capsa on this computer.")
+        if int(str(version)) < VERSION:  # else nothing is written: there may be no room
+            self.database.script(f"{_SCHEMA}{CLAIMS}{COPIES}{PRESENCE}PRAGMA user_version={VERSION};")
+
+    @classmethod
+    def open(cls, disk: Disk) -> State:
+        """The state of a home; also raises `HomeError` if it cannot be read, or is gone.
+
+        A node makes it before its store. One that went on without it would sign heads under numbers that are taken,
+        and release what its puts had claimed.
+        """
+        lost = HomeError(
+            "This home is damaged: state.db is missing, which records what this home signed.",
+            "Restore it from a backup of this home, or make a new home with 'capsa recover'.",
+        )
+        is_used = bool(disk.names("store"))
+        if is_used and STATE_NAME not in disk.names(""):
+            raise lost
+        try:
+            connection = disk.database(STATE_NAME, durable=True)
+            if is_used and not connection.pragma("user_version"):
+                connection.close()
+                raise lost
+            pins = Pins(disk)
+            state = cls(connection, pins)
+            pins.pin_database(STATE_NAME)
+            return state
+        except (apsw.NotADBError, apsw.CorruptError):
+            raise HomeError("This home is damaged: state.db cannot be read.", "Restore it from a backup.") from None
+        except (apsw.FullError, apsw.IOError) as error:
+            # Opening takes room for SQLite's own files, and the lack of it can look as if the disk had failed.
+            if isinstance(error, apsw.FullError) or _is_full(disk):
+                raise NoSpaceError("The disk of this home is full.", "Free some space on it.") from error
+            raise DiskError(f"The home's state.db cannot be opened ({error}).", "Check the disk.") from error
+
+    def close(self) -> None:
+        self.database.close()
+
+    def count_on(self, reserve: Reserve) -> None:
+        """Let what is written have this room where there is no other."""
+        self.database.count_on(reserve)
+
+    # --- single values
+
+    def value(self, key: str) -> bytes | None:
+        """Return a value set before, or None."""
+        return self.database.value(key)
+
+    def set_value(self, key: str, value: bytes) -> None:
+        """Keep a value in place of an earlier one."""
+        self.database.set_value(key, value)
+
+    def values_under(self, prefix: str) -> dict[str, bytes]:
+        """Return the values whose keys begin with `prefix`, by what follows it."""
+        rows = self.database.rows("SELECT key, value FROM meta WHERE substr(key, 1, ?) = ?", len(prefix), prefix)
+        return {str(key)[len(prefix) :]: bytes(value) for key, value in rows if isinstance(value, bytes)}
+
+    @durably
+    def change_values(self, new: Mapping[str, bytes], gone: Collection[str]) -> None:
+        """Keep some values, and let go of others, in one transaction."""
+        self.database.each("INSERT OR REPLACE INTO meta VALUES(?,?)", list(new.items()))
+        self.database.each("DELETE FROM meta WHERE key=?", [(key,) for key in gone])
+
+    def next_number(self, key: str, floor: int = 0) -> int:
+        """A number above `floor` and above every one handed out before under `key`; durable before it is told."""
+        last = int.from_bytes(self.value(key) or b"", "big")
+        number = max(last, floor) + 1
+        self.set_value(key, number.to_bytes(8, "big"))
+        return number
+
+    # --- what gossip learnt
+
+    @durably
+    def learnt(
+        self,
+        statements: Collection[tuple[bytes, bytes]],
+        records: Collection[tuple[bytes, bytes]],
+        heads: Collection[tuple[bytes, bytes]],
+        floors: Mapping[Chain, int] = _NO_FLOORS,
+        gone: Collection[bytes] = (),
+    ) -> None:
+        """Keep (digest, signed) of statements and heads, and (node, signed) of records, in one transaction.
+
+        With them the `floors` that the heads raise: the highest number seen of each device. None is ever lowered.
+        Statements that are `gone`, by digest, made room for others.
+        """
+        self.database.each("INSERT OR IGNORE INTO statements VALUES(?,?)", list(statements))
+        self.database.each("INSERT OR REPLACE INTO records VALUES(?,?)", list(records))
+        self.database.each("INSERT OR IGNORE INTO heads VALUES(?,?)", list(heads))
+        self._raise_floors(floors)
+        self.forget(gone)
+
+    def _raise_floors(self, floors: Mapping[Chain, int]) -> None:
+        self.database.each(
+            "INSERT INTO floors VALUES(?,?,?)"
+            " ON CONFLICT DO UPDATE SET sequence=excluded.sequence WHERE excluded.sequence > sequence",
+            [(owner, device, sequence) for (owner, device), sequence in floors.items()],
+        )
+
+    def floors(self) -> dict[Chain, int]:
+        """The highest number ever seen of each device's heads."""
+        rows = self.database.rows("SELECT owner, device, sequence FROM floors")
+        return {
+            (OwnerId(owner), NodeId(device)): sequence
+            for owner, device, sequence in rows
+            if isinstance(owner, bytes) and isinstance(device, bytes) and isinstance(sequence, int)
+        }
+
+    @durably
+    def forget(self, digests: Collection[bytes]) -> None:
+        """Let go of statements and heads, and of nodes' records: there is no room for them, or newer ones have come."""
+        for table, name in (("statements", "digest"), ("heads", "digest"), ("records", "node")):
+            self.database.each(f"DELETE FROM {table} WHERE {name}=?", [(digest,) for digest in digests])
+
+    @durably
+    def publish(
+        self,
+        digest: bytes,
+        signed: bytes,
+        claims: Sequence[bytes],
+        floors: Mapping[Chain, int] = _NO_FLOORS,
+        withheld: Sequence[ReleaseNote] = (),
+        change: PageChange | None = None,
+        values: Mapping[str, bytes] = _NO_VALUES,
+    ) -> None:
+        """Keep this home's next head, and close the puts of the claims that it records, in one transaction.
+
+        With it the `floors` that it raises, the releases that are `withheld` until it has left the home, and how it
+        changed the pages of the catalog; and single `values`, as `set_value` keeps them. Raises as `ClaimRecords.publish`.
+        """
+        self.claims.publish(digest, claims, withheld, change)
+        self.database.rows("INSERT OR IGNORE INTO heads VALUES(?,?)", digest, signed)
+        self._raise_floors(floors)
+        for key, value in values.items():
+            self.set_value(key, value)
+
+    def known(self) -> tuple[list[bytes], list[bytes], list[bytes]]:
+        """All signed statements, records and heads that are kept."""
+        return (
+            self.database.blobs("SELECT signed FROM statements"),
+            self.database.blobs("SELECT signed FROM records"),
+            self.database.blobs("SELECT signed FROM heads"),
+        )
+
+    # --- what files looked like
+
+    def recall(self, names: Sequence[bytes], fingerprints: Sequence[bytes]) -> list[int]:
+        """Return the indexes of those names under which this very fingerprint is remembered."""
+        known: dict[object, object] = {}
+        for some in batched(names, _NAMES_TOGETHER):
+            marks = ",".join("?" * len(some))
+            rows = self.database.rows(f"SELECT name, stamp FROM stamps WHERE name IN ({marks})", *some)
+            known.update((row[0], row[1]) for row in rows)
+        lines = enumerate(zip(names, fingerprints, strict=True))
+        return [index for index, (name, fingerprint) in lines if known.get(name) == fingerprint]
+
+    @durably
+    def remember(self, names: Sequence[bytes], fingerprints: Sequence[bytes]) -> None:
+        """Remember a fingerprint under each name, in place of an earlier one."""
+        lines = list(zip(names, fingerprints, strict=True))
+        self.database.each("INSERT OR REPLACE INTO stamps VALUES(?,?)", lines)
+
+    @durably
+    def forget_files(self, names: Collection[bytes]) -> None:
+        """Forget the fingerprints under these names."""
+        self.database.each("DELETE FROM stamps WHERE name=?", [(name,) for name in names])
+
+
+def _is_full(disk: Disk) -> bool:
+    try:
+        free, _ = disk.space()
+    except OSError:
+        return False
+    return free < _OPENING_SPACE

@@ -1,0 +1,177 @@
+"""Refuse blocks of owners for whom this node keeps enough already, by `capsa.core.store.owner_limit`.
+
+Signed claims say whose blocks are. Blocks come ahead of their claim, and other members may pass them on. Until the
+claim comes, they count for the owner whose node sent them, or whose claim it had shown.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections import Counter
+from collections.abc import AsyncIterator, Collection, Sequence
+from contextlib import asynccontextmanager
+from typing import Final, TypeVar
+
+from capsa.core.batches import BlockBatch
+from capsa.core.claims import ClaimPart
+from capsa.core.ids import BlockId, OwnerId
+from capsa.core.messages import PAYLOAD_SIZE_MAX
+from capsa.core.store.owner_limit import fair_share, is_scarce
+from capsa.errors import NoSpaceError
+from capsa.node.settings import NodeConfig
+from capsa.node.storage import Storage
+from capsa.node.store.balances import Balances
+
+T = TypeVar("T")
+
+_BALANCE_SECONDS: Final = 60.0
+"""How long it counts who stores here and who keeps how much in return."""
+_REMEMBERED_MAX: Final = 32 * 1024
+"""Blocks without a claim that are remembered with their owner. Those beyond count for none until they are claimed."""
+
+
+class OwnerLimits:
+    """Counts what is kept for each owner, and what is on its way."""
+
+    def __init__(self, config: NodeConfig, *, storage: Storage, balances: Balances) -> None:
+        self._config = config
+        self._store = storage.store
+        self._guests = storage.guests
+        self._balances = balances
+        self._sizes = Counter[OwnerId]()
+        """Bytes kept for owners, or a little more: what comes is added as if it were new. They are measured again
+        before anything is refused."""
+        self._coming = Counter[OwnerId]()
+        self._begun = Counter[OwnerId]()
+        self._unclaimed: dict[BlockId, tuple[OwnerId, int]] = {}
+        """Blocks that came and are not claimed yet: for whom they count, and their sizes."""
+        self._expected: dict[BlockId, OwnerId] = {}
+        """Blocks that this node lacked when it was shown a claim of another owner than the sender."""
+        self._storing = set[OwnerId]()
+        self._kept_by = Counter[OwnerId | None]()
+        self._balanced_at = -math.inf
+
+    async def limit(self, owner: OwnerId) -> int:
+        """Return the bytes that this node keeps for an owner at most, as things are."""
+        await self._balance()
+        return self._limit(owner)
+
+    def _limit(self, owner: OwnerId) -> int:
+        if self._config.owner_limit is not None:
+            return self._config.owner_limit
+        return fair_share(
+            capacity=self._config.capacity,
+            used=self._guests.used,
+            owners=len(self._storing | {owner}),
+            kept_by=self._kept_by[owner],
+        )
+
+    @asynccontextmanager
+    async def taking(self, sender: OwnerId, batch: BlockBatch) -> AsyncIterator[None]:
+        """Count blocks while they are stored, and until they are claimed; `NoSpaceError` beyond their owner's limit."""
+        blocks = {block: len(data) for block, data in batch}
+        owners = {self._expected.get(block, sender) for block in blocks}
+        owner = owners.pop() if len(owners) == 1 else sender
+        if owner == self._config.owner:
+            yield
+            return
+        size = sum(blocks.values())
+        if not await self._has_room(owner, size):
+            size = sum(blocks[block] for block in await self._store.missing(list(blocks)))
+            self._check(owner, size)
+        self._sizes[owner] += size
+        self._coming[owner] += size
+        self._begun[owner] += size
+        try:
+            yield
+        except BaseException:
+            self._sizes[owner] -= size
+            raise
+        finally:
+            self._coming[owner] -= size
+        for block, length in blocks.items():
+            self._expected.pop(block, None)
+            self._unclaimed[block] = (owner, length)
+        _shorten(self._unclaimed)
+
+    @asynccontextmanager
+    async def fetching(self, owner: OwnerId, size: int) -> AsyncIterator[bool]:
+        """Count blocks that this node fetches and claims by itself; yield whether their owner has room for them."""
+        if owner == self._config.owner or not size:
+            yield True
+            return
+        if not await self._has_room(owner, size):
+            yield False
+            return
+        self._sizes[owner] += size
+        self._coming[owner] += size
+        self._begun[owner] += size
+        try:
+            yield True
+        finally:
+            self._coming[owner] -= size
+            self._sizes.pop(owner, None)  # some may not have come: they are measured
+
+    async def check_claim(self, part: ClaimPart, asked: Collection[BlockId]) -> None:
+        """Raise `NoSpaceError` if this node would keep more for the claim's owner than their limit.
+
+        It does so at once where it has none of the blocks that it is asked for, and no room for them: nothing is sent
+        in vain.
+        """
+        if part.owner == self._config.owner:
+            return
+        sizes = {block: size for block, size, _ in part.blocks}
+        if await self._has_room(part.owner, sum(sizes.values())):
+            return
+        came = {block: self._unclaimed[block] for block in sizes if block in self._unclaimed}
+        self._check(part.owner, sum(size for owner, size in came.values() if owner != part.owner))
+        missing = await self._store.missing(list(asked))
+        if len(missing) == len(asked):
+            self._check(part.owner, min(PAYLOAD_SIZE_MAX, sum(sizes[block] for block in missing)))
+
+    def claimed(self, part: ClaimPart, sender: OwnerId, missing: Sequence[BlockId]) -> None:
+        """Note that a claim part was stored, and which blocks its sender was told are missing."""
+        for block, _, _ in part.blocks:
+            if block in self._unclaimed:
+                before, size = self._unclaimed.pop(block)
+                self._sizes[before] -= size
+                self._sizes[part.owner] += size
+        if sender != part.owner:
+            self._expected |= dict.fromkeys(missing, part.owner)
+            _shorten(self._expected)
+
+    def _check(self, owner: OwnerId, size: int) -> None:
+        if size and self._sizes[owner] + size > self._limit(owner):
+            raise NoSpaceError("This node keeps no more for this owner.", "Store it on another node.")
+
+    async def _has_room(self, owner: OwnerId, size: int) -> bool:
+        """Whether an owner may store as much; if not by what was counted, all is measured again."""
+        await self._balance()
+        if owner in self._sizes and self._sizes[owner] + size <= self._limit(owner):
+            return True
+        unclaimed = {block: size for block, (whose, size) in self._unclaimed.items() if whose == owner}
+        coming, begun = self._coming[owner], self._begun[owner]
+        here = list(unclaimed)
+        for block in (*await self._store.missing(here), *await self._store.claimed(here)):
+            self._unclaimed.pop(block, None)
+            unclaimed.pop(block, None)
+        # What is claimed meanwhile counts twice until the next time, rather than not at all.
+        kept = await self._balances.kept_for(owner)
+        self._sizes[owner] = kept + sum(unclaimed.values()) + coming + self._begun[owner] - begun
+        return self._sizes[owner] + size <= self._limit(owner)
+
+    async def _balance(self) -> None:
+        """Where that matters, find out from time to time which owners store here, and what they keep in return."""
+        now = asyncio.get_running_loop().time()
+        if self._config.owner_limit is not None or now - self._balanced_at < _BALANCE_SECONDS:
+            return
+        if is_scarce(capacity=self._config.capacity, used=self._guests.used):
+            storing = {owner for owner in self._balances.others() if await self._balances.kept_for(owner)}
+            self._storing, self._kept_by = storing, await self._balances.kept_by()
+            self._balanced_at = now
+
+
+def _shorten(remembered: dict[BlockId, T]) -> None:
+    while len(remembered) > _REMEMBERED_MAX:
+        del remembered[next(iter(remembered))]

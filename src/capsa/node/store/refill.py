@@ -1,0 +1,345 @@
+"""Refill a store that was lost or emptied: get back, from the other nodes, the blocks and claims that belong here.
+
+It asks each member for the claim parts there, and fetches the blocks of which it is the home or a pick. A node
+that is new to the network takes its share in the same way, and one that lost claim parts, or may have lost some, has
+them given back. An index that was made anew knows nothing of what was lost with its segment: what should be
+here by the claims that are, and is not, is told to be damaged, and mended as such. A home that was restored from a
+backup refills, too, once it hears of a head that it signed later.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections import Counter
+from collections.abc import Callable, Container, Sequence
+from contextlib import AbstractAsyncContextManager, suppress
+
+from capsa.core.claims import ClaimPart
+from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
+from capsa.core.messages import GetPart
+from capsa.errors import (
+    CapsaError,
+    IntegrityError,
+    NoSpaceError,
+    NotFoundError,
+    ProtocolError,
+    UnreachableError,
+)
+from capsa.net.session import Session
+from capsa.node.blocks.fetcher import Fetcher
+from capsa.node.blocks.placement import Placement
+from capsa.node.copies.claim_recovery import ClaimRecovery
+from capsa.node.copies.inventory import list_parts
+from capsa.node.members.membership import Members
+from capsa.node.peers.links import Links
+from capsa.node.settings import NodeConfig
+from capsa.node.state.emptied import UNDER_WAY
+from capsa.node.state.tables import State
+from capsa.runtime import Lane, Workers
+from capsa.stores.base import BlockStore, StoreStats
+
+_log = logging.getLogger(__name__)
+_RECOVERED = "refilled after"
+"""Under which the state notes the last recovery that may have lost claims, once the others were asked for them."""
+_RESTORED = "refilled after heads"
+"""Under which it notes how many heads of other copies of this home were known when the others were asked last."""
+_LOOKED_OVER = "looked over after"
+"""Under which it notes the last recovery after which the claims here were looked over for blocks that are not."""
+_LEFT_OUT = "refilled without"
+"""Under which it notes the ids of members that were away, or could not be asked for all of their claims."""
+_AGAIN_SECONDS = 6 * 3600.0
+"""After which claim parts that no node had, and members that were left out, are asked for again: machines sleep."""
+_TRIES_MAX = 40
+"""After which a member that is there, and cannot be asked for all it has, is left out for now: nothing is collected
+while a refill is under way, and one member that lies, or whose disk fails, must not keep others from that for good."""
+_AT_ONCE = 4
+_DAMAGED_MAX = 64
+"""Claims that a node may list and not have; with more of them it is not worth asking on."""
+
+
+class Refiller:
+    """Brings an empty store back to what it should hold, however often it is interrupted."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        *,
+        store: BlockStore,
+        guests: BlockStore,
+        state: State,
+        members: Members,
+        links: Links,
+        placement: Placement,
+        fetcher: Fetcher,
+        evicted: Container[OwnerId],
+        fetching: Callable[[OwnerId, int], AbstractAsyncContextManager[bool]],
+        reclaimer: ClaimRecovery,
+        workers: Workers,
+    ) -> None:
+        """`evicted` are owners for whom this node stores nothing; `fetching` is `OwnerLimits.fetching`."""
+        self._config = config
+        self._evicted = evicted
+        self._fetching = fetching
+        self._reclaimer = reclaimer
+        self._store = store
+        self._guests = guests
+        self._state = state
+        self._members = members
+        self._links = links
+        self._placement = placement
+        self._fetcher = fetcher
+        self._workers = workers
+        self._opened = False
+        self._sought: dict[bytes, float] = {}
+        self._left_out_at = -math.inf
+        self._crowded: set[BlockStore] = set()
+        """Which of the stores had no room left in this refill: one's own blocks are not bound as others' are."""
+
+    async def run(self) -> None:
+        """Refill if the store opened empty, an earlier refill was cut short, or claims are lost, until cancelled.
+
+        Before that, find the blocks that a recovery may have forgotten.
+        """
+        while True:
+            pause = self._config.timing.mend
+            try:
+                await self._look_over()
+                if await self._is_due():
+                    await self._refill()
+            except CapsaError as error:
+                _log.warning("refilling was interrupted, and will continue: %s", error.message)
+                pause = self._config.timing.replicate
+            await asyncio.sleep(pause)
+
+    async def _look_over(self) -> None:
+        """After a recovery that may have forgotten blocks: what should be here by the claims here is, or is damaged."""
+        recovered = (stats := await self._store.stats()).recovered and _noted(stats)
+        if not recovered or await self._workers.run(Lane.DISK, self._state.value, _LOOKED_OVER) == recovered:
+            return
+        for digest in await self._store.parts():
+            try:
+                part = ClaimPart.parse(await self._store.part(digest), self._config.network)
+            except (IntegrityError, NotFoundError):  # lost meanwhile: others give it back
+                continue
+            if missing := await self._store.missing([block for block, _ in await self._wanted(part)]):
+                await self._store.quarantine(missing)
+        await self._workers.run(Lane.DISK, self._state.set_value, _LOOKED_OVER, recovered)
+
+    async def _wanted(self, part: ClaimPart) -> list[tuple[BlockId, ClaimId]]:
+        """The blocks of a part that belong here: all of one's own but what is offloaded, and those of which this node
+        is a pick."""
+        node = self._config.node
+        if part.home == node:
+            offloaded = await self._workers.run(Lane.DISK, self._state.offloaded.of_part, part.digest)
+            adopted = await self._workers.run(Lane.DISK, self._state.offloaded.adopted, part.digest)
+            return [
+                (block, item.claim)
+                for block, size, item in part.blocks
+                if item.claim not in offloaded or (item.claim not in adopted and size <= self._config.page_size)
+            ]
+        return [
+            (block, item.claim)
+            for block, _, item in part.blocks
+            if self._placement.should_hold(node, block, item.copies, part.home)
+        ]
+
+    async def _is_due(self) -> bool:
+        stats = await self._store.stats()
+        if not self._opened and not stats.blocks:
+            return True
+        self._opened = True
+        if await self._workers.run(Lane.DISK, self._state.value, UNDER_WAY):
+            return True
+        if not self._members.others():
+            return False
+        if stats.recovered and await self._workers.run(Lane.DISK, self._state.value, _RECOVERED) != _noted(stats):
+            return True
+        if await self._new_foreign_heads():
+            return True
+        lost, now = await self._store.lost_parts(), asyncio.get_running_loop().time()
+        if any(now >= self._sought.get(digest, -math.inf) + _AGAIN_SECONDS for digest in lost):
+            return True
+        left_out = await self._workers.run(Lane.DISK, self._state.value, _LEFT_OUT) or b""
+        return now >= self._left_out_at + _AGAIN_SECONDS and any(map(left_out.count, self._there()))
+
+    async def _refill(self) -> None:
+        if not await self._workers.run(Lane.DISK, self._state.value, UNDER_WAY):
+            await self._workers.run(Lane.DISK, self._state.set_value, UNDER_WAY, b"yes")
+        recovered, lost = _noted(await self._store.stats()), await self._store.lost_parts()
+        heads = await self._new_foreign_heads()
+        asked, tries = set[NodeId](), Counter[NodeId]()
+        pause, left_out = self._config.timing.dial_retry, set[NodeId]()
+        self._crowded.clear()
+        while not asked or self._there() - asked:
+            connected = self._links.within_reach()
+            for node in sorted({*connected, *self._there()} - asked):
+                tries[node] += 1
+                if node in connected:
+                    if await self._take_from(node):
+                        asked.add(node)
+                        continue
+                    pause = min(2 * pause, self._config.timing.dial_retry_max)
+                if tries[node] >= _TRIES_MAX:
+                    _log.warning("node %s is skipped for now: it does not send its claims", node.hex()[:8])
+                    asked.add(node)
+                    left_out.add(node)
+            await asyncio.sleep(pause)
+        if self._crowded:
+            _log.warning("some blocks that belong here were not fetched: there is too little space")
+            left_out |= asked
+        left_out |= set(self._members.others()) - asked
+        self._opened = True
+        self._left_out_at = asyncio.get_running_loop().time()
+        self._sought = dict.fromkeys(lost, self._left_out_at)
+        await self._workers.run(Lane.DISK, self._state.set_value, _LEFT_OUT, b"".join(sorted(left_out)))
+        await self._workers.run(Lane.DISK, self._state.set_value, _RECOVERED, recovered)
+        if heads:
+            await self._reclaimer.review()
+            await self._workers.run(Lane.DISK, self._state.set_value, _RESTORED, heads)
+        await self._forget_lost()
+        await self._workers.run(Lane.DISK, self._state.set_value, UNDER_WAY, b"")
+
+    async def _forget_lost(self) -> None:
+        """Count no more what was put from here and did not come back: from now on, the members are asked for it."""
+        # In this order: a put stores its part before it counts the copies, and may do both meanwhile.
+        known = await self._workers.run(Lane.DISK, self._state.copies.known_parts)
+        here = {*await self._store.parts(), *await self._store.lost_parts()}
+        if gone := [digest for digest in known if digest not in here]:
+            await self._workers.run(Lane.DISK, self._state.copies.forget, gone)
+
+    async def _new_foreign_heads(self) -> bytes:
+        """Return how many heads other copies of this home signed, as the state notes it; empty if none is new."""
+        heads = str(len(self._members.chain.foreign) or "").encode()
+        return heads if heads and await self._workers.run(Lane.DISK, self._state.value, _RESTORED) != heads else b""
+
+    def _there(self) -> set[NodeId]:
+        """The members that are to be asked."""
+        return self._links.reachable() & set(self._members.others())
+
+    async def _take_from(self, node: NodeId) -> bool:
+        """All parts that a member has and we lack, with their blocks; whether nothing is left to ask it for.
+
+        A part that lacks blocks which only an absent node may have is left for another time; the rest is taken.
+        """
+        whole = True
+        damaged = 0
+        try:
+            session = await self._links.session(node)
+            known, lost = set(await self._store.parts()), set(await self._store.lost_parts())
+            async for digest in list_parts(session, timeout=self._config.timing.ask):
+                if digest in known:
+                    continue
+                try:
+                    whole &= await self._take_part(session, digest, lost=digest in lost)
+                except (IntegrityError, NotFoundError) as error:  # others may have it, and this node has others
+                    damaged += 1
+                    if damaged > _DAMAGED_MAX:
+                        raise
+                    _log.debug("node %s could not send a claim: %s", node.hex()[:8], error.message)
+            return whole
+        except CapsaError as error:
+            _log.debug("node %s could not be asked for its claims: %s", node.hex()[:8], error.message)
+            return False
+
+    async def _take_part(self, session: Session, digest: bytes, *, lost: bool) -> bool:
+        """One part, and those of its blocks that belong here; false if some of them cannot be had for now.
+
+        One that was `lost` is taken whatever it covers; so is one that claims what is here and seems unclaimed.
+        """
+        reply = await session.call(GetPart(digest), timeout=self._config.timing.ask)
+        part = ClaimPart.parse(reply.payload, self._config.network)
+        if part.digest != digest:
+            raise ProtocolError("A node sent another claim part than it was asked for.")
+        if part.owner in self._evicted or not self._members.roster.is_member(part.owner):
+            return True  # its owner was revoked: others may still have what it claimed, and this node need not take it
+        store = self._store if part.home == self._config.node else self._guests
+        try:
+            async with self._reclaimer.taking(part) as ended:
+                return await self._keep(part, store, ended, lost=lost)
+        except NoSpaceError:
+            self._crowded.add(store)
+            with suppress(NoSpaceError):
+                await self._claim_unclaimed(part, store)
+            return True
+
+    async def _keep(self, part: ClaimPart, store: BlockStore, ended: Container[ClaimId], *, lost: bool) -> bool:
+        """As `_take_part`, in this store. Raises `NoSpaceError`; for a store that did so before nothing is fetched."""
+        wanted = [(block, claim) for block, claim in await self._wanted(part) if claim not in ended]
+        if lost:
+            await store.claim(part)
+        if (
+            not wanted
+            and part.home != self._config.node
+            and not await self._has_unclaimed([block for block, _, _ in part.blocks])
+        ):
+            return True
+        missing = set(await self._store.missing([block for block, _ in wanted]))
+        if missing and store in self._crowded:
+            await self._claim_unclaimed(part, store)
+            return True
+        size = sum({block: size for block, size, _ in part.blocks if block in missing}.values())
+        async with self._fetching(part.owner, size) as has_room:
+            if has_room:
+                return await self._fetch(part, store, wanted, missing)
+        await self._claim_unclaimed(part, store)
+        return True
+
+    async def _fetch(
+        self, part: ClaimPart, store: BlockStore, wanted: Sequence[tuple[BlockId, ClaimId]], missing: set[BlockId]
+    ) -> bool:
+        """Store those wanted blocks of a part that are missing, then the part; false if some cannot be had for now."""
+        own = store is self._store
+        slots = asyncio.Semaphore(_AT_ONCE if own else 1)
+        share = 1.0 if own else self._config.repair_share  # others' blocks have copies elsewhere
+        loop = asyncio.get_running_loop()
+        unreachable = 0
+        problems: list[CapsaError] = []
+
+        async def take(block: BlockId, claim: ClaimId) -> None:
+            nonlocal unreachable
+            async with slots:
+                try:
+                    if not problems:
+                        began = loop.time()
+                        await store.put(claim, [(block, await self._fetcher.fetch_remote(block))])
+                        await asyncio.sleep((loop.time() - began) * (1 / share - 1))
+                except NotFoundError:
+                    _log.debug("no node has a block that this node should hold")
+                except UnreachableError:
+                    unreachable += 1
+                except CapsaError as error:  # raised here it could, in a group that is cancelled, hide that
+                    problems.append(error)
+
+        async with asyncio.TaskGroup() as group:
+            for block, claim in wanted:
+                if block in missing:
+                    missing.discard(block)
+                    group.create_task(take(block, claim))
+        if problems:
+            raise problems[0]
+        if unreachable:
+            _log.debug("%d blocks that this node should hold cannot be fetched for now", unreachable)
+            return False
+        await store.claim(part)
+        return True
+
+    async def _claim_unclaimed(self, part: ClaimPart, store: BlockStore) -> None:
+        """Claim a part that is not fetched for want of space, if blocks of it are here: they would be deleted."""
+        if await self._has_unclaimed([block for block, _, _ in part.blocks]):
+            await store.claim(part)
+            if part.home == self._config.node:  # whose own copies count: the rest is fetched as damaged blocks are
+                wanted = [block for block, _ in await self._wanted(part)]
+                await self._store.quarantine(await self._store.missing(wanted))
+
+    async def _has_unclaimed(self, blocks: Sequence[BlockId]) -> bool:
+        """Whether any of these is here without a claim on it."""
+        missing = set(await self._store.missing(blocks))
+        here = [block for block in blocks if block not in missing]
+        return len(await self._store.claimed(here)) < len(here)
+
+
+def _noted(stats: StoreStats) -> bytes:
+    """As the state notes which recovery it was."""
+    return str(stats.recovered).encode()

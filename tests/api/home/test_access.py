@@ -1,0 +1,80 @@
+"""A home with files that this user may not use is refused before any of them counts as lost."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from capsa.api.home.access import user_name
+from capsa.api.home.folder import Home
+from capsa.errors import HomeError
+from capsa.stores.ownership import make_folder
+from tests.api.home.test_folder import NEW
+
+NOBODY = 65534
+
+
+@pytest.fixture
+def home() -> Iterator[Home]:
+    """The home of a user who is not root, which may do everything: root becomes one for as long."""
+    user = os.geteuid()
+    with tempfile.TemporaryDirectory(prefix="capsa-tests-") as folder:  # the folders of pytest let nobody else in
+        if user == 0:
+            os.chown(folder, NOBODY, NOBODY)
+            os.seteuid(NOBODY)
+        try:
+            made = Home.create(Path(folder, "home"), NEW)
+            make_folder(made.root / "store" / "segments")
+            yield made
+        finally:
+            os.seteuid(user)
+
+
+@pytest.mark.parametrize("name", ["lock", "state.db", "keys", "store", "store/segments", "store/segments/1"])
+def test_a_file_that_may_not_be_used(home: Home, name: str) -> None:
+    with home.locked():
+        pass
+    (home.root / name).touch()
+    (home.root / name).chmod(0)
+    with pytest.raises(HomeError, match=f"{user_name()} has no permission to use {name}"), home.locked():
+        pytest.fail("the home was used")
+    (home.root / name).chmod(0o700)
+    with home.locked():
+        pass
+
+
+@pytest.mark.parametrize("name", ["home.json", "papers", "keys/device", "keys/network", "keys/owner.json", "."])
+def test_a_file_that_may_not_be_read_is_not_called_damaged(home: Home, name: str) -> None:
+    (home.root / name).chmod(0)
+    try:
+        with pytest.raises(HomeError, match="has no permission") as caught:
+            for read in (lambda: Home.open(home.root), home.credentials, home.device, home.secret, home.keystore):
+                read()
+        assert "chmod" in caught.value.hint
+    finally:
+        (home.root / name).chmod(0o700)
+
+
+def test_keys_that_can_only_be_read_are_enough(home: Home) -> None:
+    for path in (home.root / "home.json", home.root / "papers", *(home.root / "keys").iterdir()):
+        path.chmod(0o400)
+    (home.root / "keys").chmod(0o500)
+    try:
+        with home.locked():
+            home.device()
+    finally:
+        (home.root / "keys").chmod(0o700)
+
+
+def test_other_things_in_its_folder_are_no_matter(home: Home) -> None:
+    (home.root / "letters").mkdir(mode=0)
+    with home.locked():
+        pass
+
+
+def test_a_user_without_a_name_is_called_by_number() -> None:
+    assert user_name(3_999_999_999) == "3999999999"

@@ -1,0 +1,247 @@
+"""A new secret of the network, among real nodes: who takes it, who still gets in without it, and who never does."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+
+import pytest
+
+from capsa.api.home.folder import Credentials
+from capsa.api.runtime import ThreadWorkers
+from capsa.client.statements import publish, read_statements
+from capsa.core.encoding import encode
+from capsa.core.ids import to_base32
+from capsa.core.members import statements as st
+from capsa.core.members.roster import Roster
+from capsa.core.members.secrets import (
+    ChangeSecret,
+    GetSecrets,
+    SecretChange,
+    SecretChanged,
+    Secrets,
+    change_secret,
+    commit,
+    order_secrets,
+)
+from capsa.core.messages import Ping, Pong
+from capsa.core.signatures import decode_signed, encode_signed
+from capsa.errors import CapsaError
+from capsa.node.members.membership import Members
+from capsa.node.members.secrets import NetworkSecrets
+from capsa.node.state.tables import State
+from capsa.stores.disk import SystemDisk
+from tests.node.liar import lying
+from tests.node.network import PATIENCE_SECONDS, Client, Network, live, secret_of, until
+
+FIRST = secret_of("network")
+
+
+async def change(network: Network, name: str, secret: str, *, number: int = 0) -> SecretChanged:
+    """Give the network a new secret, as `capsa rotate` does."""
+    home = network.home(name)
+    async with network.client(name) as client:
+        statements = {st.digest(one): one for one in await read_statements(client.link)}
+        roster = Roster.evaluate(home.network, statements.values())
+        newest = order_secrets(statements.values(), roster, statements.__contains__).newest
+        before = (await client.link.ask(ChangeSecret(), SecretChanged)).secret
+        after = tuple(name for name, one in statements.items() if one.kind == st.KIND_REVOCATION)
+        said = SecretChange(
+            number or newest[0] + 1,
+            commit(home.network, secret_of(secret)),
+            commit(home.network, before),
+            int(time.time()),
+            after,
+        )
+        signed = change_secret(network.owner(name).signing, home.network, said)
+        return await client.link.ask(ChangeSecret(encode_signed(signed), secret_of(secret)), SecretChanged)
+
+
+async def finish(network: Network, name: str) -> SecretChanged:
+    """End the time of older secrets, as `capsa rotate --finish` does."""
+    home = network.home(name)
+    async with network.client(name) as client:
+        told = await client.link.ask(ChangeSecret(), SecretChanged)
+        commitment = commit(home.network, told.secret)
+        said = SecretChange(told.number, commitment, commitment, int(time.time()), final=True)
+        signed = change_secret(network.owner(name).signing, home.network, said)
+        return await client.link.ask(ChangeSecret(encode_signed(signed)), SecretChanged)
+
+
+async def newest(client: Client) -> bytes:
+    return (await client.link.ask(ChangeSecret(), SecretChanged)).secret
+
+
+async def all_have(network: Network, secret: str, *names: str) -> None:
+    """Wait until the nodes of these have a secret as their newest."""
+    for name in names:
+        async with network.client(name) as client:
+
+            async def has(client: Client = client) -> bool:
+                return await newest(client) == secret_of(secret)
+
+            await until(has)
+
+
+@pytest.mark.gate
+async def test_all_connected_members_take_a_new_secret_and_use_it(tmp_path: Path) -> None:
+    async with live(tmp_path, "ann ben cleo") as network:
+        told = await change(network, "ben", "second")
+        assert (told.secret, told.taken, told.outdated) == (secret_of("second"), 2, ())
+        await all_have(network, "second", "ann", "ben", "cleo")
+
+        # It lasts, and what was made with it finds the others.
+        await network.down("cleo")
+        await network.up("cleo")
+        await network.acquainted("ann", "ben", "cleo")
+        await all_have(network, "second", "cleo")
+        network.newcomer("dan", secret="second")
+        await network.up("dan")
+        await network.acquainted("ann", "ben", "cleo", "dan")
+
+
+@pytest.mark.gate
+async def test_a_node_that_was_off_during_three_changes_comes_back(tmp_path: Path) -> None:
+    async with live(tmp_path, "ann ben cleo") as network:
+        await network.down("cleo")
+        for secret in ("second", "third", "fourth"):
+            await change(network, "ann", secret)
+        await network.up("cleo")
+        await network.acquainted("ann", "ben", "cleo")
+        await all_have(network, "fourth", "cleo")
+
+
+@pytest.mark.gate
+async def test_an_invite_from_before_two_changes_lets_its_joiner_in(tmp_path: Path) -> None:
+    async with live(tmp_path, "ann ben") as network:
+        await change(network, "ann", "second")
+        await change(network, "ben", "third")
+        network.newcomer("dan")
+        assert network.home("dan").secret() == FIRST
+        await network.up("dan")
+        await network.acquainted("ann", "ben", "dan")
+        await all_have(network, "third", "ann", "ben", "dan")
+
+
+@pytest.mark.gate
+async def test_two_changes_at_once_leave_one_newest_secret(tmp_path: Path) -> None:
+    async with live(tmp_path, "ann ben cleo dan") as network:
+        for name in ("cleo", "dan"):
+            await network.down(name)
+        await change(network, "ann", "of one half")
+        for name in ("ann", "ben"):
+            await network.down(name)
+        await network.up("cleo")
+        await network.up("dan", bootstrap=(network.address("cleo"),))
+        await change(network, "dan", "of the other")
+        for name in ("ann", "ben"):
+            await network.up(name, bootstrap=(network.address("dan"),))
+        await network.acquainted("ann", "ben", "cleo", "dan")
+        found = set[bytes]()
+
+        async def agreed() -> bool:
+            found.clear()
+            for name in ("ann", "ben", "cleo", "dan"):
+                async with network.client(name) as client:
+                    found.add(await newest(client))
+            return len(found) == 1
+
+        await until(agreed)
+        assert found < {secret_of("of one half"), secret_of("of the other")}
+
+
+@pytest.mark.gate
+async def test_a_node_of_an_older_version_takes_part_until_that_is_finished(tmp_path: Path) -> None:
+    async with live(tmp_path, "ann ben") as network, lying(network, "eve") as eve:  # she names no features
+        told = await change(network, "ann", "second")
+        assert (told.taken, [one.name for one in told.outdated]) == (1, ["eve"])
+
+        # They find her with the old secret, and she them: in turn, since of two dials at once one session ends.
+        for session in list(eve.pool.sessions.values()):
+            session.abort()
+            await session.wait_closed()
+
+        async def found_by_ben() -> bool:
+            session = eve.pool.sessions.get(network.node("ben"))
+            if session is not None and session.dialled:  # her first dial, which his had overtaken
+                session.abort()
+            return session is not None and not session.closed
+
+        await until(found_by_ben)
+        session = await eve.pool.dial(network.address("ben"), expect=network.node("ben"))
+        assert (await session.call(Ping(), timeout=PATIENCE_SECONDS)).body == Pong()
+
+        assert [one.name for one in (await finish(network, "ann")).outdated] == ["eve"]
+
+        async def alone() -> bool:
+            return not eve.pool.sessions
+
+        await until(alone)
+        for name in ("ann", "ben"):
+            with pytest.raises(CapsaError):
+                await eve.ask(name, Ping(), Pong)
+
+
+@pytest.mark.gate
+async def test_a_revoked_device_gets_no_session_and_no_secret_with_all_that_it_knows(tmp_path: Path) -> None:
+    async with live(tmp_path, "ann ben") as network:
+        home = network.home("eve")
+        async with lying(network, "eve") as eve:
+            assert await eve.ask("ben", Ping(), Pong) == Pong()
+            out = st.revoke(network.owner("ann").signing, home.network, subject=home.owner, created=int(time.time()))
+            async with network.client("ann") as client:
+                assert await publish(client.link, [out]) >= 1
+        await change(network, "ann", "second")
+        await all_have(network, "second", "ben")
+
+        whole = home.credentials().statements
+        founding, *brought = whole
+        certificate = next(one for one in brought if decode_signed(one).kind == st.KIND_CERTIFICATE)
+        ways = (whole, (founding, certificate), (founding, *brought[:3]))
+        for secret in (FIRST, secret_of("second")):  # even if somebody told her the new one
+            (home.root / "keys" / "network").write_text(to_base32(secret))
+            for credentials in ways:
+                encoded = encode(Credentials(credentials, ()))
+                (home.root / "papers").write_bytes(encoded)
+                async with lying(network, "eve", announced=False) as eve:
+                    for name in ("ann", "ben"):
+                        with pytest.raises(CapsaError):
+                            await eve.pool.dial(network.address(name))
+
+
+@pytest.mark.gate
+async def test_a_node_that_does_not_know_of_a_revocation_takes_no_later_secret(tmp_path: Path) -> None:
+    """It could hand it to the revoked device."""
+    async with live(tmp_path, "ann ben") as network:
+        home = network.home("ann")
+        unknown = secret_of("a revocation that has not arrived")
+        said = SecretChange(1, commit(home.network, secret_of("second")), commit(home.network, FIRST), 1, (unknown,))
+        signed = encode_signed(change_secret(network.owner("ann").signing, home.network, said))
+        async with network.client("ann") as client:
+            told = await client.link.ask(ChangeSecret(signed, secret_of("second")), SecretChanged)
+            assert (told.secret, told.number) == (FIRST, 0)
+        async with lying(network, "eve") as eve:
+            reply = await eve.ask("ben", GetSecrets((said.commitment,)), Secrets)
+            assert reply.secrets == ()
+
+
+@pytest.mark.gate
+async def test_a_change_that_was_killed_midway_is_whole_or_absent(tmp_path: Path) -> None:
+    """The secret is durable before anybody can know of it: without its statement, nothing has changed."""
+    async with live(tmp_path, "ann ben") as network:
+        await network.down("ann")
+        state, home, workers = State.open(SystemDisk(tmp_path / "ann")), network.home("ann"), ThreadWorkers()
+        members = Members(network.config("ann"), state=state, workers=workers)
+        await members.open()
+        secrets = NetworkSecrets(network.config("ann"), state=state, members=members, workers=workers)
+        await secrets.keep([secret_of("second")])
+        assert secrets.held[0] == FIRST
+        state.close()  # as if the process had died here
+        workers.close()
+        await network.up("ann", bootstrap=(network.address("ben"),))
+        await network.acquainted("ann", "ben")
+        async with network.client("ann") as client:
+            assert await newest(client) == FIRST
+        assert (await change(network, "ann", "second")).number == 1
+        await all_have(network, "second", "ann", "ben")
+        assert home.secret() == FIRST  # the file stays what it is

@@ -1,0 +1,68 @@
+"""What a node's clock allows, by the greetings of other members."""
+
+from __future__ import annotations
+
+import math
+from types import SimpleNamespace
+from typing import Any, cast
+
+import pytest
+
+from capsa.core.ids import NodeId, OwnerId
+from capsa.core.messages import Hello
+from capsa.core.store.collection import Allowance
+from capsa.net.identity import Peer
+from capsa.net.session import Session
+from capsa.node.peers.clocks import Clocks
+
+ME, OTHER = OwnerId(b"m" * 32), OwnerId(b"o" * 32)
+NODE = NodeId(b"n" * 32)
+NOW = 1_767_225_600.0
+
+
+def clocks(*, absent: set[NodeId] | None = None) -> Clocks:
+    """Those of a node in a network with one other."""
+    members = SimpleNamespace(
+        roster=SimpleNamespace(owner_of={NODE: OTHER}.get),
+        others=lambda: [NODE],
+        table=SimpleNamespace(absent=lambda: absent or set()),
+    )
+    facts: Any = {"members": members, "links": None, "greet": None, "config": SimpleNamespace(owner=ME)}
+    return Clocks(**facts, clock=SimpleNamespace(now=lambda: NOW))
+
+
+def session(clock: float, *, admitted: bool = True) -> Session:
+    peer = Peer(NODE, None, admitted=admitted)
+    return cast(Session, SimpleNamespace(hello=Hello(1, clock, bytes(16)), peer=peer))
+
+
+async def test_a_greeting_confirms_the_clock_and_shows_when_it_jumps() -> None:
+    one = clocks()
+    assert one.allowance(NOW) is Allowance.NOTHING
+    one.met(session(NOW + 60))
+    assert one.allowance(NOW) is Allowance.ALL
+    assert one.ahead() == [pytest.approx(60.0, abs=1.0)]
+    for jump in (-7200.0, 7200.0, 365 * 86400.0):
+        assert one.allowance(NOW + jump) is Allowance.NOTHING
+    assert one.allowance(NOW) is Allowance.ALL
+
+
+async def test_a_joiner_says_nothing_of_the_clock() -> None:
+    one = clocks()
+    one.met(session(NOW, admitted=False))
+    assert one.allowance(NOW) is Allowance.NOTHING
+
+
+@pytest.mark.parametrize("clock", [math.nan, math.inf, -math.inf])
+async def test_a_clock_that_is_no_number_is_passed_over(clock: float) -> None:
+    """It would make of every comparison what its sender likes."""
+    one = clocks()
+    one.met(session(clock))
+    assert one.ahead() == []
+    one.met(session(NOW))
+    one.met(session(clock))
+    assert one.allowance(NOW) is Allowance.ALL
+
+
+async def test_an_owner_who_was_absent_for_long_is_not_waited_for() -> None:
+    assert clocks(absent={NODE}).allowance(NOW) is Allowance.UNRETAINED
