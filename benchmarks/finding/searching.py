@@ -12,7 +12,7 @@ from typing import Any, Final, TypeAlias
 from benchmarks.finding.filling import DEVICE, KEYS, RARE, Shelf, version
 from benchmarks.telling import mb
 from capsa.api.runtime import ThreadWorkers
-from capsa.client.finding.index import NameIndex
+from capsa.client.search.index import NameIndex
 from capsa.core.files.restore_paths import Selection
 from capsa.core.search.patterns import parse_pattern
 from capsa.core.search.selection import Query, Selector

@@ -9,12 +9,12 @@ from blake3 import blake3
 from msgspec.structs import replace
 
 from capsa.api.connection import HomeConnection
-from capsa.client.catalog import UNPLACED
+from capsa.client.catalog.recorder import CatalogTransaction
+from capsa.client.catalog.writer import UNPLACED
 from capsa.client.puts.jobs import Job
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.sources import Source
 from capsa.client.puts.upload import keep_small
-from capsa.client.recording import CatalogTransaction
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import RemovalEntry, VersionEntry
 from capsa.core.claims import ClaimItem

@@ -10,7 +10,7 @@ from unittest import mock
 import pytest
 
 import capsa
-from capsa.client import moves
+from capsa.client.files import moves
 from capsa.client.puts.metadata import RootReader
 from capsa.errors import NotFoundError, RefusedError, SurpriseError, UsageError
 from tests.node.network import noise

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from capsa.api.replacing import WayMaker
-from capsa.client.catalog import ClashError
-from capsa.client.removal import Removed
+from capsa.client.catalog.removal import Removed
+from capsa.client.catalog.writer import ClashError
 from tests.node.network import live, noise, write
 
 

@@ -17,10 +17,10 @@ from blake3 import blake3
 
 from capsa.api.home.folder import Credentials, Home, HomeContents
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
-from capsa.client.current import Owner
-from capsa.client.files import Files
-from capsa.client.gets.reading import Reader
+from capsa.client.catalog.current import Owner
+from capsa.client.gets.reader import FileReader
 from capsa.client.link import HomeLink
+from capsa.client.puts.file_writer import Files
 from capsa.client.puts.jobs import Job, PutOptions, Stored
 from capsa.client.puts.sources import FileSource
 from capsa.core.control import commands as c
@@ -106,7 +106,7 @@ class Client:
 
     link: HomeLink
     files: Files
-    reader: Reader
+    reader: FileReader
 
     async def put(self, path: Path, key: str, *, copies: int | None = None) -> Stored:
         """Put one file, raising what failed."""
@@ -328,7 +328,7 @@ class Network:
         clock, entropy = clock or SystemClock(), SystemEntropy()
         files = Files(link, owner, workers=workers, clock=clock, entropy=entropy, shape=shape)
         try:
-            yield Client(link, files, Reader(link, workers=workers, shape=shape))
+            yield Client(link, files, FileReader(link, workers=workers, shape=shape))
         finally:
             link.close()
             workers.close()

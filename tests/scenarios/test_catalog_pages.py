@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from capsa.client.recovery import Recovered
-from capsa.client.removal import Removed
+from capsa.client.catalog.recovery import Recovered
+from capsa.client.catalog.removal import Removed
 from capsa.core.ids import BlockId
 from capsa.errors import NotFoundError
 from capsa.node.blocks.fetcher import Fetcher

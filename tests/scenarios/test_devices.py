@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from capsa.client.current import Owner
+from capsa.client.catalog.current import Owner
+from capsa.client.catalog.recovery import Recovered, recover
 from capsa.client.puts.jobs import Job, PutOptions, Stored
-from capsa.client.recovery import Recovered, recover
 from capsa.core.catalog.heads import Head
 from capsa.core.control.commands import HeadLockTaken, OpenPuts, TakeHeadLock
 from capsa.core.control.status import Status, StatusReply

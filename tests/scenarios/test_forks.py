@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 import pytest
 
-from capsa.client.folding import TakenOver
-from capsa.client.recording import CatalogTransaction
+from capsa.client.catalog.folds import TakenOver
+from capsa.client.catalog.recorder import CatalogTransaction
 from capsa.core.catalog.chains import ChainReply, TellChain
 from capsa.core.control.commands import Heads, HeadsReply
 from capsa.core.control.status import Peers, PeersReply, Status, StatusReply

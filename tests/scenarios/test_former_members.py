@@ -7,7 +7,7 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.statements import publish
+from capsa.client.members import publish
 from capsa.core.keys import Ed25519Key
 from capsa.core.members.statements import admit, digest, invite, join, revoke
 from capsa.core.signatures import Signed, encode_signed

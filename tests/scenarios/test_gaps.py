@@ -6,10 +6,10 @@ import asyncio
 
 import pytest
 
+from capsa.client.members import publish
 from capsa.client.puts.jobs import PutOptions
-from capsa.client.snapshots.desk import SnapshotDesk
-from capsa.client.snapshots.reading import read_snapshots
-from capsa.client.statements import publish
+from capsa.client.snapshots.lookup import read_snapshots
+from capsa.client.snapshots.service import SnapshotService
 from capsa.core.catalog.pages import fetch_root
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.members.statements import revoke
@@ -33,7 +33,7 @@ class Notes(dict):
 
 
 def snapshots_of(desk):
-    return SnapshotDesk(desk.files, Notes(), shape=SHAPE)
+    return SnapshotService(desk.files, Notes(), shape=SHAPE)
 
 
 async def household(world, earlier=None):

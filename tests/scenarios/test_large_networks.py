@@ -7,7 +7,7 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.statements import publish
+from capsa.client.members import publish
 from capsa.core.control.status import Peers, PeersReply
 from capsa.core.members.statements import revoke
 from capsa.testing.world.members import Circle, Desk

@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from capsa.client import recording
-from capsa.client.contents import Contents
-from capsa.client.folding import TakenOver
+from capsa.client.catalog import recorder
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.folds import TakenOver
 from capsa.core.catalog.entries import NewerEntry, StoredEntry, read_entry
 from capsa.core.catalog.folds import Fold
 from capsa.core.catalog.scan import Cursor, KeyRange
@@ -56,7 +56,7 @@ def test_listing_putting_getting_removing_and_recovering_go_on(monkeypatch: pyte
         files = {"album/sea": b"waves", "album/sky": b"clouds"}
         await circle.put("ann", files)
         with monkeypatch.context() as later:
-            later.setattr(recording, "take_over", writes_later_values)
+            later.setattr(recorder, "take_over", writes_later_values)
             await circle.put("ann", {"new": b"from a later capsa"})
         files["new"] = b"from a later capsa"
         written = await kept(circle, "ann")

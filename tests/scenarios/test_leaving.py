@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from capsa.client.statements import read_roster
+from capsa.client.members import read_roster
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
 from capsa.core.members.statements import revoke
 from capsa.core.signatures import encode_signed

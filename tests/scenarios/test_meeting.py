@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from capsa.client.statements import publish
+from capsa.client.members import publish
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.members.statements import revoke
 from capsa.testing.world.members import PEER_PORT, Circle, Desk

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from capsa.client.statements import publish, read_roster
+from capsa.client.members import publish, read_roster
 from capsa.core.members.statements import name_follower, take_over
 from capsa.testing.swarm.members.plans import Does
 from capsa.testing.swarm.members.watched import until

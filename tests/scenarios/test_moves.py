@@ -7,8 +7,8 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.copies import ask_copies
-from capsa.client.offloading import FileOffloader
+from capsa.client.copies.counts import ask_copies
+from capsa.client.copies.offload import FileOffloader
 from capsa.client.puts.jobs import PutOptions
 from capsa.core.catalog.moves import Route
 from capsa.core.control import commands as c

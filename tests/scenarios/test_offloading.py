@@ -11,8 +11,8 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.api.verifying import CopyReport, verify_copies
-from capsa.client.copies import VersionCopies, ask_copies
-from capsa.client.offloading import FileOffloader, Offloaded
+from capsa.client.copies.counts import VersionCopies, ask_copies
+from capsa.client.copies.offload import FileOffloader, Offloaded
 from capsa.core.control.copies import Evict, Evicted
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.ids import BlockId

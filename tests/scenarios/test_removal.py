@@ -8,9 +8,9 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.catalog import NewVersion
+from capsa.client.catalog.removal import Removed
+from capsa.client.catalog.writer import NewVersion
 from capsa.client.puts.jobs import PutOptions
-from capsa.client.removal import Removed
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.commands import Copies, CopiesReply

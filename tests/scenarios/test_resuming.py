@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from capsa.client.catalog import NewVersion
+from capsa.client.catalog.writer import NewVersion
 from capsa.errors import CapsaError, LostConnectionError
 from capsa.testing.world.inspection import copies
 from capsa.testing.world.members import Circle, Desk

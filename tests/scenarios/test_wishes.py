@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from capsa.client.catalog import NewVersion
+from capsa.client.catalog.writer import NewVersion
 from capsa.client.puts.jobs import PutOptions, Stored
 from capsa.errors import CapsaError, LostConnectionError, RefusedError
 from capsa.testing.world.inspection import copies

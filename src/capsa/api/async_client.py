@@ -44,7 +44,7 @@ from capsa.api.searching import FindArguments, FoundFile
 from capsa.api.snapshots import Snapshot
 from capsa.api.storing import NewFile, Progress, PutArguments, PutFolderArguments, ignore_progress
 from capsa.api.usage import DiskUsage, measure
-from capsa.client.catalog import Expected
+from capsa.client.catalog.writer import Expected
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.snapshots.rules import KeepRules
 

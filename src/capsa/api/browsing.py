@@ -7,7 +7,7 @@ from typing import Final
 from capsa.api.connection import HomeConnection
 from capsa.api.finding import find_version
 from capsa.api.results import File, Listing, file_of
-from capsa.client.copies import ask_copies
+from capsa.client.copies.counts import ask_copies
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import UnionCursor

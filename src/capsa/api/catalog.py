@@ -20,14 +20,14 @@ from capsa.api.results import (
     stored_file_of,
 )
 from capsa.api.verifying import verify_copies
-from capsa.client.bins.listing import list_trashed
-from capsa.client.bins.restoring import RestoreRequest
-from capsa.client.catalog import Expected
-from capsa.client.copies import each_copies
-from capsa.client.proving import find_copies
-from capsa.client.removal import Removed, Remover
-from capsa.client.verifying import VerifiedVersion
-from capsa.client.versions import number_versions, pick_removed, version_id
+from capsa.client.bin.listing import list_trashed
+from capsa.client.bin.restorer import RestoreRequest
+from capsa.client.catalog.removal import Removed, Remover
+from capsa.client.catalog.versions import number_versions, pick_removed, version_id
+from capsa.client.catalog.writer import Expected
+from capsa.client.copies.counts import each_copies
+from capsa.client.copies.proofs import find_copies
+from capsa.client.copies.verification import VerifiedVersion
 from capsa.core.files.caps import format_cap, looks_like_cap
 from capsa.core.files.names import check_new_key, prefix_spellings, spellings
 from capsa.core.files.pages import Kind

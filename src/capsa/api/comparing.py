@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 
-from capsa.client.contents import Contents
+from capsa.client.catalog.contents import Contents
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.snapshots.differences import Difference, Differences
 

@@ -15,8 +15,8 @@ from capsa.api.renewing import Renewals
 from capsa.api.room import Room
 from capsa.api.running_node import RETRY_SECONDS, START_SECONDS, join_node, link_to_node
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
-from capsa.client.contents import Contents
-from capsa.client.current import CurrentContents, Owner, read_contents
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.current import CurrentContents, Owner, read_contents
 from capsa.client.link import PATIENCE_SECONDS, HomeLink
 from capsa.core.catalog.pages import Page
 from capsa.core.control.commands import Greet, Greeted
@@ -26,10 +26,10 @@ from capsa.errors import HomeInUseError, RefusedError, leading
 from capsa.net.session import Session
 
 if TYPE_CHECKING:
-    from capsa.client.files import Files
-    from capsa.client.gets.reading import Reader
-    from capsa.client.recording import Recorder
-    from capsa.client.snapshots.reading import Snapshot
+    from capsa.client.catalog.recorder import Recorder
+    from capsa.client.gets.reader import FileReader
+    from capsa.client.puts.file_writer import Files
+    from capsa.client.snapshots.lookup import StoredSnapshot
 
 SETTLE_SECONDS: Final = 5.0
 """How long a program that runs without a node looks for members first."""
@@ -56,7 +56,7 @@ class HomeConnection:
     """What open files may hold in memory."""
     pages: dict[BlockId, Page] = field(default_factory=dict, repr=False)
     """The last pages of the catalog that were read. They hold keys of files: drop them with those of the owner."""
-    snapshots: dict[frozenset[object], list[Snapshot]] = field(default_factory=dict, repr=False)
+    snapshots: dict[frozenset[object], list[StoredSnapshot]] = field(default_factory=dict, repr=False)
     """Those of the catalog that was read last, by the roots of its trees. They hold keys, too."""
     past: Contents | None = field(default=None, repr=False)
     """What a snapshot shows, to read files as they were then."""
@@ -81,16 +81,16 @@ class HomeConnection:
 
     def files(self) -> Files:
         """Return what puts files, and writes the catalog."""
-        from capsa.client.files import Files  # here, since most commands only read
+        from capsa.client.puts.file_writer import Files  # here, since most commands only read
 
         return Files(self.link, self.owner(), workers=self.workers, clock=self.clock, entropy=self.entropy)
 
-    def reader(self, *, listed: bool = False, workers: ThreadWorkers | None = None) -> Reader:
+    def reader(self, *, listed: bool = False, workers: ThreadWorkers | None = None) -> FileReader:
         """Return what reads files by their caps. A missing block of a file that is `listed` in the catalog is lost."""
         from capsa.client.gets.blocks import LastingBlocks
-        from capsa.client.gets.reading import Reader
+        from capsa.client.gets.reader import FileReader
 
-        return Reader(LastingBlocks(self.link) if listed else self.link, workers=workers or self.workers)
+        return FileReader(LastingBlocks(self.link) if listed else self.link, workers=workers or self.workers)
 
 
 @asynccontextmanager

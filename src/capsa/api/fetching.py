@@ -13,9 +13,9 @@ from capsa.api.finding import find_version
 from capsa.api.reading import AsyncStoredFile
 from capsa.api.results import FailedFile, FetchedFile, FileDetails
 from capsa.api.storing import Progress
-from capsa.client.diskpaths import name_of
+from capsa.client.files.disk_paths import name_of
+from capsa.client.files.media import own_name
 from capsa.client.gets.restore import Order, Restored, Restorer, selected
-from capsa.client.media import own_name
 from capsa.client.puts.metadata import is_private
 from capsa.core.files.caps import Cap, looks_like_cap, parse_cap
 from capsa.core.files.names import nothing_under, spellings

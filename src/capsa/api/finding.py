@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from capsa.api.connection import HomeConnection
-from capsa.client.contents import Contents
-from capsa.client.versions import pick
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.versions import pick
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.caps import looks_like_cap

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from capsa.api.connection import HomeConnection
 from capsa.api.snapshots import find_snapshots, forget_snapshots
-from capsa.client.snapshots.reading import Snapshot
-from capsa.client.snapshots.thinning import find_shown_only_by, superseded
+from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.client.snapshots.prune import find_shown_only_by, superseded
 from capsa.core.snapshots.rules import KeepRules, apply_rules
 
 
@@ -22,7 +22,9 @@ async def forget_by_rules(connection: HomeConnection, rules: KeepRules, prefix: 
     return len(going)
 
 
-async def size_to_free(connection: HomeConnection, going: Sequence[Snapshot], staying: Sequence[Snapshot]) -> int:
+async def size_to_free(
+    connection: HomeConnection, going: Sequence[StoredSnapshot], staying: Sequence[StoredSnapshot]
+) -> int:
     """Return how many bytes less are stored, in each copy, once snapshots are forgotten; less if files are alike."""
     contents, now = await connection.contents(), connection.clock.now()
     versions = await find_shown_only_by(connection.link, contents, going, staying)

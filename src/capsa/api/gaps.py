@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeAlias,
 
 from capsa.api.connection import HomeConnection
 from capsa.api.keys.unlocking import only_unlocked, unlock_with
-from capsa.client.current import find_missing_roots
+from capsa.client.catalog.current import find_missing_roots
 from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.errors import CapsaError, IncompleteError, IncompleteWarning, NotFoundError
 

@@ -22,8 +22,8 @@ from capsa.api.node_status import (
     find_troubles,
 )
 from capsa.api.results import moment
-from capsa.client.copies import ask_copies, each_copies
-from capsa.client.current import CurrentContents
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.copies.counts import ask_copies, each_copies
 from capsa.core.catalog.gaps import describe
 from capsa.core.health.verdict import FileCounts, HealthFacts, Safety, tell_health
 from capsa.core.text.quantities import count_of

@@ -10,8 +10,8 @@ from capsa.api.connection import HomeConnection
 from capsa.api.finding import find_version
 from capsa.api.node_status import ask_peers
 from capsa.api.results import moment, moment_if
-from capsa.client.copies import ask_copies
-from capsa.client.proving import find_holdings
+from capsa.client.copies.counts import ask_copies
+from capsa.client.copies.proofs import find_holdings
 from capsa.core.files.names import spellings
 from capsa.core.ids import NodeId, format_id
 

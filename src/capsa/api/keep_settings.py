@@ -10,7 +10,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
-from capsa.client.diskpaths import part_of
+from capsa.client.files.disk_paths import part_of
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import typed_new_key
 from capsa.core.schedule import DAY, EVERY_SECONDS, FolderRule

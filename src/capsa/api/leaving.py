@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from capsa.api.connection import HomeConnection
 from capsa.api.node_status import looks
-from capsa.client.statements import read_roster
+from capsa.client.members import read_roster
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
 from capsa.core.members.revocation import time_after
 from capsa.core.members.statements import revoke

@@ -13,8 +13,8 @@ from capsa.api.connection import HomeConnection
 from capsa.api.finding import is_folder
 from capsa.api.results import StoredFile, moment, stored_file_of
 from capsa.api.snapshots import Snapshot, contents_at
-from capsa.client.bins.restoring import RESTORED_MAX, RestoreRequest
-from capsa.client.contents import Contents
+from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
+from capsa.client.catalog.contents import Contents
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.caps import looks_like_cap

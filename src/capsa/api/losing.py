@@ -8,7 +8,7 @@ from capsa.api.connection import HomeConnection
 from capsa.api.node_names import find_nodes
 from capsa.api.node_status import ask_peers
 from capsa.api.results import Loss, peer_of
-from capsa.client.copies import VersionCopies, each_copies
+from capsa.client.copies.counts import VersionCopies, each_copies
 from capsa.core.ids import NodeId
 from capsa.errors import UsageError
 

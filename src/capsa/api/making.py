@@ -19,10 +19,10 @@ from capsa.api.home.folder import Credentials, Home, HomeContents
 from capsa.api.homes import home_folder
 from capsa.api.results import NewHome, RecoveredHome
 from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.client.catalog.recovery import Recovered
+from capsa.client.catalog.recovery import recover as recover_catalogs
 from capsa.client.link import HomeLink
-from capsa.client.phrases import phrase_of, read_phrase
-from capsa.client.recovery import Recovered
-from capsa.client.recovery import recover as recover_catalogs
+from capsa.client.recovery_phrase import phrase_of, read_phrase
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.ids import NetworkId, format_id
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys

@@ -16,7 +16,7 @@ from capsa.api.node_names import ID_SHOWN
 from capsa.api.node_status import PeerLine, ask_peers
 from capsa.api.results import moment
 from capsa.api.rotating import Rotation
-from capsa.client.statements import publish, read_roster
+from capsa.client.members import publish, read_roster
 from capsa.core.catalog.chains import ChainReply, TellChain
 from capsa.core.control.members import PUBLISHED_MAX
 from capsa.core.ids import format_id

@@ -11,12 +11,12 @@ from pathlib import Path
 from typing import TypeAlias
 
 from capsa.api.sources import PutSources, is_folder, key_of
-from capsa.client.files import Files
-from capsa.client.puts.mirroring import FolderMirror
+from capsa.client.catalog.removal import Removed
+from capsa.client.puts.file_writer import Files
+from capsa.client.puts.mirror import FolderMirror
 from capsa.client.puts.missing import StoredFolder
 from capsa.client.puts.origins import UNSTORED_MAX
 from capsa.client.puts.walk import shown
-from capsa.client.removal import Removed
 from capsa.core.files.mirror import FEW, MirrorLimit
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, RefusedError, SurpriseError, from_wire

@@ -8,10 +8,10 @@ from msgspec.structs import asdict
 
 from capsa.api.connection import HomeConnection
 from capsa.api.results import CopiedFile, stored_file_of
-from capsa.client.catalog import Expected
-from capsa.client.moves import Moved
-from capsa.client.publishing import read_publications
-from capsa.client.versions import pick
+from capsa.client.catalog.versions import pick
+from capsa.client.catalog.writer import Expected
+from capsa.client.files.moves import Moved
+from capsa.client.publications.publisher import read_publications
 from capsa.core.catalog.moves import Route
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import SEPARATOR, as_key, last_part

@@ -10,7 +10,7 @@ from capsa.api.connection import HomeConnection
 from capsa.api.own_status import ask_status
 from capsa.api.results import Balance, Event, Invitation, OwnerBalance, Peer, moment, peer_of
 from capsa.api.rotating import newest_secret
-from capsa.client.current import ask_heads
+from capsa.client.catalog.current import ask_heads
 from capsa.core.control.status import Balance as AskBalance
 from capsa.core.control.status import BalanceReply, Contacts, ContactsReply
 from capsa.core.ids import format_id

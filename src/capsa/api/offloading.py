@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 
 from capsa.api.connection import HomeConnection
 from capsa.api.results import OffloadedFile
-from capsa.client.offloading import FileOffloader, Offloaded
+from capsa.client.copies.offload import FileOffloader, Offloaded
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import nothing_under, spellings
 from capsa.core.files.restore_paths import Selection

@@ -36,7 +36,7 @@ from capsa.api.results import (
 from capsa.api.rotating import Rotation, rotate
 from capsa.api.thefts import RevokeArguments, revoke
 from capsa.api.traffic import Flow, watch_traffic
-from capsa.client.gaps import GapLog
+from capsa.client.catalog.gaps import GapLog
 from capsa.core.keystore.kit import Kit
 from capsa.core.text.quantities import parse_duration
 from capsa.errors import LockedError, UsageError

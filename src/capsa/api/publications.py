@@ -10,8 +10,11 @@ from capsa.api.connection import HomeConnection
 from capsa.api.finding import is_folder
 from capsa.api.results import moment
 from capsa.api.snapshot_notes import HomeNotes, snapshots_turn
-from capsa.client.contents import Contents
-from capsa.client.published import (
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.recorder import Recorder
+from capsa.client.members import read_roster
+from capsa.client.publications.publisher import Publisher, read_publications
+from capsa.client.publications.reader import (
     SIGN,
     OthersContents,
     PublishingMember,
@@ -19,9 +22,6 @@ from capsa.client.published import (
     find_publishers,
     path_of,
 )
-from capsa.client.publishing import Publisher, read_publications
-from capsa.client.recording import Recorder
-from capsa.client.statements import read_roster
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.restore_paths import Selection

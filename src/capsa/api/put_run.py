@@ -12,13 +12,13 @@ from msgspec.structs import replace
 
 from capsa.api.replacing import WayMaker
 from capsa.api.sources import PutSources
-from capsa.client.files import Files
+from capsa.client.catalog.removal import Removed
 from capsa.client.puts.changes import What
+from capsa.client.puts.file_writer import Files
 from capsa.client.puts.jobs import Job, Preview, Progress, PutOptions, Stored
 from capsa.client.puts.origins import OriginNotes
 from capsa.client.puts.sources import Source
 from capsa.client.puts.walk import Skipped
-from capsa.client.removal import Removed
 from capsa.errors import ChangedError, RefusedError
 
 AGAIN_MAX: Final = 1000

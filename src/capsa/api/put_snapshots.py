@@ -9,7 +9,7 @@ from capsa.api.connection import HomeConnection
 from capsa.api.mirroring import Mirror
 from capsa.api.snapshots import Snapshot, find_snapshots, make_snapshot
 from capsa.api.sources import PutSources
-from capsa.client.removal import Removed
+from capsa.client.catalog.removal import Removed
 from capsa.core.files.mirror import MirrorLimit
 from capsa.errors import CapsaError, NotFoundError, UnreachableError
 

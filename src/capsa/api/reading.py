@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import Final, Self
 
 from capsa.api.room import Room
-from capsa.client.gets.reading import Reader
+from capsa.client.gets.reader import FileReader
 from capsa.core.files.pages import Kind, Root
 from capsa.errors import RefusedError
 
@@ -22,7 +22,7 @@ _IDLE_SECONDS: Final = 5.0
 class AsyncStoredFile:
     """A stored file, open for reading. One task at a time may read."""
 
-    def __init__(self, reader: Reader, root: Root, room: Room) -> None:
+    def __init__(self, reader: FileReader, root: Root, room: Room) -> None:
         if root.kind is not Kind.FILE:
             raise RefusedError(f"{root.name} is a {root.kind.name.lower()}, not a file.", "Open a file in it.")
         self._reader = reader

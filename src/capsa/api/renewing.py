@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from capsa.errors import CapsaError
 
 if TYPE_CHECKING:
-    from capsa.client.recording import Recorder
+    from capsa.client.catalog.recorder import Recorder
 
 PAUSE_SECONDS: Final = 5.0
 """Between two renewals by a program that goes on changing the catalog."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from capsa.client.catalog import ClashError
-from capsa.client.removal import Removed, Remover
+from capsa.client.catalog.removal import Removed, Remover
+from capsa.client.catalog.writer import ClashError
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import CapsaError, IncompleteError, NotFoundError

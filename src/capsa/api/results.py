@@ -6,9 +6,9 @@ from datetime import UTC, datetime
 
 from msgspec import Struct, field
 
-from capsa.client.copies import VersionCopies
+from capsa.client.catalog.versions import version_id
+from capsa.client.copies.counts import VersionCopies
 from capsa.client.puts.jobs import Stored
-from capsa.client.versions import version_id
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.status import AwayLine, PeerLine
 from capsa.core.files.caps import format_cap

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from capsa.api.connection import HomeConnection
 from capsa.api.own_status import NamedNode
-from capsa.client.statements import read_statements
+from capsa.client.members import read_statements
 from capsa.core.ids import OwnerId, format_id
 from capsa.core.members.roster import Roster
 from capsa.core.members.secrets import (

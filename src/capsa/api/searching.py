@@ -17,9 +17,9 @@ from capsa.api.publications import means_published
 from capsa.api.results import File, Listing, file_of, moment
 from capsa.api.searching_published import find_published
 from capsa.api.snapshots import contents_at
-from capsa.client.contents import Contents
-from capsa.client.finding.index import NameIndex
-from capsa.client.finding.resolving import Found, Resolver, Standing
+from capsa.client.catalog.contents import Contents
+from capsa.client.search.index import NameIndex
+from capsa.client.search.resolver import Fate, FoundLine, Resolver
 from capsa.core.batches import batched
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR, prefix_spellings
@@ -77,7 +77,7 @@ class FoundFile(Struct, frozen=True):
 
 async def find(
     connection: HomeConnection, pattern: str, options: FindArguments, *, details: bool = True
-) -> AsyncIterator[Found]:
+) -> AsyncIterator[FoundLine]:
     """Yield what is looked for, in the order of keys; without `details`, only removed versions are looked up.
 
     Raises `UsageError`, and `NotFoundError` if there is no such snapshot.
@@ -156,7 +156,7 @@ async def find_files(connection: HomeConnection, pattern: str, options: FindArgu
             found.standing.value,
             None if found.until is None else moment(found.until),
             found.snapshot,
-            None if found.version is None or found.standing is Standing.GONE else file_of(found.version, found.copies),
+            None if found.version is None or found.standing is Fate.GONE else file_of(found.version, found.copies),
         )
 
 

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from capsa.api.connection import HomeConnection
 from capsa.api.publications import list_folders, open_published
-from capsa.client.contents import Contents
-from capsa.client.finding.resolving import Found, Resolver
+from capsa.client.catalog.contents import Contents
+from capsa.client.search.resolver import FoundLine, Resolver
 from capsa.core.batches import batched
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR
@@ -20,7 +20,9 @@ from capsa.errors import UsageError
 from capsa.runtime import Lane
 
 
-async def find_published(connection: HomeConnection, path: str, query: Query, *, every: bool) -> AsyncIterator[Found]:
+async def find_published(
+    connection: HomeConnection, path: str, query: Query, *, every: bool
+) -> AsyncIterator[FoundLine]:
     """Yield what is looked for below a path such as `@Ann/films`, `@Ann` (all that she publishes), or `@` (of all).
 
     `every` as for `Resolver.resolve`. Raises as `open_published`.

@@ -9,7 +9,7 @@ from msgspec import Struct
 from capsa.api.connection import HomeConnection
 from capsa.api.snapshot_notes import snapshots_turn
 from capsa.api.snapshots import find_snapshots, make_desk
-from capsa.client.snapshots.reading import Snapshot, open_snapshot
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.ids import BlockId
@@ -19,8 +19,8 @@ from capsa.core.snapshots.layers import ranges_of
 class Showing(Struct, frozen=True):
     """The snapshots that show some keys: those of this computer, and those that another one made, the oldest first."""
 
-    own: list[Snapshot]
-    others: list[Snapshot]
+    own: list[StoredSnapshot]
+    others: list[StoredSnapshot]
 
 
 def ranges_for(keys: Sequence[str], prefixes: Sequence[str]) -> list[KeyRange]:

@@ -11,14 +11,14 @@ from capsa.api.connection import HomeConnection
 from capsa.api.finding import is_folder
 from capsa.api.results import moment
 from capsa.api.snapshot_notes import HomeNotes, snapshots_turn
-from capsa.client.contents import Contents
-from capsa.client.snapshots.combining import open_snapshots
-from capsa.client.snapshots.counting import recount
-from capsa.client.snapshots.desk import SnapshotDesk
-from capsa.client.snapshots.forgetting import NOT_FORGOTTEN
-from capsa.client.snapshots.reading import Snapshot as Found
-from capsa.client.snapshots.reading import read_snapshots
-from capsa.client.snapshots.thinning import find_shown_only_by, remove_superseded
+from capsa.client.catalog.contents import Contents
+from capsa.client.snapshots.forget import NOT_FORGOTTEN
+from capsa.client.snapshots.lookup import StoredSnapshot as Found
+from capsa.client.snapshots.lookup import read_snapshots
+from capsa.client.snapshots.prune import find_shown_only_by, remove_superseded
+from capsa.client.snapshots.service import SnapshotService
+from capsa.client.snapshots.shortfalls import recount
+from capsa.client.snapshots.union import open_snapshots
 from capsa.core.files.caps import format_cap
 from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
@@ -156,6 +156,6 @@ async def forget_snapshots(connection: HomeConnection, found: Sequence[Found]) -
         await make_desk(connection).forget(found)
 
 
-def make_desk(connection: HomeConnection) -> SnapshotDesk:
+def make_desk(connection: HomeConnection) -> SnapshotService:
     """Return what makes and forgets snapshots of a home, for whose turn it is."""
-    return SnapshotDesk(connection.files(), HomeNotes(connection.home.root))
+    return SnapshotService(connection.files(), HomeNotes(connection.home.root))

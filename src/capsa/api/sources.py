@@ -10,7 +10,7 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.diskpaths import part_of
+from capsa.client.files.disk_paths import part_of
 from capsa.client.puts.borders import Borders, FolderId
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.fingerprints import Fingerprint

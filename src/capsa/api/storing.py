@@ -20,13 +20,13 @@ from capsa.api.keywords import check_keywords
 from capsa.api.put_run import PutRun
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, stored_file_of
 from capsa.api.sources import PutSources, homes_at, is_folder, job_of, key_of
-from capsa.client.catalog import CONDITION_UNKNOWN, Expected
+from capsa.client.catalog.removal import Removed
+from capsa.client.catalog.writer import CONDITION_UNKNOWN, Expected
 from capsa.client.puts.borders import Borders, made_up_devices
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import Job, PutOptions, Stored
 from capsa.client.puts.sources import StreamSource
 from capsa.client.puts.walk import Skipped
-from capsa.client.removal import Removed
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import check_new_key, last_part
 from capsa.core.members.statements import COPIES_MAX

@@ -11,7 +11,7 @@ from capsa.api.connection import HomeConnection
 from capsa.api.members import find_subjects
 from capsa.api.node_names import ID_SHOWN
 from capsa.api.node_status import ask_peers
-from capsa.client.statements import publish, read_roster
+from capsa.client.members import publish, read_roster
 from capsa.core.ids import OwnerId, format_id
 from capsa.core.members.features import SUCCESSION, nodes_without, said_features
 from capsa.core.members.member_list import list_members

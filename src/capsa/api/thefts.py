@@ -11,7 +11,7 @@ from capsa.api import members
 from capsa.api.connection import HomeConnection
 from capsa.api.members import Revocation
 from capsa.api.rotating import Rotation, rotate
-from capsa.client.statements import read_statements
+from capsa.client.members import read_statements
 from capsa.core.ids import OwnerId, parse_id
 from capsa.core.members.roster import Roster
 from capsa.core.members.secrets import read_change

@@ -9,9 +9,9 @@ from msgspec import Struct
 
 from capsa.api.connection import HomeConnection
 from capsa.api.node_status import ask_care, ask_status
-from capsa.client.contents import Contents
-from capsa.client.finding.index import NameIndex
-from capsa.client.snapshots.reading import read_snapshots
+from capsa.client.catalog.contents import Contents
+from capsa.client.search.index import NameIndex
+from capsa.client.snapshots.lookup import read_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import nothing_under

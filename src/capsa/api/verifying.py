@@ -8,9 +8,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.client.current import CurrentContents
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
 from capsa.client.link import HomeLink
-from capsa.client.verifying import CopyVerifier, VerifiedVersion
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.copies import Repairs, RepairsReply

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
-from capsa.client.gaps import GapLog
+from capsa.client.catalog.gaps import GapLog
 from capsa.core.batches import unpack
 from capsa.core.control.commands import Fetch, FetchSeveral
 from capsa.core.ids import BlockId, Buffer
@@ -16,7 +16,7 @@ from capsa.net.rpc import Reply
 from capsa.net.session import Session
 
 if TYPE_CHECKING:
-    from capsa.client.recording import Recorder
+    from capsa.client.catalog.recorder import Recorder
 
 PATIENCE_SECONDS = 30.0
 """How long a command waits for a node that vanished."""

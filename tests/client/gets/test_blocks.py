@@ -9,7 +9,7 @@ import pytest
 
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.gets.blocks import PAGES_KEPT_MAX, PageCache
-from capsa.client.gets.reading import Reader
+from capsa.client.gets.reader import FileReader
 from capsa.core.files.caps import Cap
 from capsa.errors import IntegrityError
 from tests.client.vault import Vault
@@ -21,7 +21,7 @@ async def test_who_reads_a_file_here_and_there_asks_for_its_pages_once() -> None
     content = noise(3 * SMALL.fanout * SMALL.chunk_size)
     cap = vault.file("film", content).cap
     with closing(ThreadWorkers()) as workers:
-        reader = Reader(vault, workers=workers, shape=SMALL)
+        reader = FileReader(vault, workers=workers, shape=SMALL)
         asked = []
         for start in (0, 1, len(content) - 1, len(content) - 2, 0):
             vault.fetched, out = 0, io.BytesIO()

@@ -10,7 +10,7 @@ import pytest
 
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.gets.part_file import part_path
-from capsa.client.gets.reading import Reader
+from capsa.client.gets.reader import FileReader
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.encoding import encode
 from capsa.core.encryption import seal, unseal
@@ -76,7 +76,7 @@ async def test_a_range_goes_by_the_lengths_that_are_there(start: int, stop: int)
     version = cut(vault, "cut.bin", data, LENGTHS)
     workers = ThreadWorkers()
     try:
-        reader, out = Reader(vault, workers=workers, shape=SMALL), BytesIO()
+        reader, out = FileReader(vault, workers=workers, shape=SMALL), BytesIO()
         await reader.read(await reader.open(version.cap), out, start=start, stop=stop)
     finally:
         workers.close()
@@ -90,7 +90,7 @@ async def test_a_get_of_such_a_file_goes_on_where_it_stopped(tmp_path: Path) -> 
     workers = ThreadWorkers()
     reports: list[int] = []
     try:
-        reader = Reader(vault, workers=workers, shape=SMALL)
+        reader = FileReader(vault, workers=workers, shape=SMALL)
         root = await reader.open(version.cap)
         await reader.fetch_to(version.cap, root, tmp_path / "out", progress=reports.append)
     finally:

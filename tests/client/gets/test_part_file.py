@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.gets.finishing import finish_all
+from capsa.client.gets.durability import finish_all
 from capsa.client.gets.part_file import PartFile, part_path
 from capsa.core.ids import BlockId, Buffer
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError, RefusedError

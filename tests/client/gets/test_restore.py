@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.gets import committing
+from capsa.client.gets import group_commit
 from capsa.client.gets.part_file import part_path
 from capsa.client.gets.restore import BUDGET, WEIGHT_MIN, Restored
 from capsa.core.files.pages import Kind
@@ -79,7 +79,7 @@ async def test_a_tree_comes_back_and_a_repeat_changes_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, unnamed: bool
 ) -> None:
     """With files that have no name until they are whole, and where the file system has none such."""
-    monkeypatch.setattr(committing, "may_be_unnamed", lambda folder: unnamed)
+    monkeypatch.setattr(group_commit, "may_be_unnamed", lambda folder: unnamed)
     vault = Vault()
     expected = a_tree(vault)
     outcomes = await vault.restore(tmp_path / "not" / "there", "t")

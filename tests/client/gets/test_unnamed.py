@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from capsa.client.gets import unnamed
-from capsa.client.gets.finishing import Unfinished, finish_all
+from capsa.client.gets.durability import OpenTarget, finish_all
 from capsa.client.gets.unnamed import UnnamedFile, may_be_unnamed
 from capsa.errors import CapsaError, RefusedError
 
@@ -70,11 +70,11 @@ def test_what_came_to_lie_there_meanwhile_stays(tmp_path: Path, folder: int, thr
 def test_no_name_before_the_bytes_are_on_the_disk(
     tmp_path: Path, folder: int, threads: Executor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def fail(file: Unfinished) -> None:
+    def fail(file: OpenTarget) -> None:
         raise CapsaError("The disk is broken.")
 
     file = begun(tmp_path / "a", folder, b"lost")
-    monkeypatch.setattr(Unfinished, "sync", fail)
+    monkeypatch.setattr(OpenTarget, "sync", fail)
     [outcome] = finish_all([file], threads)
     assert isinstance(outcome, CapsaError) and list(tmp_path.iterdir()) == []
     file.close()

@@ -12,7 +12,7 @@ from capsa.client.puts import mounts
 from capsa.client.puts.borders import Borders
 from capsa.client.puts.ignore import NO_RULES, Rules
 from capsa.client.puts.jobs import Job
-from capsa.client.puts.missing import State, StoredFolder
+from capsa.client.puts.missing import LocalState, StoredFolder
 from capsa.client.puts.walk import folder_id, walk
 from capsa.core.files.filenames import spell_exactly
 
@@ -51,7 +51,7 @@ def missing(
 def test_a_missing_file_was_where_it_was_found(tree: Path, prefix: str) -> None:
     known = places(tree, prefix)
     assert len(known) == 7
-    assert set(StoredFolder(str(tree), prefix).look_up_all(known).values()) == {State.THERE}
+    assert set(StoredFolder(str(tree), prefix).look_up_all(known).values()) == {LocalState.THERE}
     (tree / "a").unlink()
     shutil.rmtree(tree / "b")
     start = f"{prefix}/" if prefix else ""
@@ -123,7 +123,7 @@ def test_a_disk_that_goes_while_folders_are_compared_has_lost_nothing(
     assert [key for key, state in folder.look_up_all(known).items() if state == known[key]] == ["t/a"]
     (tree / "x.tmp").unlink()
     mounted.write_text(f"1 1 0:1 / {tree}/b rw - vfat stick rw\n")
-    assert set(folder.look_up_all(known).values()) == {State.UNKNOWN}
+    assert set(folder.look_up_all(known).values()) == {LocalState.UNKNOWN}
 
 
 def test_names_are_compared_as_the_walk_spells_them(tmp_path: Path) -> None:

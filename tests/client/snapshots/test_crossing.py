@@ -9,18 +9,18 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.contents import Contents
+from capsa.client.catalog.contents import Contents
 from capsa.client.puts.jobs import PutOptions
-from capsa.client.snapshots.claiming import Claimed, Claimer, Wish
-from capsa.client.snapshots.reading import Snapshot, open_snapshot, read_snapshots
-from capsa.client.snapshots.thinning import find_shown_only_by
+from capsa.client.snapshots.claims import Claimer, ClaimRequest, ClaimResult
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
+from capsa.client.snapshots.prune import find_shown_only_by
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.claims import BatchClaims, ClaimBlocks, ClaimsOfBatch, TellBlocks
 from capsa.core.control.commands import PublishHead
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.snapshots.listing import UNCLAIMED
 from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
-from tests.client.snapshots.test_making import Archive, archive
+from tests.client.snapshots.test_maker import Archive, archive
 from tests.node.network import job_of, noise, write
 
 
@@ -48,9 +48,9 @@ async def test_a_head_that_a_node_published_as_it_went_away_is_not_published_aga
         assert (await link.ask(TellBlocks((ClaimId(found.entry.claim),)), ClaimBlocks)).blocks == (1,)
 
 
-async def claim_nothing(_: Claimer, wishes: Sequence[Wish]) -> Claimed:
+async def claim_nothing(_: Claimer, wishes: Sequence[ClaimRequest]) -> ClaimResult:
     """Stand for a claimer when no other node answers."""
-    return Claimed(len(wishes), frozenset(wish.claim for wish in wishes))
+    return ClaimResult(len(wishes), frozenset(wish.claim for wish in wishes))
 
 
 @pytest.mark.gate
@@ -126,7 +126,7 @@ async def test_a_snapshot_that_was_forgotten_does_not_come_back_when_it_is_forgo
         assert not [view async for view in contents.scan_all(".capsa-snapshots/") if view.snapshots]
 
 
-async def put_version(home: Archive, folder: Path, content: bytes) -> Snapshot:
+async def put_version(home: Archive, folder: Path, content: bytes) -> StoredSnapshot:
     """Make a snapshot that shows a new version of a file."""
     job = job_of(write(folder / "source", content), "a")
     [stored] = [one async for one in home.client.files.put([job], PutOptions(new_version=True))]

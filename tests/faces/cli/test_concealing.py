@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.phrases import phrase_of
+from capsa.client.recovery_phrase import phrase_of
 from capsa.core.files.caps import Cap, format_cap
 from capsa.core.members.cards import Invite, format_card, format_invite, make_card
 from capsa.faces.cli.concealing import conceal

@@ -33,7 +33,7 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         "a range ends one byte late",
         {Invariant.RIGHT_BYTES},
         Edit(
-            "client/gets/reading.py",
+            "client/gets/reader.py",
             """
                 low, high = max(start - offset, 0), min(stop - offset, entry.length)
 """,
@@ -61,7 +61,7 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         "other bytes of the same size are taken for unchanged",
         {Invariant.READS_BACK},
         Edit(
-            "client/puts/comparing.py",
+            "client/puts/digests.py",
             """
                 self.same = self._read == version.size and self._hasher.digest() == version.digest
 """,
@@ -75,7 +75,7 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         "what is retained is removed",
         {Invariant.NOTHING_DROPPED},
         Edit(
-            "client/removal.py",
+            "client/catalog/removal.py",
             """
     until = max(entry.retain_until for entry in chosen)
 """,
@@ -103,7 +103,7 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         "a head is called complete before its pages have receipts",
         {Invariant.COPIES_EXIST},
         Edit(
-            "client/recording.py",
+            "client/catalog/recorder.py",
             """
         complete = copies > owner.copies and self._builds_on_complete
 """,
@@ -116,7 +116,7 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         "catalog pages are not claimed",
         {Invariant.COPIES_EXIST, Invariant.REPLICATED, Invariant.READS_BACK},
         Edit(
-            "client/recording.py",
+            "client/catalog/recorder.py",
             """
         items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in pages]
         return min(await self._recorder.signer.commit_all(items))

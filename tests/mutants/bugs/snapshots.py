@@ -36,7 +36,7 @@ SNAPSHOTS: Final[tuple[Mutant, ...]] = (
         "a forgotten snapshot releases what its neighbours show",
         {Invariant.SNAPSHOTS_KEPT},
         Edit(
-            "client/snapshots/forgetting.py",
+            "client/snapshots/forget.py",
             """
     return [one for one in found if one is not None]
 """,
@@ -51,7 +51,7 @@ SNAPSHOTS: Final[tuple[Mutant, ...]] = (
         "a snapshot is whole before its files are claimed",
         {Invariant.SNAPSHOTS_KEPT},
         Edit(
-            "client/snapshots/making.py",
+            "client/snapshots/maker.py",
             """
             claimed = await self._claimer.claim(wishes)
 """,
@@ -66,7 +66,7 @@ SNAPSHOTS: Final[tuple[Mutant, ...]] = (
         "a device that was taken for gone claims nothing anew",
         {Invariant.SNAPSHOTS_KEPT},
         Edit(
-            "client/snapshots/making.py",
+            "client/snapshots/maker.py",
             """
             await self._claim_anew(found)
 """,
@@ -79,7 +79,7 @@ SNAPSHOTS: Final[tuple[Mutant, ...]] = (
         "what a maker that died has claimed stays claimed",
         {Invariant.REPLICATED},
         Edit(
-            "client/snapshots/forgetting.py",
+            "client/snapshots/forget.py",
             """
             await self._release_batch(snapshot)
             return True

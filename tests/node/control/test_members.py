@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.statements import publish, read_roster
+from capsa.client.members import publish, read_roster
 from capsa.core.members.statements import revoke
 from capsa.errors import IntegrityError
 from tests.node.network import live, until

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from capsa.client.current import Owner, read_contents
-from capsa.client.proving import block_ids
-from capsa.client.verifying import CopyVerifier, VerifiedVersion
+from capsa.client.catalog.current import Owner, read_contents
+from capsa.client.copies.proofs import block_ids
+from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import ClaimPart
 from capsa.core.control.copies import Repairs, RepairsReply

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.copies import VersionCopies, ask_copies
+from capsa.client.copies.counts import VersionCopies, ask_copies
 from capsa.core.control.status import Balance, BalanceReply
 from capsa.node.settings import Timing
 from tests.node.network import FAST, Client, Network, live, noise, until, write

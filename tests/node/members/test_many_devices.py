@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.current import Owner, ask_heads
-from capsa.client.recovery import recover
+from capsa.client.catalog.current import Owner, ask_heads
+from capsa.client.catalog.recovery import recover
 from capsa.core.catalog.folds import FOLDS_MAX
 from capsa.core.catalog.heads import SEEN_MAX, Head, make_head
 from capsa.core.ids import NetworkId

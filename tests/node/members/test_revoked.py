@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.copies import VersionCopies, ask_copies
-from capsa.client.statements import publish, read_roster
+from capsa.client.copies.counts import VersionCopies, ask_copies
+from capsa.client.members import publish, read_roster
 from capsa.core.keys import DeviceKey
 from capsa.core.members import statements as st
 from capsa.core.members.revocation import plan_revocation

@@ -9,7 +9,7 @@ import pytest
 
 from capsa.api.home.folder import Credentials
 from capsa.api.runtime import ThreadWorkers
-from capsa.client.statements import publish, read_statements
+from capsa.client.members import publish, read_statements
 from capsa.core.encoding import encode
 from capsa.core.ids import to_base32
 from capsa.core.members import statements as st

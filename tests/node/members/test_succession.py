@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.statements import publish, read_roster
+from capsa.client.members import publish, read_roster
 from capsa.core.members.features import FEATURES
 from capsa.core.members.statements import digest, name_follower, revoke, say_features, take_over
 from capsa.core.signatures import decode_signed

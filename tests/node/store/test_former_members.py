@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.statements import publish
+from capsa.client.members import publish
 from capsa.core.members.statements import revoke
 from capsa.errors import NotMemberError
 from tests.node.liar import lying

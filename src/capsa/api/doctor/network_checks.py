@@ -19,7 +19,7 @@ from capsa.api.home.folder import Home
 from capsa.api.node_status import ask_peers
 from capsa.api.running_node import link_to_node
 from capsa.client.link import HomeLink
-from capsa.client.statements import read_roster
+from capsa.client.members import read_roster
 from capsa.core.control import commands as c
 from capsa.core.control import status as q
 from capsa.core.health.diagnosis import machine

@@ -26,10 +26,10 @@ from capsa.api.keys.keychain import recall_keys
 from capsa.api.keys.unlocking import unlock_with
 from capsa.api.put_run import PutRun
 from capsa.api.sources import PutSources, homes_at
+from capsa.client.catalog.removal import Removed
 from capsa.client.puts.borders import Borders, made_up_devices
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import PutOptions, Stored, uncounted
-from capsa.client.removal import Removed
 from capsa.core.files.names import SEPARATOR
 from capsa.core.keys import OwnerKeys
 from capsa.core.schedule import Run, RunOrder

@@ -13,8 +13,8 @@ from typing import Final
 
 from capsa.api.connection import HomeConnection
 from capsa.api.network import make_contact_card
-from capsa.client.phrases import phrase_of
-from capsa.client.statements import read_roster
+from capsa.client.members import read_roster
+from capsa.client.recovery_phrase import phrase_of
 from capsa.core.keystore.kit import Kit
 from capsa.core.members.cards import ContactCard
 from capsa.core.text.times import rfc3339

@@ -17,7 +17,7 @@ PATIENCE_SECONDS: Final = 10.0
 _AGAIN_SECONDS: Final = 0.25
 
 
-class Blocks(Protocol):
+class BlockSource(Protocol):
     """A source of blocks."""
 
     async def fetch(self, block: BlockId, size: int = 0, /) -> memoryview:
@@ -28,7 +28,7 @@ class Blocks(Protocol):
         ...
 
 
-class ManyBlocks(Blocks, Protocol):
+class ManyBlocks(BlockSource, Protocol):
     """A source that returns many small blocks at once."""
 
     async def fetch_several(self, blocks: Sequence[BlockId], /) -> Mapping[BlockId, memoryview]:
@@ -109,12 +109,12 @@ SIZE_KEPT_MAX: Final = 128 * 1024
 class PageCache:
     """Remembers the pages that a reader opened last, so that random access does not fetch them twice."""
 
-    def __init__(self, blocks: Blocks) -> None:
+    def __init__(self, blocks: BlockSource) -> None:
         self._blocks = blocks
         self._kept: OrderedDict[tuple[BlockId, bytes], Buffer] = OrderedDict()
 
     async def open(self, page: BlockId, key: bytes) -> Buffer:
-        """Return a page's padded bytes; raises as `Blocks.fetch`, and `IntegrityError` if the key is wrong."""
+        """Return a page's padded bytes; raises as `BlockSource.fetch`, and `IntegrityError` if the key is wrong."""
         found = self._kept.get((page, key))
         if found is None:
             found = unseal(key, Label.SEAL_PAGE, await self._blocks.fetch(page))

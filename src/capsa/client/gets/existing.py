@@ -21,7 +21,7 @@ _SLICE_SIZE: Final = 64 * 1024 * 1024
 _READ_SIZE: Final = 1024 * 1024
 
 
-class Presence(Enum):
+class Existence(Enum):
     """What exists at a place."""
 
     NOTHING = auto()
@@ -43,7 +43,7 @@ class ExistingFile:
         self._hasher = blake3()
         self._buffer = memoryview(bytearray(min(_READ_SIZE, version.size + 1)))
 
-    def compare(self) -> Presence | None:
+    def compare(self) -> Existence | None:
         """Read the next slice; return the result at the end, else None. An equal file gets the stored time.
 
         Raises `RefusedError` if the file differs and may not be replaced.
@@ -68,16 +68,16 @@ class ExistingFile:
             os.close(self._descriptor)
             self._descriptor = -1
 
-    def _judge(self) -> Presence:
+    def _judge(self) -> Existence:
         if self._hasher.digest() != self._version.digest:
             return _other(self._path, overwrite=self._overwrite)
         if os.fstat(self._descriptor).st_mtime_ns != self._version.mtime_ns:
             with contextlib.suppress(PermissionError):  # it belongs to another user
                 os.utime(self._descriptor, ns=(self._version.mtime_ns, self._version.mtime_ns))
-        return Presence.SAME
+        return Existence.SAME
 
 
-Look: TypeAlias = Presence | ExistingFile
+Look: TypeAlias = Existence | ExistingFile
 
 
 def look(tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwrite: bool) -> Look:
@@ -87,7 +87,7 @@ def look(tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwri
     """
     found = tree.find(place)
     if found is None:
-        return Presence.NOTHING
+        return Existence.NOTHING
     if not stat.S_ISREG(found.st_mode) or found.st_size != version.size:
         return _other(tree.path_of(place), overwrite=overwrite)
     existing = ExistingFile(tree, place, version, overwrite=overwrite)
@@ -100,7 +100,7 @@ def look(tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwri
     return existing if presence is None else presence
 
 
-def _other(path: Path, *, overwrite: bool) -> Presence:
+def _other(path: Path, *, overwrite: bool) -> Existence:
     if not overwrite:
         raise taken(path)
-    return Presence.OTHER
+    return Existence.OTHER

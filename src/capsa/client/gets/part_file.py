@@ -15,7 +15,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Final, Self
 
-from capsa.client.gets.finishing import Unfinished
+from capsa.client.gets.durability import OpenTarget
 from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.ids import BlockId, to_base32
 from capsa.errors import NoSpaceError, RefusedError
@@ -40,7 +40,7 @@ def part_path(target: Path, root: BlockId, tag: str = "") -> Path:
     return target.parent / part_name(target.name, root, tag)
 
 
-class PartFile(Unfinished):
+class PartFile(OpenTarget):
     """A locked, private file beside the target.
 
     Check what an earlier get left in it: read it with `read_into`, cut it with `truncate` where it stops being right,

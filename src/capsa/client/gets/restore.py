@@ -16,12 +16,12 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.client.contents import Contents
+from capsa.client.catalog.contents import Contents
 from capsa.client.gets.blocks import PATIENCE_SECONDS, LastingBlocks, ManyBlocks, NothingComesError, PatientBlocks
-from capsa.client.gets.committing import FileCommitter, Kept, Leaf, SmallFile, WholePart
-from capsa.client.gets.existing import ExistingFile, Look, Presence, look
+from capsa.client.gets.existing import Existence, ExistingFile, Look, look
+from capsa.client.gets.group_commit import FileCommitter, KeptFile, LinkOrFolder, SmallFile, WholePart
 from capsa.client.gets.part_file import PartFile
-from capsa.client.gets.reading import Reader, open_part
+from capsa.client.gets.reader import FileReader, open_part
 from capsa.client.gets.target_tree import TargetTree, on_disk
 from capsa.client.puts.jobs import Progress
 from capsa.core.catalog.entries import VersionEntry
@@ -45,7 +45,7 @@ WEIGHT_MIN: Final = 256 * 1024
 WEIGHT_MAX: Final = 16 * 1024 * 1024
 """A file weighs as much as its bytes, within these limits: for its bookkeeping, and for its window of blocks."""
 _LOOK_AT_ONCE: Final = 64
-_TO_BE_FETCHED: Final = (Presence.NOTHING, Presence.OTHER)
+_TO_BE_FETCHED: Final = (Existence.NOTHING, Existence.OTHER)
 
 
 class Restored(Struct, frozen=True):
@@ -116,7 +116,7 @@ class Restorer:
         """Wait at most `patience` seconds for a block that cannot be reached."""
         self._workers = workers
         self._blocks = PatientBlocks(LastingBlocks(blocks), patience=patience)
-        self._reader = Reader(self._blocks, workers=workers, shape=shape)
+        self._reader = FileReader(self._blocks, workers=workers, shape=shape)
 
     async def restore(self, versions: Callable[[], AsyncIterator[VersionEntry]], order: Order) -> None:
         """Restore the files that `versions` yields, the same at each call; report each when it is durable.
@@ -149,7 +149,7 @@ class _Run:
 
     def __init__(
         self,
-        reader: Reader,
+        reader: FileReader,
         blocks: ManyBlocks,
         committer: FileCommitter,
         seen: TargetTree,
@@ -246,7 +246,7 @@ class _Run:
         for version in versions:
             try:
                 place = self._place(version)
-                there: Look = Presence.NOTHING
+                there: Look = Existence.NOTHING
                 if version.kind is Kind.FILE:
                     there = look(self._seen, place, version, overwrite=self._order.overwrite)
                 found.append((place, there))
@@ -277,17 +277,17 @@ class _Run:
         """Restore a version to its place; return whether it is new. `block` has its root, if that is there already."""
         if isinstance(there, ExistingFile):
             there = await self._compare(there)
-        if there is Presence.SAME:
+        if there is Existence.SAME:
             self._order.progress(version.size)
-            return await self._committer.commit(Kept(place, version.cap.root))
+            return await self._committer.commit(KeptFile(place, version.cap.root))
         cap = version.cap
         root = await self._reader.open(cap) if block is None else self._reader.open_block(cap, block)
         _check_root(root, version)
-        overwrite = there is Presence.OTHER
+        overwrite = there is Existence.OTHER
         if version.kind is not Kind.FILE:
             if version.kind is Kind.LINK and not self._order.all_links:
                 check_link(place, root.link_target)
-            return await self._committer.commit(Leaf(place, root, self._order.overwrite))
+            return await self._committer.commit(LinkOrFolder(place, root, self._order.overwrite))
         if not root.entries:
             new = await self._committer.commit(SmallFile(place, path, root, version.cap.root, overwrite))
             self._order.progress(version.size)
@@ -301,7 +301,7 @@ class _Run:
             # On the lane of the committer, which may be using it.
             await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.DISK, part.close)))
 
-    async def _compare(self, existing: ExistingFile) -> Presence:
+    async def _compare(self, existing: ExistingFile) -> Existence:
         try:
             while (presence := await self._workers.run(Lane.SEAL, existing.compare)) is None:
                 pass

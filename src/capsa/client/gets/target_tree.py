@@ -14,7 +14,7 @@ from collections import OrderedDict
 from pathlib import Path
 from typing import Final
 
-from capsa.client.diskpaths import hint_on_name, name_of
+from capsa.client.files.disk_paths import hint_on_name, name_of
 from capsa.core.files.pages import MODE_MAX
 from capsa.core.files.restore_paths import RestorePath
 from capsa.errors import CapsaError, NotFoundError, RefusedError, from_os_error

@@ -10,7 +10,7 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from capsa.client.gets.finishing import Unfinished
+from capsa.client.gets.durability import OpenTarget
 
 _UNNAMED: Final = os.O_RDWR | os.O_CLOEXEC | getattr(os, "O_TMPFILE", 0)
 _PRIVATE_MODE: Final = 0o600
@@ -18,7 +18,7 @@ _SAFE: Final = {"ext4", "xfs", "tmpfs"}
 """File systems on which bytes synced before the file has a name last. Btrfs may lose them, and ZFS is slow."""
 
 
-class UnnamedFile(Unfinished):
+class UnnamedFile(OpenTarget):
     """A new file for `target`, which it never replaces. It takes half the system calls of a `PartFile`."""
 
     def __init__(self, target: Path, folder: int) -> None:

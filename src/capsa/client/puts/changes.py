@@ -13,8 +13,8 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.catalog import Catalog, ClashError
-from capsa.client.puts.comparing import STEP_SIZE, Comparison
+from capsa.client.catalog.writer import Catalog, ClashError
+from capsa.client.puts.digests import STEP_SIZE, Comparison
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job, check_put_key
 from capsa.client.puts.journal import Journal, SeenFile

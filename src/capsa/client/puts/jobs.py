@@ -72,7 +72,7 @@ class PutOptions(Struct, frozen=True):
     new_metadata: bool = False
 
 
-class Keeping(Struct, frozen=True):
+class StoragePolicy(Struct, frozen=True):
     """How to keep a version: copies on other nodes, the end of its retention (Unix seconds, 0: none), privacy.
 
     It is added even if its bytes have the digest `beside`: that of the current version, which is not private.

@@ -34,7 +34,7 @@ _PRIVATE_MARK: Final = length_prefixed(b"", _PRIVATE)
 
 
 @dataclass(frozen=True, slots=True)
-class Opening:
+class OpenPut:
     """An open put: its claim id and its secret."""
 
     job: Job
@@ -74,7 +74,7 @@ class Journal:
 
     # --- puts under way
 
-    async def open(self, jobs: Sequence[Job], *, private: bool) -> list[Opening]:
+    async def open(self, jobs: Sequence[Job], *, private: bool) -> list[OpenPut]:
         """Note puts before their first block is sent, so that their claims are released if they never end.
 
         Each put has a new claim id. A repeat of a `private` one gets the same secret, so that nothing is sent twice. A
@@ -88,13 +88,13 @@ class Journal:
         drawn = [seal_secret(self._keys, claim, self._entropy.take(SECRET_SIZE)) for claim in claims if private]
         kept = await self._link.ask(OpenPuts(names, claims, tuple(drawn)), PutsOpened)
         if not private:
-            return [Opening(job, claim, self._keys.convergence) for job, claim in zip(jobs, claims, strict=True)]
+            return [OpenPut(job, claim, self._keys.convergence) for job, claim in zip(jobs, claims, strict=True)]
         if len(kept.secrets) != len(jobs):
             raise ProtocolError(
                 "The home's node did not store the secrets of this put.", "Restart the node with this version of capsa."
             )
         return [
-            Opening(job, claim, open_secret(self._keys, ClaimId(first), sealed))
+            OpenPut(job, claim, open_secret(self._keys, ClaimId(first), sealed))
             for job, claim, first, sealed in zip(jobs, claims, kept.claims, kept.secrets, strict=True)
         ]
 

@@ -10,10 +10,10 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.bins.restoring import Restoring, TrashRestorer
+from capsa.client.bin.restorer import BinRestorer, PendingRestore
 from capsa.client.link import HomeLink
 from capsa.client.puts.fingerprints import Fingerprint
-from capsa.client.puts.jobs import Keeping, Stored
+from capsa.client.puts.jobs import StoragePolicy, Stored
 from capsa.client.puts.journal import Journal, SeenFile
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import keep_small
@@ -108,7 +108,7 @@ class MetadataChange(Struct, frozen=True):
 
     version: VersionEntry
     fingerprint: Fingerprint
-    keeping: Keeping
+    keeping: StoragePolicy
 
 
 class MetadataUpdater:
@@ -119,7 +119,7 @@ class MetadataUpdater:
         link: HomeLink,
         journal: Journal,
         roots: RootReader,
-        restorer: TrashRestorer,
+        restorer: BinRestorer,
         *,
         convergence: bytes,
         workers: Workers,
@@ -171,7 +171,7 @@ class MetadataUpdater:
         copies = max(one.keeping.copies for one in known)
         await keep_small(self._link, claims[0], copies, [Block(page.id, memoryview(page.block)) for page in pages])
         restoring = [
-            Restoring(_dressed(one, page), one.version.key, claim, one.keeping.retain_until, new_metadata=True)
+            PendingRestore(_dressed(one, page), one.version.key, claim, one.keeping.retain_until, new_metadata=True)
             for one, page, claim in zip(known, pages, claims, strict=True)
         ]
         stored = {one.key: one for one in await self._restorer.finish(restoring) if one.error is None}

@@ -13,10 +13,10 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.client.diskpaths import name_of, part_of
+from capsa.client.files.disk_paths import name_of, part_of
 from capsa.client.puts.borders import Borders
 from capsa.client.puts.ignore import IGNORE_FILE, NO_RULES, Rules
-from capsa.client.puts.mounts import Mounts, Place
+from capsa.client.puts.mounts import FolderPlace, Mounts
 from capsa.client.puts.walk import rules_within
 from capsa.core.files.filenames import plain, spell_exactly
 from capsa.core.files.names import SEPARATOR
@@ -26,7 +26,7 @@ _LISTING: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
 _NO_BORDERS: Final = Borders()
 
 
-class State(Enum):
+class LocalState(Enum):
     """What is at home in the place of a stored file."""
 
     THERE = "there"
@@ -39,7 +39,7 @@ class _Level(Struct):
 
     key: str
     path: str
-    place: Place
+    place: FolderPlace
     rules: Rules
     names: dict[str, str] | None = None
 
@@ -80,15 +80,15 @@ class StoredFolder:
         self._mounts = Mounts(self.folder)
         self._levels: list[_Level] = []
 
-    def look_up_all(self, keys: Iterable[str]) -> dict[str, State | str]:
+    def look_up_all(self, keys: Iterable[str]) -> dict[str, LocalState | str]:
         """Return the state of each key; that of a missing file is the place where it must have been (`Job.place`).
 
         If a disk in the folder came or went since `begin`, nothing is known of any.
         """
         found = {key: self._look_up(key) for key in keys}
-        return dict.fromkeys(found, State.UNKNOWN) if self._mounts.have_changed() else found
+        return dict.fromkeys(found, LocalState.UNKNOWN) if self._mounts.have_changed() else found
 
-    def _look_up(self, key: str) -> State | str:
+    def _look_up(self, key: str) -> LocalState | str:
         if not self._levels:
             top = _Level(self._key, self.folder, self._mounts.top, self._rules)
             self._levels = [self._listed(top, follow=True)]
@@ -97,13 +97,13 @@ class StoredFolder:
         while True:
             here = self._levels[-1]
             if here.names is None:
-                return State.UNKNOWN
+                return LocalState.UNKNOWN
             rest = key[len(here.key) + 1 :] if here.key else key
             part, _, below = rest.partition(SEPARATOR)
             if part not in here.names:
-                return State.UNKNOWN if self._is_excluded(here, rest) else here.place.text_of(rest)
+                return LocalState.UNKNOWN if self._is_excluded(here, rest) else here.place.text_of(rest)
             if not below:
-                return State.THERE
+                return LocalState.THERE
             self._levels.append(self._entered(here, part))
 
     def _is_excluded(self, here: _Level, rest: str) -> bool:

@@ -13,14 +13,14 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.client.diskpaths import part_of
+from capsa.client.files.disk_paths import part_of
 
 MOUNTS: Final = Path("/proc/self/mountinfo")
 _VOLUMES: Final = Path("/dev/disk/by-uuid")
 _OCTAL: Final = re.compile(r"\\([0-7]{3})")
 
 
-class Place(Struct, frozen=True, gc=False):
+class FolderPlace(Struct, frozen=True, gc=False):
     """A folder at home: the name of its file system, and its real path as keys spell it."""
 
     system: str
@@ -44,21 +44,21 @@ class Mounts:
         above = [point for point in mounted if f"{self._real}/".startswith(f"{point.rstrip(os.sep)}/")]
         self._below = {point: name for point, name in mounted.items() if point.startswith(f"{self._real}/")}
         path = "".join(f"/{part_of(part)}" for part in Path(self._real).parts[1:])
-        self.top = Place(mounted[max(above, key=len)] if above else _numbered(_device_of(real)), path)
+        self.top = FolderPlace(mounted[max(above, key=len)] if above else _numbered(_device_of(real)), path)
 
     def have_changed(self) -> bool:
         """Whether the folder lies on another file system by now, or others are mounted in it."""
         now = Mounts(self._folder)
         return (now.top, now._below) != (self.top, self._below)
 
-    def place(self, above: Place, part: str, path: str, device: int) -> Place:
+    def place(self, above: FolderPlace, part: str, path: str, device: int) -> FolderPlace:
         """Return the place of a folder in another one, given its part of the key, its path and its device number."""
         system = above.system
         if not self._tells:
             system = _numbered(device)
         elif self._below:
             system = self._below.get(f"{self._real}{path[self._start :]}", system)
-        return Place(system, f"{above.path}/{part}")
+        return FolderPlace(system, f"{above.path}/{part}")
 
 
 def file_systems() -> dict[str, str]:

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from blake3 import blake3
 from msgspec import Struct
 
-from capsa.client.media import HEAD_SIZE, media_type_of
-from capsa.client.puts.comparing import SecondReading, digest_without_content
+from capsa.client.files.media import HEAD_SIZE, media_type_of
+from capsa.client.puts.digests import SecondReading, digest_without_content
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.sources import Source
 from capsa.core.encryption import padme, seal_into, sealed_size

@@ -14,12 +14,12 @@ from typing import Final, NamedTuple, TypeAlias
 
 from msgspec import Struct
 
-from capsa.client.diskpaths import name_of, part_of
+from capsa.client.files.disk_paths import name_of, part_of
 from capsa.client.puts.borders import Borders, FolderId
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.ignore import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.puts.jobs import Job, Stored, check_put_key
-from capsa.client.puts.mounts import Mounts, Place
+from capsa.client.puts.mounts import FolderPlace, Mounts
 from capsa.client.puts.sources import FileSource, FolderSource, LinkSource
 from capsa.core.files.filenames import plain, spell_exactly
 from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR
@@ -73,7 +73,7 @@ class _Folder(Struct):
     path: str
     key: str
     rules: Rules
-    place: Place
+    place: FolderPlace
     rest: Iterator[_DirEntry]
     fingerprint: Fingerprint | None = None
 
@@ -132,7 +132,9 @@ class _Walk:
             else:
                 yield _job(here.path_of(entry.name), key, entry, here.place.text_of(part))
 
-    def _enter(self, path: str, key: str, rules: Rules, place: Place | None, found_at: str = "") -> Iterator[Found]:
+    def _enter(
+        self, path: str, key: str, rules: Rules, place: FolderPlace | None, found_at: str = ""
+    ) -> Iterator[Found]:
         """Go into a folder; yield what to report of it before its files. Without a `place`, it is the top."""
         here = _Folder(path, key, rules, place or self._mounts.top, iter(()))
         told: list[Skipped | Stored] = []

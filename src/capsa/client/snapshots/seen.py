@@ -10,7 +10,7 @@ from bisect import bisect_left
 from collections.abc import Iterable
 from typing import Final, Protocol
 
-from capsa.client.contents import Contents
+from capsa.client.catalog.contents import Contents
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.snapshots.listing import pages_of
 

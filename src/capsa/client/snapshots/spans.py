@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
-from capsa.client.contents import Contents
+from capsa.client.catalog.contents import Contents
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Place
 from capsa.core.catalog.scan import KeyRange

@@ -15,7 +15,7 @@ def conceal(text: str) -> str:
     """Replace each secret that can be told by its form with a noun."""
     text = without_secrets(text)
     if _WORDY.search(text):
-        from capsa.client.phrases import wordlist
+        from capsa.client.recovery_phrase import wordlist
 
         text = wordlist().conceal(text, "(recovery words)")
     return text

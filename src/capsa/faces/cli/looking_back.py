@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 
 from capsa.api.connection import HomeConnection
 from capsa.api.finding import contents_now
-from capsa.client.contents import Contents
+from capsa.client.catalog.contents import Contents
 from capsa.core.files.names import Spellings, usual
 from capsa.core.snapshots.selector import means_now
 from capsa.errors import UsageError

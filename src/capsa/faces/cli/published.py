@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from capsa.api.connection import HomeConnection
 from capsa.api.publications import PublishedFolder, list_folders, means_published
-from capsa.client.published import SIGN
+from capsa.client.publications.reader import SIGN
 from capsa.core.files.names import SEPARATOR, Spellings, usual
 from capsa.core.text.times import rfc3339
 from capsa.faces.cli.output import Json, Screen, one_line

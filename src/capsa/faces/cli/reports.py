@@ -18,9 +18,9 @@ from capsa.faces.cli.showing import copies_as_json, show_copies
 if TYPE_CHECKING:
     from capsa.api.node_status import AwayLine
     from capsa.api.snapshots import Snapshot
+    from capsa.client.catalog.removal import Removed
     from capsa.client.puts.jobs import Preview, Stored
     from capsa.client.puts.walk import Skipped
-    from capsa.client.removal import Removed
 
 _SKIPPED: Final[Mapping[str, str]] = {
     "home": "a capsa home",

@@ -19,7 +19,7 @@ from capsa.faces.cli.output import Json, one_line, safe_line
 
 if TYPE_CHECKING:
     from capsa.api.connection import HomeConnection
-    from capsa.client.copies import VersionCopies
+    from capsa.client.copies.counts import VersionCopies
     from capsa.client.puts.jobs import Stored
 
 ID_SHOWN: Final = 10

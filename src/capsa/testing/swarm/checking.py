@@ -8,8 +8,8 @@ from collections.abc import Collection, Mapping
 from functools import partial
 from typing import Final
 
-from capsa.client.current import Owner
-from capsa.client.recovery import recover
+from capsa.client.catalog.current import Owner
+from capsa.client.catalog.recovery import recover
 from capsa.core.control.commands import Copies, CopiesReply
 from capsa.core.control.status import Care, CareReply, Holders, HoldersReply, Status, StatusReply
 from capsa.core.ids import BlockId

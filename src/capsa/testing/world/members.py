@@ -13,10 +13,10 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final, Protocol, TypeVar
 
-from capsa.client.current import Owner
-from capsa.client.files import Files
-from capsa.client.gets.reading import Reader
+from capsa.client.catalog.current import Owner
+from capsa.client.gets.reader import FileReader
 from capsa.client.link import HomeLink
+from capsa.client.puts.file_writer import Files
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job, PutOptions, Stored
 from capsa.core.control.commands import COMMAND_MESSAGES, Greet, Greeted
@@ -113,7 +113,7 @@ class Desk:
 
     link: HomeLink
     files: Files
-    reader: Reader
+    reader: FileReader
 
     def put_each(self, contents: Mapping[str, bytes], options: PutOptions = _PLAIN) -> AsyncIterator[Stored]:
         """Put bytes under keys, yielding what became of each as soon as it is acknowledged."""
@@ -332,7 +332,7 @@ class Circle:
                 facts = await link.ask(Greet(), Greeted)
                 owner = Owner(member.keys, self._network, member.device.node, facts.copies)
                 files = Files(link, owner, workers=host.workers, clock=host.clock, entropy=host.entropy, shape=SHAPE)
-                await work(Desk(link, files, Reader(link, workers=host.workers, shape=SHAPE)))
+                await work(Desk(link, files, FileReader(link, workers=host.workers, shape=SHAPE)))
             except CapsaError as error:
                 if failed is None:
                     raise

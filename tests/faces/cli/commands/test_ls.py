@@ -14,8 +14,8 @@ from tests.faces.cli.networks import Network
 
 NOT_NEEDED = {
     "what puts": {
-        "capsa.client.catalog",
-        "capsa.client.files",
+        "capsa.client.catalog.writer",
+        "capsa.client.puts.file_writer",
         "capsa.client.puts.changes",
         "capsa.client.puts.sealer",
         "capsa.client.puts.sources",
@@ -26,7 +26,7 @@ NOT_NEEDED = {
     },
     "what gets": {
         "capsa.client.gets.part_file",
-        "capsa.client.gets.reading",
+        "capsa.client.gets.reader",
         "capsa.client.gets.restore",
         "capsa.core.files.tree",
     },

@@ -8,7 +8,7 @@ import pytest
 
 from capsa.api import shown
 from capsa.api.connection import HomeConnection
-from capsa.client.snapshots.reading import Snapshot
+from capsa.client.snapshots.lookup import StoredSnapshot
 from capsa.errors import UnreachableError
 from capsa.faces.cli.commands.snapshots import tell_apart
 from tests.faces.cli.inprocess import run, run_well
@@ -140,7 +140,7 @@ def test_a_file_is_removed_although_a_snapshot_cannot_be_read(
 ) -> None:
     put(network, tmp_path / "away", {"file": "text"})
 
-    async def fail(_: HomeConnection) -> list[Snapshot]:
+    async def fail(_: HomeConnection) -> list[StoredSnapshot]:
         raise UnreachableError("No node that answers has it.")
 
     monkeypatch.setattr(shown, "find_snapshots", fail)

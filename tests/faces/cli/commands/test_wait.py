@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.copies import VersionCopies
+from capsa.client.copies.counts import VersionCopies
 from capsa.faces.cli.commands.wait import copies_line
 from capsa.faces.cli.demo.processes import command
 from tests.core.catalog.samples import version

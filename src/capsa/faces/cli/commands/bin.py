@@ -6,8 +6,8 @@ from argparse import SUPPRESS, ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.node_status import EmptiedTrash, empty_trash
-from capsa.client.bins.listing import State, TrashedVersion, list_trashed
-from capsa.client.versions import version_id
+from capsa.client.bin.listing import BinnedVersion, BinState, list_trashed
+from capsa.client.catalog.versions import version_id
 from capsa.core.files.names import prefix_spellings
 from capsa.core.text.quantities import count_of, show_seconds, show_size
 from capsa.core.text.times import rfc3339
@@ -103,7 +103,7 @@ async def _list(options: Namespace, screen: Screen) -> None:
         screen.note(f"{count_of(silent, 'node')} did not answer, and may have more.")
 
 
-def _as_json(trashed: TrashedVersion) -> Json:
+def _as_json(trashed: BinnedVersion) -> Json:
     version, blocks = trashed.removed.version, trashed.blocks
     return {
         "key": version.key,
@@ -120,7 +120,7 @@ def _as_json(trashed: TrashedVersion) -> Json:
     }
 
 
-def _as_text(trashed: TrashedVersion, now: float) -> str:
+def _as_text(trashed: BinnedVersion, now: float) -> str:
     version = trashed.removed.version
     columns = (
         f"{show_size_of(version):>9}",
@@ -132,9 +132,9 @@ def _as_text(trashed: TrashedVersion, now: float) -> str:
     return f"{'  '.join(columns)}  {version.key}"
 
 
-def _time_left(trashed: TrashedVersion, now: float) -> str:
+def _time_left(trashed: BinnedVersion, now: float) -> str:
     """Return the least time that it stays, or what is left of it, in a few words, so that keys fit beside them."""
-    if trashed.state is not State.WHOLE:
+    if trashed.state is not BinState.WHOLE:
         return trashed.state
     if trashed.until is None:
         return "on other nodes"

@@ -11,11 +11,11 @@ from msgspec.structs import replace
 
 from capsa.api.connection import HomeConnection
 from capsa.api.finding import find_keys
-from capsa.client.bins.listing import RemovedVersion, State, examine, removed_of
-from capsa.client.bins.restoring import RESTORED_MAX, RestoreRequest
-from capsa.client.current import CurrentContents
+from capsa.client.bin.listing import BinState, RemovedVersion, examine, removed_of
+from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.catalog.versions import pick_removed
 from capsa.client.puts.jobs import Stored
-from capsa.client.versions import pick_removed
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, check_key, spellings, typed_new_key
 from capsa.core.files.restore_paths import Selection
@@ -160,7 +160,7 @@ async def _in_the_bin(context: HomeConnection, asked: _Asked, batch: Sequence[Re
     found = _Found()
     for trashed in await examine(context.link, batch, now=context.clock.now()):
         version = trashed.removed.version
-        if trashed.state is State.GONE:
+        if trashed.state is BinState.GONE:
             found.passed_over += 1
             continue
         try:

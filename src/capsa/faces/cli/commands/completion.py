@@ -9,7 +9,7 @@ from typing import Final
 
 from capsa.api.homes import Home
 from capsa.api.running_node import link_to_node
-from capsa.client.current import CurrentContents, Owner, ask_heads
+from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
 from capsa.core.catalog.siblings import Siblings
 from capsa.core.files.names import check_prefix
 from capsa.errors import CapsaError

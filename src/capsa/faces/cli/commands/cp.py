@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.moves import carry, find_route
-from capsa.client.moves import Moved
+from capsa.client.files.moves import Moved
 from capsa.core.files.caps import format_cap
 from capsa.core.files.names import SEPARATOR, as_key
 from capsa.core.text.quantities import count_of, show_size

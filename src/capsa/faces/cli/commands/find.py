@@ -6,8 +6,8 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.searching import FindArguments, find
-from capsa.client.finding.resolving import Found, Standing
-from capsa.client.versions import version_id
+from capsa.client.catalog.versions import version_id
+from capsa.client.search.resolver import Fate, FoundLine
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind
 from capsa.core.text.quantities import show_size
@@ -32,11 +32,11 @@ EXAMPLES: Final = (
     ("capsa find report.txt --all", "find every version"),
 )
 _WORDS: Final = {
-    Standing.CURRENT: "",
-    Standing.OLDER: "  (older version)",
-    Standing.SNAPSHOT: "  (in a snapshot)",
-    Standing.BIN: "  (removed, in the bin)",
-    Standing.GONE: "  (removed for good)",
+    Fate.CURRENT: "",
+    Fate.OLDER: "  (older version)",
+    Fate.SNAPSHOT: "  (in a snapshot)",
+    Fate.BIN: "  (removed, in the bin)",
+    Fate.GONE: "  (removed for good)",
 }
 _TIME_WIDTH: Final = 20
 
@@ -80,7 +80,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.note("Nothing was found.")
 
 
-def _as_text(found: Found) -> str:
+def _as_text(found: FoundLine) -> str:
     hit = found.hit
     size = show_size(hit.size) if hit.kind == Kind.FILE else Kind(hit.kind).name.lower()
     modified = "" if hit.key.endswith(SEPARATOR) else rfc3339(hit.mtime_ns / 1e9)
@@ -92,7 +92,7 @@ def _as_text(found: Found) -> str:
     return f"{size:>9}  {modified:{_TIME_WIDTH}}  {hit.key}{standing}"
 
 
-def _as_json(found: Found) -> Json:
+def _as_json(found: FoundLine) -> Json:
     hit, version, copies = found.hit, found.version, found.copies
     if version is not None:
         told = {**version_as_json(version), "version": version_id(version)}

@@ -8,7 +8,7 @@ from typing import Final
 
 from capsa.api.forgetting import size_to_free
 from capsa.api.snapshots import Snapshot, find_snapshots, forget_snapshots
-from capsa.client.snapshots.reading import Snapshot as Found
+from capsa.client.snapshots.lookup import StoredSnapshot as Found
 from capsa.core.files.names import spellings
 from capsa.core.snapshots.rules import KeepRules, KeptSnapshot, apply_rules, parse_keep_count, parse_keep_within
 from capsa.core.snapshots.selector import find_exactly

@@ -14,10 +14,10 @@ from msgspec.structs import replace
 
 from capsa.api.connection import HomeConnection
 from capsa.api.finding import find_keys, find_version
-from capsa.client.contents import Contents
-from capsa.client.diskpaths import text_of
-from capsa.client.gets.reading import Reader
-from capsa.client.media import own_name
+from capsa.client.catalog.contents import Contents
+from capsa.client.files.disk_paths import text_of
+from capsa.client.files.media import own_name
+from capsa.client.gets.reader import FileReader
 from capsa.client.puts.jobs import Progress as Advance
 from capsa.core.files.caps import Cap, looks_like_cap, parse_cap
 from capsa.core.files.names import Spellings, spellings
@@ -220,7 +220,7 @@ def _outlet(output: str | None) -> Outlet | None:
     return open_stdout() if is_stdout(output) else open_outlet(output)
 
 
-async def _pour(reader: Reader, root: Root, start: int, stop: int, outlet: Outlet, progress: Advance) -> None:
+async def _pour(reader: FileReader, root: Root, start: int, stop: int, outlet: Outlet, progress: Advance) -> None:
     try:
         if root.kind is not Kind.FILE:
             raise RefusedError(

@@ -6,10 +6,10 @@ import time
 from argparse import Namespace
 from pathlib import Path
 
-from capsa.client.contents import Contents
-from capsa.client.diskpaths import text_of
+from capsa.client.catalog.contents import Contents
+from capsa.client.files.disk_paths import text_of
 from capsa.client.gets.restore import Order, Restored, Restorer, selected
-from capsa.client.published import OthersContents, open_shared
+from capsa.client.publications.reader import OthersContents, open_shared
 from capsa.core.files.caps import Cap
 from capsa.core.files.names import Spellings, nothing_under
 from capsa.core.files.restore_paths import Selection

@@ -6,9 +6,9 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.finding import find_view
-from capsa.client.copies import VersionCopies
-from capsa.client.proving import find_copies
-from capsa.client.versions import Numbered, number_versions, version_id
+from capsa.client.catalog.versions import Numbered, number_versions, version_id
+from capsa.client.copies.counts import VersionCopies
+from capsa.client.copies.proofs import find_copies
 from capsa.core.files.caps import format_cap
 from capsa.core.files.names import spellings
 from capsa.core.ids import format_id

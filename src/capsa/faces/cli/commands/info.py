@@ -7,8 +7,8 @@ from typing import Final
 
 from capsa.api.finding import find_version
 from capsa.api.node_status import ask_peers
-from capsa.client.copies import ask_copies
-from capsa.client.proving import count_holdings, find_holdings
+from capsa.client.copies.counts import ask_copies
+from capsa.client.copies.proofs import count_holdings, find_holdings
 from capsa.core.files.names import spellings
 from capsa.core.files.pages import Kind
 from capsa.core.ids import format_id

@@ -7,8 +7,8 @@ from typing import Final
 
 from capsa.api.connection import HomeConnection
 from capsa.api.node_status import AwayLine
-from capsa.client.contents import Contents
-from capsa.client.copies import each_copies
+from capsa.client.catalog.contents import Contents
+from capsa.client.copies.counts import each_copies
 from capsa.core.files.caps import looks_like_cap, parse_cap
 from capsa.core.files.names import Spellings, nothing_under, prefix_spellings
 from capsa.core.files.pages import Kind
@@ -60,7 +60,9 @@ async def main(options: Namespace, screen: Screen) -> None:
     async with at_home(options, keys=True) as context:
         contents: Contents
         if cap is not None:
-            from capsa.client.published import open_shared  # here and below, since most look at their own files
+            from capsa.client.publications.reader import (
+                open_shared,  # here and below, since most look at their own files
+            )
 
             contents, prefix = await open_shared(context.link, context.reader(), cap), ""
         elif options.prefix.startswith("@") and await _show_folders(context, asked, screen):

@@ -16,7 +16,7 @@ from capsa.faces.cli.reports import Report
 from capsa.faces.cli.start import at_home
 
 if TYPE_CHECKING:
-    from capsa.client.offloading import Offloaded
+    from capsa.client.copies.offload import Offloaded
 
 EXPLANATION: Final = (
     "Frees this computer's disk of files that it stored. First, one more node gets a copy, so that as many are left; "

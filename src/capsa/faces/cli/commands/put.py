@@ -23,11 +23,11 @@ from capsa.api.put_run import Outcome, PutRun
 from capsa.api.put_snapshots import finish_put
 from capsa.api.runtime import SystemClock
 from capsa.api.sources import PutSources, homes_at, is_folder, key_of
+from capsa.client.catalog.removal import Removed
 from capsa.client.puts.borders import Borders, made_up_devices
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import Job, Preview, PutOptions, Stored
 from capsa.client.puts.walk import Skipped
-from capsa.client.removal import Removed
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import typed_new_key
 from capsa.core.members.statements import COPIES_MAX

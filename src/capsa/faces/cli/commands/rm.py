@@ -11,7 +11,7 @@ from msgspec import Struct
 from capsa.api.connection import HomeConnection
 from capsa.api.finding import find_keys
 from capsa.api.shown import Showing, find_showing, ranges_for, take_out
-from capsa.client.removal import Removed
+from capsa.client.catalog.removal import Removed
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, nothing_under, spellings

@@ -16,7 +16,7 @@ from capsa.faces.cli.showing import show_absent_holders, show_copies, show_unrea
 from capsa.faces.cli.start import at_home
 
 if TYPE_CHECKING:
-    from capsa.client.verifying import VerifiedVersion
+    from capsa.client.copies.verification import VerifiedVersion
 
 EXPLANATION: Final = (
     "Asks the members now for proof that they have each block of all versions. Copies on nodes that are offline "

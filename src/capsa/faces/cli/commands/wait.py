@@ -9,8 +9,8 @@ from typing import Final
 from capsa.api.connection import HomeConnection
 from capsa.api.finding import find_view
 from capsa.api.node_status import ask_status, ask_unfinished, looks
-from capsa.client.copies import VersionCopies, each_copies
-from capsa.client.proving import find_copies
+from capsa.client.copies.counts import VersionCopies, each_copies
+from capsa.client.copies.proofs import find_copies
 from capsa.core.files.names import Spellings, spellings
 from capsa.core.text.quantities import count_of, parse_duration
 from capsa.faces.cli.exits import Exit

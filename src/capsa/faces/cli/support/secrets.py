@@ -11,7 +11,7 @@ from typing import Final
 from capsa.api.browsers.listening import read_token
 from capsa.api.homes import Home
 from capsa.api.keys.unlocking import VARIABLE
-from capsa.client.phrases import phrase_of
+from capsa.client.recovery_phrase import phrase_of
 from capsa.core.ids import from_base32
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.errors import CapsaError

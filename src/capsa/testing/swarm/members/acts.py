@@ -7,8 +7,8 @@ import random
 from collections.abc import Awaitable, Callable
 from typing import Final, TypeAlias
 
-from capsa.client.current import Owner
-from capsa.client.recovery import recover
+from capsa.client.catalog.current import Owner
+from capsa.client.catalog.recovery import recover
 from capsa.core.messages import LIST_MAX, Sync
 from capsa.errors import CapsaError
 from capsa.testing.swarm.members.cast import Cast

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from capsa.client.statements import publish, read_roster
+from capsa.client.members import publish, read_roster
 from capsa.core.ids import OwnerId
 from capsa.core.members.revocation import plan_revocation
 from capsa.core.members.roster import Roster

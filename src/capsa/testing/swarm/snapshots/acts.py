@@ -8,9 +8,9 @@ from collections.abc import Awaitable, Callable, Collection
 from itertools import count
 from typing import Final, TypeAlias
 
-from capsa.client.bins.restoring import RestoreRequest
+from capsa.client.bin.restorer import RestoreRequest
 from capsa.client.puts.jobs import PutOptions
-from capsa.client.snapshots.reading import Snapshot, read_snapshots
+from capsa.client.snapshots.lookup import StoredSnapshot, read_snapshots
 from capsa.core.snapshots.record import SnapshotState
 from capsa.errors import CapsaError
 from capsa.testing.swarm.contents import content
@@ -128,7 +128,7 @@ class Acts:
         return name in book.shown
 
     async def _forget(self, act: Act, chance: random.Random) -> bool:
-        def choose(found: list[Snapshot]) -> list[Snapshot]:
+        def choose(found: list[StoredSnapshot]) -> list[StoredSnapshot]:
             if act.does is Does.FORGET:
                 return [chance.choice(found)]
             return [one for one in found if one not in found[-_KEPT:]]
@@ -138,7 +138,7 @@ class Acts:
     async def _forget_some(
         self,
         home: str,
-        choose: Callable[[list[Snapshot]], list[Snapshot]],
+        choose: Callable[[list[StoredSnapshot]], list[StoredSnapshot]],
         *,
         gone: Collection[str] = (),
         steps: int = 0,

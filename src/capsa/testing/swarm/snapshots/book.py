@@ -8,7 +8,7 @@ from typing import Final
 from blake3 import blake3
 from msgspec import Struct, field
 
-from capsa.client.snapshots.reading import Snapshot, open_snapshot, read_snapshots
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import ClaimId
@@ -66,7 +66,7 @@ class Book(Struct):
         """Return the snapshots that nobody began to forget."""
         return {name: one for name, one in self.shown.items() if name not in self.forgotten}
 
-    async def note(self, home: str, desk: Desk, made: Snapshot, begun: float, *, sure: bool) -> None:
+    async def note(self, home: str, desk: Desk, made: StoredSnapshot, begun: float, *, sure: bool) -> None:
         """Note a new snapshot, and check that it shows what its home had stored by then."""
         entries, claims = await read_listing(desk, made)
         self.shown[made.name] = Shown(home, _roots(entries), made.record.lacking == 0, claims)
@@ -101,7 +101,7 @@ def _roots(entries: list[VersionEntry]) -> dict[str, bytes]:
     return {entry.key: entry.root for entry in entries}
 
 
-async def read_listing(desk: Desk, snapshot: Snapshot) -> tuple[list[VersionEntry], frozenset[ClaimId]]:
+async def read_listing(desk: Desk, snapshot: StoredSnapshot) -> tuple[list[VersionEntry], frozenset[ClaimId]]:
     """Return the files that a snapshot shows, and all claims that keep it."""
     contents = open_snapshot(desk.link, snapshot)
     _, pages = await contents.drive(pages_of(snapshot.record.listing))
@@ -110,7 +110,7 @@ async def read_listing(desk: Desk, snapshot: Snapshot) -> tuple[list[VersionEntr
     return entries, frozenset(map(ClaimId, claims))
 
 
-async def read_all(desk: Desk, book: Book, snapshot: Snapshot, read: dict[bytes, bytes]) -> None:
+async def read_all(desk: Desk, book: Book, snapshot: StoredSnapshot, read: dict[bytes, bytes]) -> None:
     """Check that all files of a snapshot read back; `read` are those that were read before."""
     for entry in (await read_listing(desk, snapshot))[0]:
         if entry.is_folder_metadata:

@@ -9,7 +9,7 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
-from capsa.client.snapshots.desk import SnapshotDesk
+from capsa.client.snapshots.service import SnapshotService
 from capsa.core.messages import Message
 from capsa.errors import CapsaError, DiskError, HomeError, NoSpaceError
 from capsa.testing.swarm.platters import Platters
@@ -163,7 +163,7 @@ class Cast:
         self.promises.kill.pop(home, None)
         return outcomes[0] if outcomes else None
 
-    def snapshots(self, home: str, desk: Desk, gone: Collection[str] = ()) -> SnapshotDesk:
+    def snapshots(self, home: str, desk: Desk, gone: Collection[str] = ()) -> SnapshotService:
         """Return what makes and forgets snapshots at a home that takes some devices for `gone`."""
         nodes = {self.circle.members[name].device.node for name in gone}
-        return SnapshotDesk(desk.files, self.notes[home], is_gone=nodes.__contains__, shape=SHAPE)
+        return SnapshotService(desk.files, self.notes[home], is_gone=nodes.__contains__, shape=SHAPE)

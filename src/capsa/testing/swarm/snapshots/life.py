@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final
 from unittest import mock
 
-from capsa.client.snapshots.reading import Snapshot, read_snapshots
+from capsa.client.snapshots.lookup import StoredSnapshot, read_snapshots
 from capsa.core.catalog.update import PAGE_SIZE_MIN, insert
 from capsa.testing.swarm.accounts import Account, account_for
 from capsa.testing.swarm.contents import CANARY
@@ -111,7 +111,7 @@ class SnapshotsLife:
                 await read_all(desk, book, one, read)
         return frozenset(found)
 
-    async def _snapshots(self, desk: Desk) -> list[Snapshot]:
+    async def _snapshots(self, desk: Desk) -> list[StoredSnapshot]:
         return await read_snapshots(desk.link, await desk.files.catalog.contents())
 
     async def _leaks(self, desk: Desk) -> None:
@@ -149,5 +149,5 @@ def live_snapshots(plan: SnapshotsPlan) -> Account:
     async def main(world: World, reached: Reached, troubles: Counter[str]) -> None:
         await SnapshotsLife(world, plan, troubles).live()
 
-    with mock.patch("capsa.client.recording.insert", partial(insert, page_size_max=PAGE_SIZE_MIN)):
+    with mock.patch("capsa.client.catalog.recorder.insert", partial(insert, page_size_max=PAGE_SIZE_MIN)):
         return account_for(plan.seed, len(plan.devices), (str(act.does) for act in plan.acts), main)

@@ -1,0 +1,219 @@
+"""List removed versions, and find out which can still be restored, and for how long at least."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from enum import StrEnum
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.catalog.versions import Numbered, number_removed
+from capsa.client.copies.proofs import block_ids
+from capsa.client.link import HomeLink
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.view import KeyView
+from capsa.core.control.claims import BIN_SECONDS, Whereabouts, WhereaboutsReply
+from capsa.core.files.pages import DEFAULT_SHAPE, Shape
+from capsa.core.ids import BlockId
+from capsa.core.messages import LIST_MAX
+from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError, leading
+
+_WALKED_AT_ONCE: Final = 8
+
+
+class BinState(StrEnum):
+    """How much of a removed version can be restored."""
+
+    WHOLE = "whole"
+    PARTLY = "partly"
+    GONE = "gone"
+
+
+class RemovedVersion(Struct, frozen=True):
+    """A removed version, its number, and the time of its removal, if the head that recorded it is known."""
+
+    version: VersionEntry
+    number: int
+    recorded: int | None
+
+
+class BlockCounts(Struct, frozen=True):
+    """Counts of a version's blocks: all that were looked for, those at home, and those that only other nodes have.
+
+    `since` is when the first of those at home went into the bin, None if none did; `silent` counts the nodes that did
+    not answer. If not all inner pages are available, `walked` is false, and the blocks below them are not counted.
+    """
+
+    asked: int = 0
+    here: int = 0
+    elsewhere: int = 0
+    since: int | None = None
+    silent: int = 0
+    walked: bool = True
+
+    def plus(self, other: BlockCounts) -> BlockCounts:
+        """Add up the counts of two sets of blocks."""
+        binned = [since for since in (self.since, other.since) if since is not None]
+        return BlockCounts(
+            self.asked + other.asked,
+            self.here + other.here,
+            self.elsewhere + other.elsewhere,
+            min(binned, default=None),
+            max(self.silent, other.silent),
+            self.walked and other.walked,
+        )
+
+
+class BinnedVersion(Struct, frozen=True):
+    """A removed version, and whether it can be restored.
+
+    Times are Unix seconds. `at` is when it was removed or, if that is unknown, when its blocks went into this home's
+    bin; None if neither is known. Until `until` it can be restored from this home, unless somebody empties the bin;
+    None if other nodes have blocks that this home lacks.
+    """
+
+    removed: RemovedVersion
+    blocks: BlockCounts
+    at: int | None
+    until: int | None
+
+    @property
+    def state(self) -> BinState:
+        """Return how much can be restored, from this home or the nodes that answer."""
+        had = self.blocks.here + self.blocks.elsewhere
+        if not had:
+            return BinState.GONE
+        return BinState.WHOLE if self.blocks.walked and had == self.blocks.asked else BinState.PARTLY
+
+
+def removed_of(view: KeyView, contents: CurrentContents) -> list[RemovedVersion]:
+    """Return a key's removed versions, newest first, without repeats.
+
+    Left out are those whose bytes it has again, or had in a later version that moved.
+    """
+    present = {_content(version) for version in view.versions}
+    moved = {_content(version): version.lamport for version in reversed(view.removed) if view.has_moved(version)}
+    found: dict[bytes, Numbered] = {}
+    for one in number_removed(view):
+        content = _content(one.version)
+        if content not in present and moved.get(content, -1) <= one.version.lamport:
+            found.setdefault(one.version.root, one)
+    return [RemovedVersion(one.version, one.number, _recorded(one.version, view, contents)) for one in found.values()]
+
+
+def _content(version: VersionEntry) -> tuple[object, ...]:
+    return version.kind, version.size, version.digest
+
+
+def _recorded(version: VersionEntry, view: KeyView, contents: CurrentContents) -> int | None:
+    """Return when a removal was recorded: the head that did so has the number of the removal's dot."""
+    times = []
+    for removal in view.removals:
+        head = contents.newest.get(removal.dot.device)
+        if version.dot in removal.removes and head is not None and head.sequence == removal.dot.sequence:
+            times.append(head.created)
+    return min(times, default=None)
+
+
+async def list_trashed(
+    link: HomeLink,
+    contents: CurrentContents,
+    prefix: str = "",
+    *,
+    now: float,
+    after: str = "",
+    shape: Shape = DEFAULT_SHAPE,
+) -> AsyncIterator[BinnedVersion]:
+    """Yield the removed versions of the keys that begin with `prefix`, in order; of those behind `after` if given.
+
+    Versions that can no longer be restored are left out, unless they were removed within the last seven days.
+    """
+    batch: list[RemovedVersion] = []
+    async for view in contents.scan_removed(prefix, after):
+        batch += removed_of(view, contents)
+        while len(batch) >= LIST_MAX:
+            for trashed in await examine(link, batch[:LIST_MAX], now=now, shape=shape):
+                if _is_worth_listing(trashed, now):
+                    yield trashed
+            del batch[:LIST_MAX]
+    for trashed in await examine(link, batch, now=now, shape=shape):
+        if _is_worth_listing(trashed, now):
+            yield trashed
+
+
+def _is_worth_listing(trashed: BinnedVersion, now: float) -> bool:
+    recorded = trashed.removed.recorded
+    return trashed.state is not BinState.GONE or (recorded is not None and recorded + BIN_SECONDS > now)
+
+
+async def examine(
+    link: HomeLink, removed: Sequence[RemovedVersion], *, now: float, shape: Shape = DEFAULT_SHAPE
+) -> list[BinnedVersion]:
+    """Find out which blocks of up to 1,024 removed versions there are: first their roots together, then their trees.
+
+    Waits for a home's node that is gone; after that, raises `LostConnectionError`.
+    """
+    if not removed:
+        return []
+    roots = await ask_blocks(link, [BlockId(one.version.root) for one in removed])
+    slots = asyncio.Semaphore(_WALKED_AT_ONCE)
+
+    async def look(one: RemovedVersion, root: BlockCounts) -> BlockCounts:
+        if one.version.blocks == 1 or not root.here + root.elsewhere:
+            return root
+        async with slots:
+            return await _walk(link, one.version, shape)
+
+    try:
+        async with asyncio.TaskGroup() as group:
+            looks = [group.create_task(look(one, root)) for one, root in zip(removed, roots, strict=True)]
+    except BaseExceptionGroup as errors:
+        raise leading(errors) from None
+    return [_as_trashed(one, task.result(), now) for one, task in zip(removed, looks, strict=True)]
+
+
+def _as_trashed(one: RemovedVersion, blocks: BlockCounts, now: float) -> BinnedVersion:
+    at = one.recorded if one.recorded is not None else blocks.since
+    until = None
+    if blocks.walked and blocks.here == blocks.asked:
+        until = int((now if blocks.since is None else blocks.since) + BIN_SECONDS)
+    return BinnedVersion(one, blocks, at, until)
+
+
+async def _walk(link: HomeLink, version: VersionEntry, shape: Shape) -> BlockCounts:
+    blocks = BlockCounts()
+    batch: list[BlockId] = []
+    try:
+        async for block in block_ids(link, version.cap, shape=shape, whole=True):
+            batch.append(block)
+            if len(batch) == LIST_MAX:
+                blocks = blocks.plus(await _ask(link, batch))
+                batch.clear()
+    except LostConnectionError:  # the home's node is gone, not the file
+        raise
+    except (IntegrityError, NotFoundError, UnreachableError):
+        blocks = blocks.plus(BlockCounts(walked=False))
+    return blocks.plus(await _ask(link, batch)) if batch else blocks
+
+
+async def _ask(link: HomeLink, blocks: Sequence[BlockId]) -> BlockCounts:
+    together = BlockCounts()
+    for one in await ask_blocks(link, blocks):
+        together = together.plus(one)
+    return together
+
+
+async def ask_blocks(link: HomeLink, blocks: Sequence[BlockId]) -> list[BlockCounts]:
+    """Return where each of up to `LIST_MAX` blocks is."""
+    reply = await link.ask(Whereabouts(tuple(blocks)), WhereaboutsReply)
+    here, elsewhere = set(reply.here), set(reply.elsewhere)
+    since = dict(zip(reply.binned, reply.since, strict=False))
+    return [
+        BlockCounts(
+            1, int(index in here), int(index in elsewhere), since.get(index), 0 if index in here else reply.silent
+        )
+        for index in range(len(blocks))
+    ]

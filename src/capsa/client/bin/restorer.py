@@ -1,0 +1,331 @@
+"""Restore removed versions: claim their blocks again, and add new entries to the catalog.
+
+Nothing is encrypted again. The home's node checks the blocks that it has, and fetches the others. A version is claimed
+only when all its blocks are at home.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import aclosing, suppress
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.catalog.folders import folders_around
+from capsa.client.catalog.recorder import Recorder
+from capsa.client.catalog.versions import version_id
+from capsa.client.catalog.writer import Catalog, NewVersion
+from capsa.client.copies.counts import ask_copies
+from capsa.client.files.blocks import BlockInfo, blocks_of
+from capsa.client.puts.jobs import Progress, Stored, uncounted
+from capsa.client.puts.journal import Journal
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.claims import COPIES_MAX, PART_BLOCKS_MAX, ClaimItem
+from capsa.core.control.claims import TAKEN_BACK_MAX, TakeBack, TakenBack
+from capsa.core.files.pages import DEFAULT_SHAPE, Shape
+from capsa.core.ids import BlockId, ClaimId, format_block_id
+from capsa.errors import (
+    CapsaError,
+    ChangedError,
+    IntegrityError,
+    NotFoundError,
+    RefusedError,
+    UnreachableError,
+    leading,
+)
+
+RESTORED_MAX: Final = 1000
+"""Versions that are restored together: one head, one set of catalog pages."""
+_TRIES: Final = 3
+_AT_ONCE: Final = 2
+"""Requests under way at once: the node has their blocks in memory."""
+_AS: Final = "Restore it under another key with --as."
+
+
+class RestoreRequest(Struct, frozen=True):
+    """A removed version, and the key to restore it under."""
+
+    version: VersionEntry
+    key: str
+
+
+class PendingRestore(Struct):
+    """A version that is being restored.
+
+    `item` has the blocks that no part claims yet; `parts` and `durable` count the parts that were signed and their
+    copies. `fetched` counts the bytes of blocks that came from other nodes. With `further` it is added beside other
+    versions of its key, with `new_metadata` even beside one with the same bytes.
+    """
+
+    version: VersionEntry
+    key: str
+    claim: ClaimId
+    retain_until: int
+    fetched: int = 0
+    item: ClaimItem | None = None
+    parts: int = 0
+    durable: int = COPIES_MAX + 1
+    error: CapsaError | None = None
+    further: bool = False
+    new_metadata: bool = False
+
+    @property
+    def root(self) -> BlockId:
+        return BlockId(self.version.root)
+
+    def lacks(self, info: BlockInfo, *, lost: bool) -> None:
+        """Set the error for a missing block: no node has it if it is `lost`, else no node that answers."""
+        if self.error is not None:
+            return
+        what = f"{self.key} cannot be restored"
+        if not lost:
+            what += f" now: no node that answers has block {format_block_id(info.block)}."
+            self.error = UnreachableError(what, "Run the command again when more nodes are running.")
+        elif info.block == self.root:
+            self.error = NotFoundError(
+                f"{self.key} is no longer in the bin: no node has its first block.",
+                "'capsa bin list' shows what can still be restored, such as other versions.",
+            )
+        else:
+            where = f" (bytes {info.start:,} to {info.stop - 1:,})" if info.stop else ""
+            what += f": block {format_block_id(info.block)}{where} is lost: no node has it."
+            self.error = IntegrityError(what, "'capsa bin list' shows its other versions.")
+
+
+class _IncompleteError(CapsaError):
+    """A block is missing, and the version's error is set: the walk through its tree ends."""
+
+
+class BinRestorer:
+    """Restores removed versions through the home's node."""
+
+    def __init__(self, recorder: Recorder, catalog: Catalog, journal: Journal, *, shape: Shape = DEFAULT_SHAPE) -> None:
+        self._link = recorder.link
+        self._home = recorder.owner.device
+        self._signer = recorder.signer
+        self._clock = recorder.clock
+        self._catalog = catalog
+        self._journal = journal
+        self._shape = shape
+
+    async def restore(self, wanted: Sequence[RestoreRequest], progress: Progress = uncounted) -> list[Stored]:
+        """Restore at most `RESTORED_MAX` versions to different keys; return the outcomes in order.
+
+        `progress` is called with plaintext bytes. A version that fails leaves no entry, and does not stop the rest. Its
+        error is a `RefusedError` if the key holds other bytes, `NotFoundError` if no node has its root,
+        `IntegrityError` if other blocks are lost, `UnreachableError` if nodes that do not answer may have some. A key
+        that holds the same bytes is unchanged. A repeat uses the blocks that are at home already.
+        """
+        stored = await self._try_to_restore(wanted, progress)
+        back = [one.key for one, outcome in zip(wanted, stored, strict=True) if outcome.error is None]
+        with suppress(ChangedError, NotFoundError):
+            await self._restore_folders(back)
+        return stored
+
+    async def bring_back(self, wanted: Sequence[RestoreRequest], progress: Progress = uncounted) -> list[Stored]:
+        """Store versions that are kept, as a snapshot's are, as the newest of their keys; otherwise as `restore`."""
+        claims = await self._journal.open_again([(one.key, one.version.claim) for one in wanted])
+        restoring = [self._restoring(one, claim) for one, claim in zip(wanted, claims, strict=True)]
+        for one in restoring:
+            one.further = True
+        stored = await self.finish(restoring, progress)
+        with suppress(ChangedError, NotFoundError):
+            await self._restore_folders([one.key for one in stored if one.error is None])
+        return stored
+
+    async def _try_to_restore(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
+        for _ in range(_TRIES - 1):
+            try:
+                return await self._restore(wanted, progress)
+            except (ChangedError, NotFoundError):  # another command restored one meanwhile, or emptied the bin
+                pass
+            progress = uncounted
+        return await self._restore(wanted, progress)
+
+    async def _restore_folders(self, keys: Sequence[str]) -> None:
+        """Restore the times and permissions of folders that were removed with their last files."""
+        views = await (await self._catalog.contents()).look_up_all(folders_around(keys))
+        gone = [view.removed_metadata[0] for view in views.values() if view.removed_metadata and not view.metadata]
+        for batch in batched(gone, RESTORED_MAX):
+            await self._bring_back([RestoreRequest(version, version.key) for version in batch], uncounted)
+
+    async def _restore(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
+        key_statuses = await (await self._catalog.contents()).survey(one.key for one in wanted)
+        outcomes: dict[str, Stored] = {}
+        returning: list[RestoreRequest] = []
+        for one in wanted:
+            current = key_statuses[one.key].current
+            if (refusal := _refusal(one, key_statuses[one.key])) is not None:
+                outcomes[one.key] = Stored(one.key, error=refusal)
+            elif current is not None:
+                outcomes[one.key] = await self._describe(current)
+            else:
+                returning.append(one)
+        if returning:
+            outcomes.update({stored.key: stored for stored in await self._bring_back(returning, progress)})
+        return [outcomes[one.key] for one in wanted]
+
+    async def _bring_back(self, returning: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
+        claims = await self._journal.open_again([(one.key, one.version.claim) for one in returning])
+        return await self.finish(
+            [self._restoring(one, claim) for one, claim in zip(returning, claims, strict=True)], progress
+        )
+
+    async def finish(self, restoring: Sequence[PendingRestore], progress: Progress = uncounted) -> list[Stored]:
+        """Bring all blocks of versions home, claim and record them; return the outcomes, failures first.
+
+        Their claims are noted in the journal.
+        """
+        await self._gather_small([one for one in restoring if one.version.blocks == 1], progress)
+        for one in restoring:
+            if one.version.blocks > 1:
+                await self._gather(one, progress)
+        whole = [one for one in restoring if one.error is None]
+        for one in whole:
+            if one.item is None:
+                await self._claim(one)
+        failed = [Stored(one.key, error=one.error) for one in restoring if one.error is not None]
+        return [*failed, *(await self._record(whole) if whole else ())]
+
+    def _restoring(self, one: RestoreRequest, claim: ClaimId) -> PendingRestore:
+        until = one.version.retain_until
+        return PendingRestore(one.version, one.key, claim, until if until > self._clock.now() else 0)
+
+    async def _describe(self, version: VersionEntry) -> Stored:
+        """Return the outcome for a key that has the same bytes already."""
+        [now] = await ask_copies(self._link, [version], home=self._home)
+        return Stored(
+            *(version.key, version.cap, version.size, version.blocks, 0, True),
+            durable=now.durable,
+            wanted=now.wanted,
+            offline=now.offline,
+            away=now.away,
+            version=version_id(version),
+        )
+
+    # --- all blocks to the home
+
+    async def _gather_small(self, small: Sequence[PendingRestore], progress: Progress) -> None:
+        """Bring home versions of one block, many at a time, pending under one claim until they are claimed."""
+        for some in batched(small, TAKEN_BACK_MAX):
+            reply = await self._take_back(some[0].claim, [BlockInfo(one.root, 0) for one in some], some)
+            for one, size in zip(some, reply.sizes, strict=True):
+                if one.error is None:
+                    one.item = ClaimItem(one.claim, one.version.copies, one.retain_until, (one.root,), (size,))
+                    progress(one.version.size)
+
+    async def _gather(self, one: PendingRestore, progress: Progress) -> None:
+        """Bring home all blocks of a version, a few messages at a time, until one is missing."""
+        slots = asyncio.Semaphore(_AT_ONCE)
+
+        async def take(infos: Sequence[BlockInfo]) -> None:
+            try:
+                await self._take_back(one.claim, infos, [one] * len(infos))
+            finally:
+                slots.release()
+            progress(sum(info.stop - info.start for info in infos))
+
+        async def fetch(block: BlockId) -> memoryview:
+            await self._take_back(one.claim, [BlockInfo(block, 0)], [one])
+            if one.error is not None:
+                raise _IncompleteError("")
+            return await self._link.fetch(block)
+
+        batch: list[BlockInfo] = []
+        try:
+            async with asyncio.TaskGroup() as group, aclosing(blocks_of(one.version, fetch, self._shape)) as infos:
+                async for info in infos:
+                    if info.stop:
+                        batch.append(info)
+                    if len(batch) == TAKEN_BACK_MAX:
+                        await slots.acquire()
+                        group.create_task(take(batch))
+                        batch = []
+                    if one.error is not None:
+                        return
+                if batch:
+                    await slots.acquire()
+                    group.create_task(take(batch))
+        except BaseExceptionGroup as errors:
+            error = leading(errors)
+            if isinstance(error, IntegrityError):  # a malformed tree stays so, however often it is fetched
+                one.error = error
+            elif not isinstance(error, _IncompleteError):
+                raise error from None
+
+    async def _take_back(
+        self, claim: ClaimId, infos: Sequence[BlockInfo], restoring: Sequence[PendingRestore]
+    ) -> TakenBack:
+        """Have the home's node keep blocks; `restoring` has the version of each."""
+        reply = await self._link.ask(TakeBack(claim, tuple(info.block for info in infos)), TakenBack)
+        lost, fetched = set(reply.lost), set(reply.fetched)
+        for index, (info, one, size) in enumerate(zip(infos, restoring, reply.sizes, strict=True)):
+            if not size:
+                one.lacks(info, lost=index in lost)
+            elif index in fetched:
+                one.fetched += size
+        return reply
+
+    # --- a claim and an entry
+
+    async def _claim(self, one: PendingRestore) -> None:
+        """Sign the parts of a claim, except the last, which is signed with those of others."""
+        ids: list[BlockId] = []
+        sizes: list[int] = []
+
+        def item() -> ClaimItem:
+            return ClaimItem(one.claim, one.version.copies, one.retain_until, tuple(ids), tuple(sizes))
+
+        async with aclosing(blocks_of(one.version, self._link.fetch, self._shape)) as infos:
+            async for info in infos:
+                if len(ids) == PART_BLOCKS_MAX:
+                    one.durable = min(one.durable, *(await self._signer.commit(one.parts, [item()])))
+                    one.parts += 1
+                    ids, sizes = [], []
+                ids.append(info.block)
+                sizes.append(info.size)
+        one.item = item()
+
+    async def _record(self, restoring: Sequence[PendingRestore]) -> list[Stored]:
+        items = [one.item for one in restoring if one.item is not None]
+        after = max(one.parts for one in restoring)
+        for one, count in zip(restoring, await self._signer.commit_all(items, number=after), strict=True):
+            one.durable = min(one.durable, count)
+        added = await self._catalog.add([_as_new(one) for one in restoring])
+        stored = []
+        for one in restoring:
+            entered, version = added.entries[one.key], one.version
+            if isinstance(entered, RefusedError):
+                stored.append(Stored(one.key, error=RefusedError(entered.message, _AS)))
+            elif isinstance(entered, CapsaError):
+                stored.append(Stored(one.key, error=entered))
+            elif entered.claim != one.claim:  # another command stored the same bytes first
+                stored.append(await self._describe(entered))
+            else:
+                wanted = version.copies + 1
+                durable = min(one.durable, wanted if added.known_by is None else added.known_by)
+                sizes = (version.size, version.blocks, one.fetched)
+                told = Stored(one.key, entered.cap, *sizes, durable=durable, wanted=wanted)
+                stored.append(replace(told, version=version_id(entered)))
+        return stored
+
+
+def _refusal(one: RestoreRequest, key_status: KeyStatus) -> RefusedError | None:
+    """Return why a version cannot be restored to this key, for the same reasons as a put; None if it can."""
+    if (clash := key_status.clash(one.version.kind)) is not None:
+        what = f"{one.key} cannot be restored: {clash} is stored, and a file cannot also be a folder."
+        return RefusedError(what, _AS)
+    current, version = key_status.current, one.version
+    if current is None or (current.kind, current.size, current.digest) == (version.kind, version.size, version.digest):
+        return None
+    return RefusedError(f"{one.key} cannot be restored: other content is stored under this key now.", _AS)
+
+
+def _as_new(one: PendingRestore) -> NewVersion:
+    entry = replace(one.version, key=one.key, claim=one.claim, retain_until=one.retain_until)
+    return NewVersion(entry, one.durable, further=one.further or one.new_metadata, new_metadata=one.new_metadata)

@@ -1,0 +1,1 @@
+"""The owner's catalog: read it (`current`, `contents`), add to it (`writer`, `recorder`), and remove from it."""

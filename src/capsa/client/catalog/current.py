@@ -1,0 +1,242 @@
+"""Read the owner's catalog as it is now, according to the heads that the home's node knows.
+
+Where pages of another device cannot be had, the rest of its tree is read together with those of its earlier heads
+(`capsa.core.catalog.gaps`). A home never does so with its own chain, since its next entries would be built on that.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from enum import StrEnum
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.link import HomeLink
+from capsa.core.batches import batched
+from capsa.core.catalog.branches import lacks
+from capsa.core.catalog.gaps import Gap, incomplete, matters, prune
+from capsa.core.catalog.heads import Head, newest, open_root
+from capsa.core.catalog.pages import Inner, Page, PageRef
+from capsa.core.control.catalog import DeviceReport, Gather, Gathered, TellDevice
+from capsa.core.control.commands import Heads, HeadsReply
+from capsa.core.ids import BlockId, NetworkId, NodeId
+from capsa.core.keys import OwnerKeys
+from capsa.core.messages import LIST_MAX
+from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
+
+_PATIENCE_SECONDS: Final = 3.0
+"""How long to wait for the pages of a branch on other nodes."""
+
+
+class Branch(StrEnum):
+    """What the catalog of an older head of a device has beside that of its newest one."""
+
+    CONTAINED = "contained"
+    BEYOND = "beyond"
+    LOST = "lost"
+    """No node has some of its pages."""
+    AWAY = "away"
+
+
+class Owner(Struct, frozen=True):
+    """The owner of a catalog, and the device that writes it."""
+
+    keys: OwnerKeys
+    network: NetworkId
+    device: NodeId
+    copies: int
+    """The network's default, which applies to catalog pages whatever the options of a put are."""
+
+
+class CurrentContents(Contents):
+    """The catalog according to these heads."""
+
+    def __init__(
+        self,
+        link: HomeLink,
+        owner: Owner,
+        heads: Iterable[bytes],
+        pages: dict[BlockId, Page],
+        lasting: dict[BlockId, Page] | None = None,
+    ) -> None:
+        """Read these heads; pages are cached as for `Contents`."""
+        self.copies = owner.copies
+        self.heads = [Head.parse(head, owner.network) for head in heads]
+        self._owner = owner
+        self._keys = owner.keys
+        newest_heads = newest(head for head in self.heads if head.owner == owner.keys.owner)
+        self.newest = {device: head for (_, device), head in newest_heads.items()}
+        super().__init__(
+            link, {device: open_root(head, owner.keys) for device, head in self.newest.items()}, pages, lasting
+        )
+        self.entries = sum(head.entries for head in self.newest.values())
+        self.lamport = max((head.lamport for head in self.newest.values()), default=0)
+        self.branches: dict[Head, Branch] = {}
+        """Further heads of the same devices, where a device's chain has forked (`read`)."""
+        self.partial: dict[NodeId, bool] = {}
+        """The devices whose newest tree lacks pages, and whether an earlier one is whole. `roots` has what is left."""
+        self.gaps: dict[NodeId, Gap] = {}
+        """The devices of which something is hidden that must be told."""
+        self.awaited: set[NodeId] = set()
+        """The devices, revoked or not, of which something is hidden that a node which is off may have."""
+
+    @property
+    def all_heads(self) -> list[Head]:
+        """Return the newest heads, then the others."""
+        return [*self.newest.values(), *self.branches]
+
+    def root_of(self, head: Head) -> PageRef | None:
+        """Return where the catalog of one of these heads begins."""
+        return open_root(head, self._keys)
+
+    def check_whole(self, consequence: str) -> None:
+        """Raise `IncompleteError`, which begins with the `consequence`, if the catalog has gaps."""
+        if self.gaps:
+            raise incomplete(self.gaps.values(), consequence)
+
+    async def read(self) -> CurrentContents:
+        """Find out which trees are to be read; return this."""
+        with suppress(UnknownKindError):  # a node of an older capsa still runs: a missing page fails its reader
+            await self._bridge_gaps()
+        await self._read_branches()
+        return self
+
+    async def do_without(self, device: NodeId, *, lost: bool) -> bool:
+        told = await self._link.ask(TellDevice(device), DeviceReport)
+        if not told.own and not told.revoked:
+            self._note(Gap(device, told.name))
+        if not told.own and not lost:
+            self.awaited.add(device)
+        return not told.own
+
+    def _note(self, gap: Gap) -> None:
+        self.gaps[gap.device] = gap
+        self._link.gaps.note(gap)
+
+    async def _bridge_gaps(self) -> None:
+        """Have the pages of the other devices at home, and fall back where some cannot be had.
+
+        This comes before all reading: a reader that met a gap on its way could not take back what it has yielded.
+        """
+        log, now = self._link.gaps, asyncio.get_running_loop().time()
+        others = {device: root for device, root in self.roots.items() if root and device != self._owner.device}
+        unchecked = log.unchecked({root.id for root in others.values()}, now)
+        others = {device: root for device, root in others.items() if root.id in unchecked}
+        missing = await self._gather(list(others.values()))
+        for device, root in others.items():
+            left = await self._prune(root, missing)
+            if left == root:
+                log.found_whole([root.id], now)
+            else:
+                await self._fall_back(self.newest[device], left, missing)
+
+    async def _fall_back(self, head: Head, left: PageRef | None, missing: dict[BlockId, bool]) -> None:
+        """Read what is `left` of a device's newest tree, and its earlier trees back to the first that is whole."""
+        told = await self._link.ask(TellDevice(head.device), DeviceReport)
+        if told.own:
+            return
+        self.roots[head.device] = left
+        earlier = [Head.parse(signed, self._owner.network) for signed in told.earlier]
+        trees = [(one, root) for one in earlier if (root := self.root_of(one)) is not None]
+        missing = missing | await self._gather([root for _, root in trees])
+        whole = False
+        for one, root in trees:
+            if (left := await self._prune(root, missing)) is not None:
+                self.roots[NodeId(one.digest)] = left
+            if whole := left == root:
+                break
+        self.partial[head.device] = whole
+        complete_missing = head.complete is not None and not whole
+        lost = all(missing.values())
+        if not lost:
+            self.awaited.add(head.device)
+        if matters(revoked=told.revoked, lost=lost, complete_missing=complete_missing):
+            self._note(Gap(head.device, told.name))
+
+    async def _gather(self, roots: Sequence[PageRef]) -> dict[BlockId, bool]:
+        """Have the home's node keep all pages of these trees; return those that it cannot, and if each is lost."""
+        missing: dict[BlockId, bool] = {}
+        level = dict.fromkeys(roots, True)
+        while level:
+            for some in batched(list(dict.fromkeys(ref.id for ref in level)), LIST_MAX):
+                told = await self._link.ask(Gather(tuple(some)), Gathered)
+                missing |= dict.fromkeys(map(BlockId, told.missing), told.lost)
+            below: dict[PageRef, bool] = {}
+            for ref in (ref for ref, may_be_inner in level.items() if may_be_inner and ref.id not in missing):
+                try:
+                    if isinstance(page := await self._page(ref), Inner):
+                        below |= {child.page: page.height > 1 for child in page.items}
+                except LostConnectionError:
+                    raise
+                except (NotFoundError, UnreachableError) as error:  # the copy at home had rotted
+                    missing[ref.id] = isinstance(error, NotFoundError)
+            level = below
+        return missing
+
+    async def _prune(self, root: PageRef, missing: dict[BlockId, bool]) -> PageRef | None:
+        if not missing:
+            return root
+        made: dict[BlockId, Page] = {}
+        left = await self.drive(prune(root, missing, made))
+        self._link.gaps.add_pruned(made)
+        return left
+
+    async def _read_branches(self) -> None:
+        """Find out what the older heads of a forked device have that its newest one lacks, and read that, too.
+
+        Heads whose pages cannot be had now are left out.
+        """
+        for head in self.heads:
+            if head.owner == self._keys.owner and head != self.newest[head.device] and head not in self.branches:
+                branch = self.branches[head] = await self._compare(head)
+                if branch is Branch.BEYOND:
+                    self.roots[NodeId(head.digest)] = self.root_of(head)
+                    self.entries += head.entries
+                    self.lamport = max(self.lamport, head.lamport)
+
+    async def _compare(self, head: Head) -> Branch:
+        try:
+            async with asyncio.timeout(_PATIENCE_SECONDS):
+                missing = await self.drive(lacks(self.roots[head.device], self.root_of(head)))
+        except (IntegrityError, NotFoundError):
+            return Branch.LOST
+        except (UnreachableError, TimeoutError):
+            return Branch.AWAY
+        return Branch.BEYOND if missing else Branch.CONTAINED
+
+
+async def ask_heads(link: HomeLink, last: bytes = b"") -> list[bytes]:
+    """Return the newest heads of the owner's devices behind the device `last`, in as many requests as necessary."""
+    heads: list[bytes] = []
+    while True:
+        reply = await link.ask(Heads(last), HeadsReply)
+        heads += reply.heads
+        if not reply.last:
+            return heads
+        last = reply.last
+
+
+async def find_missing_roots(link: HomeLink, network: NetworkId, home: NodeId) -> None:
+    """Note a gap for each device, unless revoked, whose first page cannot be had: that takes no keys."""
+    heads = newest(Head.parse(head, network) for head in await ask_heads(link)).values()
+    devices = {head.root_id: head.device for head in heads if head.root_id is not None and head.device != home}
+    for some in batched(list(devices), LIST_MAX):
+        for root in (await link.ask(Gather(tuple(some)), Gathered)).missing:
+            told = await link.ask(TellDevice(device := devices[BlockId(root)]), DeviceReport)
+            if not told.own and not told.revoked:
+                link.gaps.note(Gap(device, told.name))
+
+
+async def read_contents(
+    link: HomeLink,
+    owner: Owner,
+    pages: dict[BlockId, Page] | None = None,
+    lasting: dict[BlockId, Page] | None = None,
+) -> CurrentContents:
+    """Return the catalog as it is now; `pages` is the cache to use, `lasting` as for `Contents`."""
+    contents = CurrentContents(link, owner, await ask_heads(link), {} if pages is None else pages, lasting)
+    return await contents.read()

@@ -1,0 +1,290 @@
+"""Add entries to this device's catalog, one command at a time, and publish the new head."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from contextlib import suppress
+from typing import Final, TypeVar
+
+from msgspec import Struct
+
+from capsa.client.catalog import forks
+from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read_contents
+from capsa.client.catalog.folds import TakenOver, fewer, take_over
+from capsa.client.link import HomeLink
+from capsa.client.puts.sealer import Block
+from capsa.client.puts.upload import Signer, keep_small
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
+from capsa.core.catalog.folds import FOLDS_MAX, Fold, seen_by
+from capsa.core.catalog.heads import Head, make_head
+from capsa.core.catalog.pages import NewPage, Page
+from capsa.core.catalog.update import Update, insert
+from capsa.core.claims import RELEASE_CLAIMS_MAX, ClaimItem, make_release, page_claim
+from capsa.core.control.commands import (
+    RELEASES_MAX,
+    Done,
+    EndClaims,
+    FreeHeadLock,
+    HeadLockTaken,
+    HeadPublished,
+    PublishHead,
+    Reprieve,
+    Retire,
+    TakeHeadLock,
+)
+from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId, NodeId
+from capsa.core.keys import ENTROPY_SIZE
+from capsa.errors import IntegrityError, LostConnectionError, NoSpaceError
+from capsa.net.session import Session
+from capsa.runtime import Clock, Entropy
+
+RELEASED_MAX: Final = RELEASES_MAX * RELEASE_CLAIMS_MAX
+"""Claims released with one head."""
+_TRIES: Final = 3
+
+T = TypeVar("T")
+
+
+class Replaced(Struct, frozen=True):
+    """A claim, and the new claim of the same bytes that replaces it."""
+
+    claim: ClaimId
+    successor: ClaimId
+
+
+class HeadSpread(Struct, frozen=True):
+    """How many nodes know of a new head's entries, including the home, and whether its releases are withheld.
+
+    `known_by` is as in `capsa.client.catalog.writer.Added`.
+    """
+
+    known_by: int
+    withheld: bool
+
+
+class Recorder:
+    """Writes the owner's catalog from this home, one transaction at a time."""
+
+    def __init__(self, link: HomeLink, owner: Owner, signer: Signer, *, clock: Clock, entropy: Entropy) -> None:
+        self.link = link
+        self.owner = owner
+        self.signer = signer
+        self.clock = clock
+        self._entropy = entropy
+        self._pages: dict[BlockId, Page] = {}
+
+    async def contents(self) -> CurrentContents:
+        """Return the catalog as it is now."""
+        return await read_contents(self.link, self.owner, self._pages)
+
+    async def transact(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
+        """Do `work` while no other command writes from this home. Repeats all of it if the node restarts."""
+        async with self.link.recording:
+            for _ in range(_TRIES - 1):
+                with suppress(LostConnectionError):
+                    return await self._once(work)
+            return await self._once(work)
+
+    async def _once(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
+        while True:
+            taken, _, session = await self.link.call(TakeHeadLock(), HeadLockTaken)
+            try:
+                heads = [*taken.heads, *(await ask_heads(self.link, taken.last) if taken.last else ())]
+                before = await CurrentContents(self.link, self.owner, heads, self._pages).read()
+                told = await forks.find_chain(self)
+                chain = NodeId(told.device)
+                if forks.has_forked(before, chain):
+                    await forks.take_chain(self, session)
+                    continue
+                transaction = CatalogTransaction(self, before, taken, session, chain)
+                try:
+                    if await forks.join_branches(transaction, taken, told.ended):
+                        continue
+                except NoSpaceError:
+                    pass  # `work` may be the removal that makes space; all branches are read until they are joined
+                return await work(transaction)
+            finally:
+                with suppress(LostConnectionError):  # a lost session frees the lock by itself
+                    await self.link.ask_on(session, FreeHeadLock(), Done)
+
+    async def release(self, claims: Sequence[ClaimId]) -> None:
+        """Release claims that no catalog names."""
+        for note in self.releases(claims):
+            await self.link.ask(EndClaims(note), Done)
+
+    def releases(self, claims: Sequence[ClaimId]) -> list[bytes]:
+        """Sign releases of claims, as many as necessary."""
+        keys, network = self.owner.keys.signing, self.owner.network
+        return [make_release(keys, network, batch).signed for batch in batched(claims, RELEASE_CLAIMS_MAX)]
+
+    async def retire(self, replaced: Sequence[Replaced]) -> None:
+        """Have the home's node release claims once those that replace them have all their copies."""
+        for batch in batched(replaced, RELEASE_CLAIMS_MAX):
+            claims, successors = tuple(one.claim for one in batch), tuple(one.successor for one in batch)
+            await self.link.ask(Retire(claims, successors), Done)
+
+    async def reprieve(self, claims: Sequence[ClaimId]) -> None:
+        """Have the home's node keep claims that it took for stale."""
+        for batch in batched(claims, RELEASE_CLAIMS_MAX):
+            await self.link.ask(Reprieve(tuple(batch)), Done)
+
+    def new_seed(self) -> bytes:
+        """Return the random seed of a new key."""
+        return self._entropy.take(ENTROPY_SIZE)
+
+    def new_claim(self) -> ClaimId:
+        """Return a new random claim id."""
+        return ClaimId(self._entropy.take(CLAIM_ID_SIZE))
+
+
+class CatalogTransaction:
+    """The right to publish one new head after the catalog `before`."""
+
+    def __init__(
+        self, recorder: Recorder, before: CurrentContents, taken: HeadLockTaken, session: Session, chain: NodeId
+    ) -> None:
+        """Build on what is known `before`; the head is one of the device `chain`."""
+        self.before = before
+        self.chain = chain
+        self._recorder = recorder
+        self._taken = taken
+        self._session = session
+
+    @property
+    def lamport(self) -> int:
+        """Return the time of the new entries."""
+        return self.before.lamport + 1
+
+    @property
+    def revoked(self) -> Collection[bytes]:
+        """Return the owner's devices that were revoked."""
+        return self._taken.revoked
+
+    def dot(self, index: int) -> Dot:
+        """Return the name of the new entry with this index."""
+        return Dot(self._recorder.owner.device, self._taken.sequence, index)
+
+    async def publish(
+        self,
+        entries: Sequence[Entry],
+        *,
+        ended: Sequence[ClaimId] = (),
+        superseded: Sequence[Replaced] = (),
+        renewing: bool = False,
+    ) -> HeadSpread:
+        """Add at least one entry and publish the new head; the claims of its versions count as recorded.
+
+        `ended` are claims of removed versions, at most `RELEASED_MAX` with one for each replaced page: they are
+        released as soon as another node has the tree. `superseded` are claims of the same bytes as new ones: they are
+        released at once if all pages have their copies, else once the new claims have theirs. Replaced pages are
+        released at once, too, or kept until a later head for as long as somebody may need them.
+
+        Some entries of the owner's silent devices are merged with the new ones (`capsa.client.catalog.folds`).
+
+        Raises `IncompleteError` if the catalog has gaps and an entry removes something, unless this is only `renewing`
+        what this device wrote itself.
+        """
+        if not renewing and (ended or superseded or any(isinstance(entry, RemovalEntry) for entry in entries)):
+            self.before.check_whole("Nothing can be removed now")
+        shares = await take_over(self.before, self._taken, self.chain, self._recorder.clock.now())
+        return await self._publish(entries, shares, ended, superseded)
+
+    async def merge(self, shares: Sequence[TakenOver]) -> None:
+        """Publish a head that only takes over entries of other catalogs."""
+        await self._publish((), shares)
+
+    async def end_chains(self, devices: Sequence[NodeId]) -> None:
+        """Publish that these chains, which this home has left, have ended."""
+        await self._recorder.link.ask_on(self._session, forks.closing(self._recorder, devices), Done)
+
+    async def _publish(
+        self,
+        entries: Sequence[Entry],
+        shares: Sequence[TakenOver],
+        ended: Sequence[ClaimId] = (),
+        superseded: Sequence[Replaced] = (),
+    ) -> HeadSpread:
+        recorder, owner = self._recorder, self._recorder.owner
+        update, folds = await self._insert(entries, shares)
+        folds = [*folds, *forks.settled(self.before, self.chain)][:FOLDS_MAX]
+        copies = await self._store_pages(update.pages)
+        complete = copies > owner.copies and self._builds_on_complete
+        claims = list(ended)
+        replaced = [page.claim for page in update.replaced]
+        if complete:  # else others may fall back to an earlier head
+            claims += [*(one.claim for one in superseded), *replaced]
+            replaced = []
+        else:
+            await recorder.retire(superseded)
+        claims += [ClaimId(claim) for claim in self._taken.due[: RELEASED_MAX - len(claims)]]
+        head = self._next_head(update)
+        publish = PublishHead(
+            head.signed,
+            tuple(entry.claim for entry in entries if isinstance(entry, VersionEntry)),
+            complete,
+            tuple(recorder.releases(claims)),
+            written=tuple(page.claim for page in update.pages),
+            replaced=tuple(replaced),
+            folds=tuple(folds),
+        )
+        # Only over the session that holds the lock: if another command had got the lock meanwhile, this head would be
+        # the older one, and its entries would be reported as stored, but be in no catalog.
+        published = await recorder.link.ask_on(self._session, publish, HeadPublished)
+        recorder.link.on_recorded(recorder)
+        known = 1 + published.members
+        return HeadSpread(known if complete else min(copies, known), published.withheld)
+
+    async def _insert(self, entries: Sequence[Entry], shares: Sequence[TakenOver]) -> tuple[Update, list[Fold]]:
+        """Return the new tree, and what it merges from other devices."""
+        recorder, owner = self._recorder, self._recorder.owner
+        while True:
+            steps = insert(
+                self.before.roots.get(self.chain),
+                entries,
+                taken=[entry for share in shares for entry in share.entries],
+                secret=owner.keys.convergence,
+                new_claim=lambda: page_claim(recorder.new_claim()),
+            )
+            try:
+                return await self.before.drive(steps), [share.fold for share in shares]
+            except IntegrityError:
+                if not any(share.entries for share in shares):
+                    raise
+                shares = fewer(shares)
+
+    @property
+    def _builds_on_complete(self) -> bool:
+        """Whether all pages of the catalog as it was have their copies: the new one needs most of them, too."""
+        previous = self.before.newest.get(self.chain)
+        return previous is None or previous.digest == self._taken.complete
+
+    async def _store_pages(self, pages: Sequence[NewPage]) -> int:
+        """Store and claim new pages; return the durable copies of the worst one, including the home's."""
+        link, copies = self._recorder.link, self._recorder.owner.copies
+        if not pages:  # as when what is taken over was there already
+            return copies + 1
+        blocks = [Block(page.id, memoryview(page.block)) for page in pages]
+        await keep_small(link, pages[0].claim, copies, blocks, record=True)
+        items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in pages]
+        return min(await self._recorder.signer.commit_all(items))
+
+    def _next_head(self, update: Update) -> Head:
+        before, taken, owner = self.before, self._taken, self._recorder.owner
+        previous = before.newest.get(self.chain)
+        fallback = None
+        if previous is not None:
+            fallback = previous.ref if self._builds_on_complete else previous.complete
+        return make_head(
+            owner.keys,
+            owner.network,
+            device=self.chain,
+            sequence=taken.sequence,
+            lamport=self.lamport,
+            previous=previous.ref if previous else None,
+            root=update.root,
+            entries=update.entries,
+            complete=fallback,
+            seen=seen_by(before.newest.values(), self.chain),
+            created=int(self._recorder.clock.now()),
+        )

@@ -1,0 +1,78 @@
+"""Recover on a new device: learn the owner's catalogs from the other members, and find out which can be read."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.client.catalog.current import CurrentContents, Owner
+from capsa.client.link import HomeLink
+from capsa.core.catalog.heads import Head
+from capsa.core.catalog.pages import Page
+from capsa.core.control.catalog import HearAll, HeardAll
+from capsa.core.ids import BlockId, NodeId
+from capsa.errors import IntegrityError, NotFoundError, UnreachableError
+
+ANSWERS_WANTED: Final = 3
+"""If fewer members answer, these could hide the newest catalogs."""
+_LOST: Final = (IntegrityError, NotFoundError, UnreachableError)
+
+
+class Recovered(Struct, frozen=True):
+    """The result of a recovery.
+
+    `answered` counts the owners that did, of `others` there are; `keys` the keys that can be read. For the devices in
+    `fallen_back`, an earlier catalog is read, since the newest is unavailable; for those in `unreadable`, none can be.
+    The devices in `behind` have newer catalogs than any that was found.
+    """
+
+    answered: int
+    others: int
+    keys: int
+    fallen_back: tuple[NodeId, ...]
+    unreadable: tuple[NodeId, ...]
+    behind: tuple[NodeId, ...]
+
+
+async def recover(link: HomeLink, owner: Owner) -> Recovered:
+    """Ask all members that can be reached, and read the newest catalogs, or the ones before if these are unavailable.
+
+    A repeat asks again, and may find more. This home's own catalog is never read from an earlier head, since its next
+    entries would be built on that.
+    """
+    heard = await link.ask(HearAll(), HeardAll)
+    lines, last = list(heard.heads), heard.last
+    while last:
+        more = await link.ask(HearAll(last), HeardAll)
+        lines, last = lines + list(more.heads), more.last
+    pages: dict[BlockId, Page] = {}
+    heads = [Head.parse(line.newest, owner.network) for line in lines]
+    lost = [head for head in heads if head.device == owner.device and not await _can_read(link, owner, head, pages)]
+    contents = await CurrentContents(link, owner, [head.signed for head in heads if head not in lost], pages).read()
+    fallen_back = [device for device in contents.gaps if contents.partial[device]]
+    unreadable = [*(head.device for head in lost), *(device for device in contents.gaps if device not in fallen_back)]
+    return Recovered(
+        answered=len(heard.answered),
+        others=heard.others,
+        keys=await _count_keys(contents),
+        fallen_back=tuple(fallen_back),
+        unreadable=tuple(unreadable),
+        behind=tuple(NodeId(line.device) for line in heard.behind),
+    )
+
+
+async def _can_read(link: HomeLink, owner: Owner, head: Head, pages: dict[BlockId, Page]) -> bool:
+    """Whether all pages of a catalog are available."""
+    try:
+        await _count_keys(CurrentContents(link, owner, [head.signed], pages))
+    except _LOST:
+        return False
+    return True
+
+
+async def _count_keys(contents: CurrentContents) -> int:
+    count = 0
+    async for _ in contents.scan():
+        count += 1
+    return count

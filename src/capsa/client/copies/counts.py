@@ -1,0 +1,140 @@
+"""Count the copies of versions: this home's by its node's records, other devices' by proofs from the members."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import AsyncIterator, Collection, Sequence
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.link import HomeLink
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout
+from capsa.core.control.status import AwayLine, Holders, HoldersReply
+from capsa.core.ids import BlockId, ClaimId, NodeId
+
+BATCH_MAX: Final = 1024
+"""Claims or blocks in one request."""
+
+
+class VersionCopies(Struct, frozen=True):
+    """The copies of a version's worst block; both counts include the home's own.
+
+    `offline` of the durable ones are on nodes that do not answer, which are among those of `away`. If it is
+    `offloaded`, all copies are on other nodes.
+    """
+
+    version: VersionEntry
+    durable: int
+    wanted: int
+    offline: int = 0
+    away: tuple[AwayLine, ...] = ()
+    offloaded: bool = False
+
+    @property
+    def under_replicated(self) -> bool:
+        """Whether copies are missing."""
+        return self.durable < self.wanted
+
+    @property
+    def present(self) -> int:
+        """Return the copies that are not offline."""
+        return self.durable - self.offline
+
+
+async def ask_copies(
+    link: HomeLink,
+    versions: Sequence[VersionEntry],
+    *,
+    home: NodeId,
+    prove: bool = True,
+    without: Collection[NodeId] = (),
+) -> list[VersionCopies]:
+    """Return the copies of these versions, in order; those that would be left `without` some nodes.
+
+    For versions that this `home` put, the node knows the holders' receipts. For others, the members `prove` the first
+    block: to prove all blocks every day would keep their disks busy. Without `prove`, 0 copies of them are wanted.
+    """
+    found: dict[ClaimId, VersionCopies] = {}
+    for batch in batched(versions, BATCH_MAX):
+        claims = tuple(version.claim for version in batch)
+        reply = await link.ask(CopiesWithout(claims, tuple(without)) if without else Copies(claims), CopiesReply)
+        offline = reply.offline or (0,) * len(batch)  # a node that was started by an older capsa does not say
+        elsewhere = {claims[place] for place in reply.offloaded if place < len(claims)}
+        for version, durable, wanted, silent in zip(batch, reply.durable, reply.wanted, offline, strict=True):
+            if wanted:
+                away, offloaded = reply.away if silent else (), version.claim in elsewhere
+                found[version.claim] = VersionCopies(version, durable, wanted, silent, away, offloaded)
+    unknown: defaultdict[NodeId, list[VersionEntry]] = defaultdict(list)
+    for version in versions:
+        if version.claim not in found and not prove:
+            found[version.claim] = VersionCopies(version, 0, 0)
+        elif version.claim not in found:
+            unknown[version.dot.device].append(version)
+    for device, some in unknown.items():
+        for batch in batched(some, BATCH_MAX):
+            held = await ask_holders(link, [version.root for version in batch], without=without)
+            own = device == home or device in held.nodes
+            for version, proven in zip(batch, held.proven, strict=True):
+                found[version.claim] = count_proven(version, proven, own=own)
+    return [found[version.claim] for version in versions]
+
+
+def count_proven(version: VersionEntry, proven: int, *, own: bool) -> VersionCopies:
+    """Count proven copies. That of the device that added the version is wanted if it is this home, or answers.
+
+    Another device may be lost for good. Nodes that do not answer do not count: they may never have had a copy.
+    """
+    wanted = version.copies + own
+    return VersionCopies(version, min(proven, wanted), wanted)
+
+
+async def each_copies(
+    link: HomeLink,
+    contents: Contents,
+    prefix: str = "",
+    *,
+    home: NodeId,
+    all_versions: bool = False,
+    prove: bool = True,
+    without: Collection[NodeId] = (),
+) -> AsyncIterator[VersionCopies]:
+    """Yield the copies of all files below a prefix, in the order of their keys: of the current versions, or of all.
+
+    `prove` and `without` as for `ask_copies`.
+    """
+    batch: list[VersionEntry] = []
+    async for view in contents.scan(prefix):
+        batch += view.versions if all_versions else view.versions[:1]
+        if len(batch) >= BATCH_MAX:
+            for copies in await ask_copies(link, batch, home=home, prove=prove, without=without):
+                yield copies
+            batch.clear()
+    for copies in await ask_copies(link, batch, home=home, prove=prove, without=without):
+        yield copies
+
+
+class BlockHolders(Struct, frozen=True):
+    """How many nodes proved to have each of some blocks, and how many blocks each node proved."""
+
+    proven: tuple[int, ...]
+    nodes: dict[NodeId, int]
+
+
+async def ask_holders(
+    link: HomeLink, blocks: Sequence[BlockId], *, here_only: bool = False, without: Collection[NodeId] = ()
+) -> BlockHolders:
+    """Ask all members which of up to `LIST_MAX` blocks they hold; with `here_only`, ask the home's node alone.
+
+    What nodes in `without` hold is not among the `proven` copies.
+    """
+    proven, nodes = [0] * len(blocks), Counter[NodeId]()
+    for line in (await link.ask(Holders(tuple(blocks), here_only), HoldersReply)).nodes:
+        held = {index for index in line.indexes if index < len(blocks)}
+        nodes[NodeId(line.node)] += len(held)
+        for index in held if line.node not in without else ():
+            proven[index] += 1
+    return BlockHolders(tuple(proven), dict(nodes))

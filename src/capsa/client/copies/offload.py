@@ -1,0 +1,228 @@
+"""Offload files: have other nodes hold all copies, and free this home's disk. Also fetch them back."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import suppress
+from typing import Final, TypeAlias
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.copies.counts import ask_copies
+from capsa.client.link import HomeLink
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.view import KeyView
+from capsa.core.control.claims import ClaimsOfBatch, SnapshotClaims
+from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX, Offload, OffloadReply, OffloadStep
+from capsa.core.files.names import SEPARATOR, nothing_under
+from capsa.core.files.restore_paths import Selection
+from capsa.core.ids import ClaimId, NodeId
+from capsa.core.text.quantities import count_of
+from capsa.errors import CapsaError, NotFoundError, UnknownKindError, UnreachableError
+
+_TOGETHER: Final = 256
+_SIZE_TOGETHER: Final = 1024 * 1024 * 1024
+"""Files, and their bytes, that are offloaded together: small ones share requests, and a failure costs little."""
+
+_Views: TypeAlias = AsyncIterator[KeyView]
+
+
+class Offloaded(Struct, frozen=True):
+    """The outcome for one key: the bytes of its versions that were offloaded, or fetched back; `error` if that failed.
+
+    `stays` says why a file is left as it is: it is `small`, or another `device` stored it.
+    """
+
+    key: str
+    size: int = 0
+    stays: str = ""
+    error: CapsaError | None = None
+
+
+class _File(Struct, frozen=True):
+    """A key, and those versions that can be offloaded."""
+
+    key: str
+    versions: tuple[VersionEntry, ...]
+    in_snapshots: frozenset[ClaimId] = frozenset()
+    """The claims by which snapshots keep the same data."""
+
+    @property
+    def size(self) -> int:
+        return sum(version.size for version in self.versions)
+
+    @property
+    def claims(self) -> set[ClaimId]:
+        return {version.claim for version in self.versions}
+
+    @property
+    def all_claims(self) -> set[ClaimId]:
+        return self.claims | self.in_snapshots
+
+
+class _Short(Struct):
+    """Claims that too few other nodes have, and the last reply about some."""
+
+    claims: set[ClaimId] = field(default_factory=set)
+    reply: OffloadReply = OffloadReply()
+
+
+class FileOffloader:
+    """Offloads files that this home stored."""
+
+    def __init__(
+        self,
+        link: HomeLink,
+        contents: Contents,
+        *,
+        home: NodeId,
+        undo: bool = False,
+        dry_run: bool = False,
+        progress: Callable[[int], None] = lambda size: None,
+        small: int = PAGE_BLOCK_SIZE_MAX,
+    ) -> None:
+        """With `undo`, files are fetched back. `progress` gets bytes. Files of up to `small` bytes are left alone."""
+        self._link = link
+        self._contents = contents
+        self._home = home
+        self._undo = undo
+        self._dry_run = dry_run
+        self._progress = progress
+        self._small = small
+
+    async def offload(self, keys: Sequence[str]) -> AsyncIterator[Offloaded]:
+        """Offload all versions of each key; yield the outcomes. A key that fails does not stop the rest."""
+
+        async def named() -> _Views:
+            for some in batched(dict.fromkeys(keys), _TOGETHER):
+                for view in (await self._contents.look_up_all(some)).values():
+                    yield view
+
+        async for outcome in self._offload_all(named()):
+            yield outcome
+
+    async def offload_under(self, selection: Selection) -> AsyncIterator[Offloaded]:
+        """Offload all files in a selection, as `offload` does; nothing is yielded if there are none."""
+
+        async def selected() -> _Views:
+            if selection.key and (view := await self._contents.look_up(selection.key)).versions:
+                yield view
+            async for view in self._contents.scan(selection.prefix):
+                yield view
+
+        async for outcome in self._offload_all(selected()):
+            yield outcome
+
+    async def _offload_all(self, views: _Views) -> AsyncIterator[Offloaded]:
+        batch: list[_File | Offloaded] = []
+        size = 0
+        async for view in views:
+            batch.append(one := await self._select(view))
+            size += one.size
+            if len(batch) == _TOGETHER or size >= _SIZE_TOGETHER:
+                for outcome in await self._finish(batch):
+                    yield outcome
+                batch, size = [], 0
+        for outcome in await self._finish(batch):
+            yield outcome
+
+    async def _select(self, view: KeyView) -> _File | Offloaded:
+        """Return what is to be done for a key, or the outcome if nothing is."""
+        if not view.versions:
+            return Offloaded(view.key, error=await self._nothing(view.key))
+        large = [version for version in view.versions if version.size > self._small]
+        own = tuple(version for version in large if version.dot.device == self._home)
+        if not own:
+            return Offloaded(view.key, stays="device" if large else "small")
+        return _File(view.key, own)
+
+    async def _finish(self, batch: Sequence[_File | Offloaded]) -> list[Offloaded]:
+        files = [one for one in batch if isinstance(one, _File)]
+        done = iter(await self._carry_out(await self._with_snapshots(files)) if files else ())
+        return [next(done) if isinstance(one, _File) else one for one in batch]
+
+    async def _with_snapshots(self, files: Sequence[_File]) -> list[_File]:
+        """Find the claims of snapshots on these files: they would keep the data here."""
+        found: defaultdict[str, set[ClaimId]] = defaultdict(set)
+        versions = [(version, file.key) for file in files for version in file.versions]
+        with suppress(UnknownKindError):  # a node that is too old to make snapshots has none
+            for some in batched(versions, _TOGETHER):
+                asked = SnapshotClaims(tuple(one.claim for one, _ in some), tuple(one.root for one, _ in some))
+                reply = await self._link.ask(asked, ClaimsOfBatch)
+                for claim, place in zip(reply.claims, reply.places, strict=True):
+                    found[some[place][1]].add(ClaimId(claim))
+        return [replace(file, in_snapshots=frozenset(found[file.key])) for file in files]
+
+    async def _nothing(self, key: str) -> NotFoundError:
+        if await anext(aiter(self._contents.scan(key + SEPARATOR)), None) is not None:
+            return NotFoundError(f"{key} is a folder, not a file.", f"'capsa offload -r {key}' offloads all in it.")
+        return nothing_under(key)
+
+    async def _carry_out(self, files: Sequence[_File]) -> list[Offloaded]:
+        versions = [version for file in files for version in file.versions]
+        claims = [claim for file in files for claim in sorted(file.all_claims)]
+        before = await self._find_offloaded(versions)
+        if self._dry_run:
+            return [self._done(file, before) for file in files]
+        if self._undo:
+            try:
+                await self._take(OffloadStep.RETURN, claims)
+            except (NotFoundError, UnreachableError) as error:  # one file of several: which one, each alone will show
+                if len(files) == 1:
+                    return [Offloaded(files[0].key, error=error)]
+                return [outcome for file in files for outcome in await self._carry_out([file])]
+            return [self._done(file, before) for file in files]
+        short = await self._take(OffloadStep.SPREAD, [claim for claim in claims if claim not in before])
+        refused = {claim for file in files if not short.claims.isdisjoint(file.all_claims) for claim in file.all_claims}
+        await self._take(OffloadStep.RETURN, sorted(refused - before))  # of which nothing was deleted yet
+        left = await self._take(OffloadStep.FREE, [claim for claim in claims if claim not in refused])
+        offloaded = await self._find_offloaded(versions)
+        outcomes = []
+        for file in files:
+            if file.claims <= offloaded and left.claims.isdisjoint(file.all_claims):
+                outcomes.append(self._done(file, before))
+            else:
+                kept = not file.claims <= offloaded
+                outcomes.append(Offloaded(file.key, error=_too_few((short if kept else left).reply, kept=kept)))
+        return outcomes
+
+    def _done(self, file: _File, before: set[ClaimId]) -> Offloaded:
+        """Return the outcome for a file that is as it should be; `before`, these claims were offloaded."""
+        changed = (version.size for version in file.versions if (version.claim in before) is self._undo)
+        return Offloaded(file.key, sum(changed))
+
+    async def _find_offloaded(self, versions: Sequence[VersionEntry]) -> set[ClaimId]:
+        found = await ask_copies(self._link, versions, home=self._home)
+        return {copies.version.claim for copies in found if copies.offloaded}
+
+    async def _take(self, step: OffloadStep, claims: Sequence[ClaimId]) -> _Short:
+        """Have the node take a step with all parts of these claims."""
+        short = _Short()
+        for some in batched(claims, 1024):
+            part = 0
+            while True:
+                reply = await self._link.ask(Offload(tuple(some), step, part), OffloadReply)
+                if step is not OffloadStep.FREE:
+                    self._progress(reply.size)
+                if reply.short:
+                    short.claims |= {some[place] for place in reply.short if place < len(some)}
+                    short.reply = reply
+                if not reply.part:
+                    break
+                part = reply.part
+        return short
+
+
+def _too_few(reply: OffloadReply, *, kept: bool) -> UnreachableError:
+    what = "nothing was deleted here" if kept else "some of it is still here"
+    if not reply.wanted:
+        return UnreachableError(f"Its copies are not known, so {what}.", "Run 'capsa repair', then try again.")
+    hint = "Switch on more of the other nodes, invite members, or have them free some space."
+    if reply.away:
+        hint = f"Try again when they are online: {', '.join(line.name for line in reply.away)}."
+    nodes = count_of(reply.wanted, "other node")
+    return UnreachableError(f"It must be on {nodes}, and is on {reply.durable}: {what}.", hint)

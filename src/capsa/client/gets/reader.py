@@ -1,0 +1,271 @@
+"""Read a file: walk its tree, fetch a window of blocks at a time, decrypt, check, and write them in order."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import aclosing
+from functools import partial
+from pathlib import Path
+from typing import Protocol, TypeAlias
+
+from blake3 import blake3
+
+from capsa.client.gets.blocks import BlockSource, PageCache
+from capsa.client.gets.part_file import PartFile
+from capsa.core.encryption import padme, unseal
+from capsa.core.files.caps import Cap
+from capsa.core.files.chunks import is_chunk, open_chunk
+from capsa.core.files.pages import DEFAULT_SHAPE, BlockRef, Kind, Root, Shape, parse_root
+from capsa.core.files.tree import TreeWalk, WantedPage
+from capsa.core.ids import Buffer
+from capsa.core.keys import Label
+from capsa.errors import IntegrityError, RefusedError, leading
+from capsa.runtime import Lane, Workers, wait_uncancelled
+
+WINDOW = 16
+"""Blocks that are requested at once."""
+_OPENED_TOGETHER = 6
+FLUSH_SIZE = 32 * 1024 * 1024
+"""Plaintext bytes after which a growing part file is flushed."""
+
+Progress: TypeAlias = Callable[[int], None]
+"""Called with a number of further plaintext bytes that are done."""
+
+
+class Writable(Protocol):
+    """Takes plaintext in order; called on a lane."""
+
+    def write(self, data: memoryview, /) -> object: ...
+
+
+class FileReader:
+    """Reads files by cap, from any source of blocks. Returns exactly the bytes that were put, or raises an error."""
+
+    def __init__(self, blocks: BlockSource, *, workers: Workers, shape: Shape = DEFAULT_SHAPE) -> None:
+        self._blocks = blocks
+        self._pages = PageCache(blocks)
+        self._workers = workers
+        self._shape = shape
+
+    async def open(self, cap: Cap) -> Root:
+        """Return the root page of a file, link or folder.
+
+        Raises `NotFoundError`, `UnreachableError`, or `IntegrityError` if the cap's key is wrong.
+        """
+        return parse_root(await self._pages.open(cap.root, cap.key), self._shape)
+
+    def open_block(self, cap: Cap, block: Buffer) -> Root:
+        """Return the root page in a block that is there already."""
+        return parse_root(unseal(cap.key, Label.SEAL_PAGE, block), self._shape)
+
+    async def read(
+        self,
+        root: Root,
+        out: Writable,
+        *,
+        start: int = 0,
+        stop: int | None = None,
+        progress: Progress = lambda size: None,
+    ) -> None:
+        """Write the bytes from `start` up to `stop` (default: the end) of a file to `out`, in order.
+
+        When the whole file was read, its digest is checked, after all bytes were written.
+        """
+        stop = root.size if stop is None else min(stop, root.size)
+        whole = start == 0 and stop == root.size
+        await self._copy(root, _Sink(out, root, blake3() if whole else None), start, stop, progress)
+
+    async def fetch_to(
+        self, cap: Cap, root: Root, target: Path, *, overwrite: bool = False, progress: Progress = lambda size: None
+    ) -> None:
+        """Fetch a whole file to `target`, with its time and permission bits, or leave `target` as it is.
+
+        Continues an earlier, interrupted fetch, after checking its part file.
+        """
+        _check_is_file(root)
+        make = partial(PartFile, target, cap.root, overwrite=overwrite)
+        part = await open_part(self._workers, Lane.SEAL, make)
+        try:
+            await self.fill(part, root, progress=progress)
+            await self._workers.run(Lane.SEAL, part.finish, mtime_ns=root.mtime_ns, mode=root.mode)
+        finally:
+            await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.SEAL, part.close)))
+
+    async def fetch_range_to(
+        self,
+        cap: Cap,
+        root: Root,
+        target: Path,
+        start: int,
+        stop: int,
+        *,
+        overwrite: bool = False,
+        progress: Progress = lambda size: None,
+    ) -> None:
+        """Fetch the bytes from `start` up to `stop` of a file to `target`, all of them or none.
+
+        An interrupted fetch of a range begins anew, with a part file of its own.
+        """
+        _check_is_file(root)
+        tag = f".{start}-{stop}"
+        make = partial(PartFile, target, cap.root, overwrite=overwrite, tag=tag)
+        part = await open_part(self._workers, Lane.SEAL, make)
+        try:
+            await self._workers.run(Lane.SEAL, part.truncate, 0)
+            await self._workers.run(Lane.SEAL, part.expect, stop - start)
+            await self.read(root, part, start=start, stop=stop, progress=progress)
+            await self._workers.run(Lane.SEAL, part.finish, mtime_ns=root.mtime_ns, mode=root.mode)
+        finally:
+            await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.SEAL, part.close)))
+
+    async def fill(self, part: PartFile, root: Root, *, progress: Progress = lambda size: None) -> None:
+        """Complete a part file, continuing from the part of it that is right."""
+        try:
+            digest = blake3()
+            kept = await self._check_part(root, part, digest)
+            await self._workers.run(Lane.SEAL, part.expect, root.size)
+            progress(kept)
+            async with asyncio.TaskGroup() as group:
+                flusher = _Flusher(part, self._workers, group)
+                await self._copy(root, _Sink(part, root, digest), kept, root.size, flusher.following(progress))
+        except BaseExceptionGroup as errors:
+            raise leading(errors) from None
+
+    async def _check_part(self, root: Root, part: PartFile, digest: blake3) -> int:
+        """Return how many bytes of an earlier fetch are right; cut off the rest."""
+        kept = 0
+        if part.size and root.entries:
+            buffer = memoryview(bytearray(root.chunk_size))
+            async with aclosing(self._chunks(root, 0, root.size)) as chunks:
+                async for entry, offset in chunks:
+                    if not await self._workers.run(Lane.SEAL, _is_kept, part, entry, offset, buffer, digest):
+                        break
+                    kept = offset + entry.length
+        await self._workers.run(Lane.SEAL, part.truncate, kept)
+        return kept
+
+    async def _copy(self, root: Root, sink: _Sink, start: int, stop: int, progress: Progress) -> None:
+        if root.inline or not root.entries:
+            await self._workers.run(Lane.SEAL, sink.take_inline, start, stop)
+            progress(max(0, stop - start))
+        else:
+            try:
+                async with asyncio.TaskGroup() as group:
+                    await self._copy_chunks(root, sink, start, stop, progress, group)
+            except BaseExceptionGroup as errors:
+                raise leading(errors) from None
+        await self._workers.run(Lane.SEAL, sink.finish)
+
+    async def _copy_chunks(
+        self, root: Root, sink: _Sink, start: int, stop: int, progress: Progress, group: asyncio.TaskGroup
+    ) -> None:
+        window: deque[tuple[BlockRef, int, asyncio.Task[memoryview]]] = deque()
+
+        async def take_next() -> None:
+            """Wait for the first block, and open it in one job with those behind it that have come."""
+            came: list[tuple[BlockRef, memoryview, slice]] = []
+            while window and len(came) < sink.together and (not came or window[0][2].done()):
+                entry, offset, task = window.popleft()
+                low, high = max(start - offset, 0), min(stop - offset, entry.length)
+                came.append((entry, await task, slice(low, high)))
+            await self._workers.run(Lane.SEAL, sink.take, came)
+            progress(sum(wanted.stop - wanted.start for _, _, wanted in came))
+
+        async with aclosing(self._chunks(root, start, stop)) as chunks:
+            async for entry, offset in chunks:
+                fetching = self._blocks.fetch(entry.id, entry.length)
+                window.append((entry, offset, group.create_task(fetching)))
+                if len(window) == WINDOW:
+                    await take_next()
+        while window:
+            await take_next()
+
+    async def _chunks(self, root: Root, start: int, stop: int) -> AsyncGenerator[tuple[BlockRef, int], None]:
+        """Yield the chunks that overlap a range, in order, and where each begins."""
+        walk = TreeWalk(root, start=start, stop=stop, shape=self._shape)
+        while (wanted := walk.next()) is not None:
+            if isinstance(wanted, WantedPage):
+                walk.feed(await self._pages.open(wanted.entry.id, wanted.entry.key))
+            else:
+                yield wanted.entry, wanted.offset
+
+
+async def open_part(workers: Workers, lane: Lane, make: Callable[[], PartFile]) -> PartFile:
+    """Open a part file with `make` on a lane; if cancelled meanwhile, close it, so that its lock is free."""
+    opening = asyncio.ensure_future(workers.run(lane, make))
+    try:
+        await wait_uncancelled(opening)
+    except asyncio.CancelledError:
+        if opening.exception() is None:
+            opening.result().close()
+        raise
+    return opening.result()
+
+
+class _Flusher:
+    """Flushes a part file while it grows, so that little is left to sync at its end."""
+
+    def __init__(self, part: PartFile, workers: Workers, tasks: asyncio.TaskGroup) -> None:
+        self._part = part
+        self._workers = workers
+        self._tasks = tasks
+        self._flushed = part.size
+        self._flushing: asyncio.Task[None] | None = None
+
+    def following(self, progress: Progress) -> Progress:
+        """Return a progress callback that also starts a flush after each `FLUSH_SIZE` bytes."""
+
+        def follow(size: int) -> None:
+            progress(size)
+            grown = self._part.size
+            if grown - self._flushed >= FLUSH_SIZE and (self._flushing is None or self._flushing.done()):
+                self._flushed = grown
+                flush = self._workers.run(Lane.DISK, self._part.flush)
+                self._flushing = self._tasks.create_task(flush)
+
+        return follow
+
+
+class _Sink:
+    """Opens chunks and writes them out. Its methods run on the lane, one after the other."""
+
+    def __init__(self, out: Writable, root: Root, digest: blake3 | None) -> None:
+        self.together = _OPENED_TOGETHER if isinstance(out, PartFile) else 1
+        """Blocks in one job, which cannot be cancelled: a pipe may take long for each."""
+        self._out = out
+        self._root = root
+        self._digest = digest
+        self._buffer = memoryview(bytearray(padme(min(root.chunk_size, root.size)) if root.entries else 0))
+
+    def take(self, blocks: Sequence[tuple[BlockRef, memoryview, slice]]) -> None:
+        for entry, block, wanted in blocks:
+            self._write(open_chunk(entry, block, self._buffer)[wanted])
+
+    def take_inline(self, start: int, stop: int) -> None:
+        self._write(memoryview(self._root.inline)[start:stop])
+
+    def _write(self, plain: memoryview) -> None:
+        if self._digest is not None:
+            self._digest.update(plain)
+        self._out.write(plain)
+
+    def finish(self) -> None:
+        if self._digest is not None and self._digest.digest() != self._root.digest:
+            raise IntegrityError("The file does not match its digest.", "Ask the person who gave you the cap.")
+
+
+def _check_is_file(root: Root) -> None:
+    if root.kind is not Kind.FILE:
+        raise RefusedError(
+            f"{root.name} is a {root.kind.name.lower()}, not a file.", "Restore it with 'capsa get -r' and its key."
+        )
+
+
+def _is_kept(part: PartFile, entry: BlockRef, offset: int, buffer: memoryview, digest: blake3) -> bool:
+    plain = buffer[: entry.length]
+    if part.read_into(plain, offset) != entry.length or not is_chunk(entry, plain):
+        return False
+    digest.update(plain)
+    return True

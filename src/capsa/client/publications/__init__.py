@@ -1,0 +1,1 @@
+"""Publications: folders that all members may read. `publisher` writes them, `reader` reads others'."""

@@ -1,0 +1,215 @@
+"""Publish folders: write a listing of each, and sign where it begins.
+
+A listing names versions with their own claims. So a file is there for others as long as it is stored, and no longer.
+
+Each device writes listings under claims of its own, and builds only on pages that these keep: another one may be about
+to release its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final, TypeAlias
+
+from blake3 import blake3
+from msgspec.structs import replace
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.catalog.recorder import Recorder
+from capsa.client.link import HomeLink
+from capsa.client.puts.sealer import Block
+from capsa.client.puts.upload import keep_small
+from capsa.client.snapshots.lookup import LISTING
+from capsa.client.snapshots.seen import Notes, find_changed
+from capsa.client.snapshots.spans import current_in, spans_of
+from capsa.core.catalog.pages import NewPage, PageRef, Place
+from capsa.core.claims import ClaimItem
+from capsa.core.control.claims import BATCH_SIZE, BatchClaims, ClaimsOfBatch
+from capsa.core.encoding import decode, encode
+from capsa.core.files.restore_paths import Selection
+from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NetworkId
+from capsa.core.messages import LIST_MAX
+from capsa.core.publications import (
+    Folder,
+    ListPublications,
+    Mark,
+    PublicationList,
+    Publish,
+    Published,
+    PublishReply,
+    SignedPublication,
+    combine,
+    sign_publication,
+)
+from capsa.core.snapshots.listing import ListingWriter, pages_of
+from capsa.errors import ChangedError, FormatError, IntegrityError, NotFoundError, UnreachableError
+
+_TRIES: Final = 8
+_PAGES_TOGETHER: Final = 32
+_REF_SIZE: Final = 1 + 34 + 34 + 18
+"""Bytes of an encoded reference to a page."""
+
+Change: TypeAlias = Callable[[Published], Awaitable[Sequence[Folder]]]
+"""Returns the folders that are to be published in place of what is."""
+
+
+async def read_publications(link: HomeLink, network: NetworkId, *, own: bool = False) -> list[SignedPublication]:
+    """Return what members publish, as far as the home's node knows; with `own`, only this owner's, without waiting."""
+    values: list[SignedPublication] = []
+    after = b""
+    while True:
+        reply = await link.ask(ListPublications(own, after), PublicationList)
+        values += [SignedPublication.parse(value, network) for value in reply.values]
+        if not reply.last:
+            return values
+        after = reply.last
+
+
+class Publisher:
+    """Publishes folders of this home's owner, one command at a time: the caller sees to that."""
+
+    def __init__(self, recorder: Recorder, notes: Notes) -> None:
+        self._recorder = recorder
+        self._link = recorder.link
+        self._owner = recorder.owner
+        self._notes = notes
+        self._batch = blake3(b"publications" + self._owner.device, key=self._owner.keys.catalog).digest(BATCH_SIZE)
+        """With this begin the ids of the claims on all listings that this home wrote."""
+
+    async def published(self) -> Published:
+        """Return what this owner publishes."""
+        return combine(await read_publications(self._link, self._owner.network, own=True))
+
+    async def publish(self, key: str, name: str) -> int:
+        """Publish the folder of this key under a name, in place of another of that name; return how many nodes know."""
+
+        async def add(now: Published) -> Sequence[Folder]:
+            number, contents = now.next_number, await self._recorder.contents()
+            if any((one.name, one.key) == (name, key) for one in now.folders):
+                return await self._renewed(now, contents)
+            new = Folder(name, key, Mark(self._owner.device, number), number, await self._list(contents, key, None))
+            return [*(one for one in now.folders if one.name != name), new]
+
+        return await self._change(add)
+
+    async def unpublish(self, name: str) -> int:
+        """Publish a folder no longer; return how many other nodes know. `NotFoundError` if it was not published."""
+
+        async def remove(now: Published) -> Sequence[Folder]:
+            left = [one for one in now.folders if one.name != name]
+            if len(left) == len(now.folders):
+                raise NotFoundError(f"No folder is published as {name}.", "'capsa publish' lists what you publish.")
+            return left
+
+        return await self._change(remove)
+
+    async def renew(self) -> None:
+        """Let others see what changed in the published folders; costs next to nothing if there are none."""
+
+        async def look(now: Published) -> Sequence[Folder]:
+            return await self._renewed(now, await self._recorder.contents())
+
+        if (await self.published()).folders:
+            await self._change(look)
+
+    async def _renewed(self, now: Published, contents: CurrentContents) -> list[Folder]:
+        listings = [await self._list(contents, one.key, one.listing) for one in now.folders]
+        return [
+            one if listing == one.listing else replace(one, renewed=now.next_number, listing=listing)
+            for one, listing in zip(now.folders, listings, strict=True)
+        ]
+
+    async def _change(self, change: Change) -> int:
+        for _ in range(_TRIES):
+            now = await self.published()
+            folders = tuple(sorted(await change(now), key=lambda folder: folder.name))
+            if folders == now.folders:
+                return 0
+            said = now.next(self._owner.device, int(self._recorder.clock.now()), folders)
+            value = sign_publication(self._owner.keys.signing, self._owner.network, said)
+            reply = await self._link.ask(Publish(value.signed), PublishReply)
+            if reply.kept:
+                await self._tidy(folders)
+                return reply.told
+        raise ChangedError("Another device publishes folders all the time.", "Run the command again.")
+
+    # --- listings
+
+    async def _list(self, contents: CurrentContents, key: str, before: PageRef | None) -> PageRef | None:
+        """Write what a folder holds now, in proportion to what changed; return where it begins, None if it is empty."""
+        contents.check_whole("Published folders stay as they are")
+        own = set(await self.claims())
+        noted, seen = self._noted(key)
+        base = noted if noted is not None and noted.claim in own else before
+        changed, now_seen = await find_changed(contents, seen if base == noted else b"")
+        leaves, known = await self._pages(contents, base)
+        known = {block: page for block, page in known.items() if page.claim in own}
+        writer = ListingWriter(self._owner.keys.convergence, self._new_claim, known)
+        for span, leaf in spans_of(leaves):
+            if leaf and writer.at_cut and leaf.child.page.id in known and not changed.within(span):
+                writer.take_over(leaf.child)
+                continue
+            async for entries in current_in(contents, Selection(key), span):
+                for entry in entries:
+                    writer.add(entry)
+            await self._store(writer.take_pages())
+        root = writer.finish()
+        await self._store(writer.take_pages())
+        self._notes.write(self._note_name(key), b"" if root is None else encode(root) + now_seen)
+        return before if root and before and root.id == before.id else root
+
+    def _note_name(self, key: str) -> str:
+        return blake3(b"published " + key.encode(), key=self._owner.keys.catalog).hexdigest()[:32]
+
+    def _noted(self, key: str) -> tuple[PageRef | None, bytes]:
+        """Return where the last listing of a folder that this home wrote begins, and which leaves it had seen."""
+        noted = self._notes.read(self._note_name(key))
+        try:
+            return decode(PageRef, noted[:_REF_SIZE], size_max=_REF_SIZE), noted[_REF_SIZE:]
+        except FormatError:
+            return None, b""
+
+    async def _pages(self, contents: Contents, root: PageRef | None) -> tuple[list[Place], dict[bytes, PageRef]]:
+        """Return the leaves and pages of a listing; nothing if some are lost: it is written anew then."""
+        try:
+            return await contents.drive(pages_of(root))
+        except (IntegrityError, NotFoundError, UnreachableError):
+            return [], {}
+
+    async def _store(self, pages: Sequence[NewPage]) -> None:
+        copies = self._owner.copies
+        for place in range(0, len(pages), _PAGES_TOGETHER):
+            some = pages[place : place + _PAGES_TOGETHER]
+            blocks = [Block(page.id, memoryview(page.block)) for page in some]
+            await keep_small(self._link, some[0].claim, copies, blocks, record=True)
+            items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in some]
+            await self._recorder.signer.commit_all(items)
+
+    def _new_claim(self) -> ClaimId:
+        return ClaimId(self._batch + self._recorder.new_claim()[: CLAIM_ID_SIZE - BATCH_SIZE])
+
+    async def _tidy(self, folders: Sequence[Folder]) -> None:
+        """Release the pages that this home once wrote and no listing has, also those of a command that died.
+
+        If a listing cannot be read now, a later change does it.
+        """
+        used: set[bytes] = set()
+        for folder in folders:
+            for root in (folder.listing, self._noted(folder.key)[0]):
+                _, pages = await self._pages(Contents(self._link, {LISTING: root}), root)
+                if root is not None and not pages:
+                    return
+                used.update(page.claim for page in pages.values())
+        left = [claim for claim in await self.claims() if claim not in used]
+        await self._recorder.release(left)
+
+    async def claims(self) -> list[ClaimId]:
+        """Return the claims on pages of listings that this home has not released."""
+        found: list[ClaimId] = []
+        while True:
+            asked = BatchClaims(self._batch, found[-1] if found else b"")
+            claims = (await self._link.ask(asked, ClaimsOfBatch)).claims
+            found += map(ClaimId, claims)
+            if len(claims) < LIST_MAX:
+                return found

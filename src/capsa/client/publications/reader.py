@@ -1,0 +1,136 @@
+"""Read folders of other members: what they publish, as files below `@NAME/FOLDER`, and what they share by a cap.
+
+Names, keys and links come from other people: keys are checked here, and `get -r` writes nothing outside its folder.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final, TypeVar
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.gets.reader import FileReader
+from capsa.client.link import HomeLink
+from capsa.client.snapshots.lookup import LISTING
+from capsa.core.catalog.entries import NewerEntry, StoredEntry
+from capsa.core.catalog.pages import Inner, Leaf, Page, PageRef
+from capsa.core.files.caps import Cap
+from capsa.core.files.names import SEPARATOR, is_sound, last_part
+from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT
+from capsa.core.ids import OwnerId, format_id
+from capsa.core.publications import Folder, Published
+from capsa.core.snapshots.record import SnapshotRecord
+from capsa.errors import FormatError, NotFoundError, RefusedError, UsageError
+
+SIGN: Final = "@"
+"""With this begins the path of what a member publishes."""
+_ID_SHOWN: Final = 12
+
+E = TypeVar("E", bound=StoredEntry)
+
+
+class PublishingMember(Struct, frozen=True):
+    """A member who publishes folders."""
+
+    owner: OwnerId
+    name: str
+    published: Published
+
+
+class FoundFolder(Struct, frozen=True):
+    """A published folder, and what its path begins with, as it was typed: `@Ann/films`."""
+
+    member: PublishingMember
+    folder: Folder
+    path: str
+
+
+def path_of(publisher: PublishingMember, names: Iterable[str]) -> str:
+    """Return `@NAME`, or `@` and the beginning of the id of a member whose name others among `names` have, too."""
+    wanted = publisher.name.casefold()
+    is_unique = sum(name.casefold() == wanted for name in names) == 1
+    return SIGN + (publisher.name if wanted and is_unique else format_id(publisher.owner)[:_ID_SHOWN])
+
+
+def find_publishers(asked: str, members: Mapping[OwnerId, str]) -> tuple[str, list[OwnerId]]:
+    """Return the beginning of a path that names a member, such as `@Ann`, and who is meant; the path may go on.
+
+    Raises `NotFoundError` if no member is.
+    """
+    rest = asked.removeprefix(SIGN)
+    first = rest.partition(SEPARATOR)[0]
+    by_id = [owner for owner in members if len(first) >= _ID_SHOWN and format_id(owner).startswith(first.lower())]
+    if by_id:
+        return SIGN + first, by_id
+    called = [name for name in members.values() if name and _begins(rest, name)]
+    if not called:
+        raise NotFoundError(f"No member is called {first!r}.", "'capsa ls @' lists who publishes what.")
+    length = max(map(len, called))  # a name may have a slash
+    exact = [owner for owner, name in members.items() if name == rest[:length]]
+    alike = [owner for owner, name in members.items() if len(name) == length and _begins(rest, name)]
+    return SIGN + rest[:length], exact or alike
+
+
+def _begins(path: str, name: str) -> bool:
+    return path[: len(name)].casefold() == name.casefold() and path[len(name) : len(name) + 1] in ("", SEPARATOR)
+
+
+def find_folder(asked: str, publishers: Iterable[PublishingMember], members: Mapping[OwnerId, str]) -> FoundFolder:
+    """Return the published folder that a path leads into; raises `NotFoundError`, and `UsageError` for two members."""
+    member, owners = find_publishers(asked, members)
+    there = [one for one in publishers if one.owner in owners and one.published.folders]
+    rest = asked[len(member) :].removeprefix(SEPARATOR)
+    name = rest.partition(SEPARATOR)[0]
+    found = [(one, folder) for one in there for folder in one.published.folders if folder.name == name]
+    if len({one.owner for one in there}) > 1 and (len(found) > 1 or not name):
+        ids = " or ".join(f"{SIGN}{format_id(one.owner)[:_ID_SHOWN]}" for one in there)
+        raise UsageError(
+            f"Several members are called {member[1:]}.", f"Write {ids}, as 'capsa members' shows their ids."
+        )
+    if not there:
+        raise NotFoundError(f"{member[1:]} publishes nothing.", "'capsa ls @' lists who publishes what.")
+    if not found:
+        folders = ", ".join(f"{member}/{folder.name}" for one in there for folder in one.published.folders)
+        what = f"{member[1:]} publishes no folder {name!r}" if name else f"{member} stands for all that is published"
+        raise NotFoundError(f"{what}.", f"There are {folders}.")
+    [(publisher, folder)] = found
+    return FoundFolder(publisher, folder, f"{member}{SEPARATOR}{name}")
+
+
+class OthersContents(Contents):
+    """The files of another member's folder, under keys that begin with a `path` in place of the folder's own key."""
+
+    def __init__(self, link: HomeLink, listing: PageRef | None, key: str, path: str) -> None:
+        super().__init__(link, {LISTING: listing})
+        self._key = key
+        self.path = path
+
+    def _opened(self, page: Page) -> Page:
+        """Return a page with the paths as keys: their order stays the same."""
+        if isinstance(page, Inner):
+            return Inner(page.height, tuple(replace(child, key=self._renamed(child.key)) for child in page.items))
+        return Leaf(tuple(map(self._entry, page.items)))
+
+    def _entry(self, entry: E) -> E:
+        if isinstance(entry, NewerEntry) and entry.known is not None:
+            return replace(entry, key=self._renamed(entry.key), known=self._entry(entry.known))
+        return replace(entry, key=self._renamed(entry.key))
+
+    def _renamed(self, key: str) -> str:
+        if self._key and not f"{key}{SEPARATOR}".startswith(f"{self._key}{SEPARATOR}"):
+            raise FormatError("A folder of another member names files that are not in it.", "Tell that member.")
+        return self.path + key[len(self._key) :]
+
+
+async def open_shared(link: HomeLink, reader: FileReader, cap: Cap) -> OthersContents:
+    """Return the files of a folder that was shared by this cap; raises `RefusedError` if it is the cap of a file."""
+    root = await reader.open(cap)
+    if root.media_type != MEDIA_TYPE_SNAPSHOT:
+        raise RefusedError("This is the cap of a file, not of a folder.", "Fetch it with 'capsa get', without -r.")
+    record = SnapshotRecord.parse(root.inline)
+    if record.prefix and not is_sound(record.prefix):
+        raise FormatError("A shared folder has an invalid name.")
+    return OthersContents(link, record.listing, record.prefix, last_part(record.prefix))

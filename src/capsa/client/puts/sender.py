@@ -1,0 +1,302 @@
+"""Encrypt files and send their blocks to the home: small files together, each large file as a stream."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from functools import partial
+from typing import Final, ParamSpec, TypeAlias, TypeGuard, TypeVar
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.catalog.writer import UNPLACED
+from capsa.client.link import HomeLink
+from capsa.client.puts.jobs import Job, Progress, PutOptions, StoragePolicy, Stored
+from capsa.client.puts.journal import Journal, OpenPut
+from capsa.client.puts.sealer import Block, Chunk, FileSealer, SealedFile, SealOptions, seal_small
+from capsa.client.puts.sources import Source
+from capsa.client.puts.upload import BUFFERS, Buffers, Signer, Upload, keep_small
+from capsa.core.batches import MEASURED_SECONDS, batch_at
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.claims import ClaimItem
+from capsa.core.encryption import sealed_size
+from capsa.core.files.names import last_part
+from capsa.core.files.pages import Shape
+from capsa.core.meters import RecentRate
+from capsa.errors import CapsaError, NoSpaceError, leading
+from capsa.runtime import Clock, Lane, Workers
+
+FILES_TOGETHER: Final = 256
+"""Files that are opened and, if small, encrypted in one job."""
+SIZE_TOGETHER: Final = 1792 * 1024
+"""Their bytes: once encrypted, they fit into 2 MiB. Larger messages would take long to be passed on."""
+SENT_AT_ONCE: Final = 3
+"""Batches under way at once."""
+
+P = ParamSpec("P")
+R = TypeVar("R")
+_Found: TypeAlias = "SealedFile | _Opened | CapsaError"
+
+
+class Draft(Struct, frozen=True):
+    """A file whose blocks are at home, to be recorded.
+
+    `item` has the blocks that no part claims yet; `parts` counts the signed parts, `durable` their copies.
+    """
+
+    key: str
+    keeping: StoragePolicy
+    file: SealedFile
+    item: ClaimItem
+    blocks: int
+    new_bytes: int
+    durable: int
+    parts: int = 0
+
+    @property
+    def entry(self) -> VersionEntry:
+        """Return the version to add to the catalog."""
+        return VersionEntry(
+            key=self.key,
+            dot=UNPLACED,
+            lamport=0,
+            kind=self.file.kind,
+            size=self.file.size,
+            media_type=self.file.media_type,
+            mtime_ns=self.file.mtime_ns,
+            root=self.file.cap.root,
+            root_key=self.file.cap.key,
+            claim=self.item.claim,
+            digest=self.file.digest,
+            blocks=self.blocks,
+            copies=self.keeping.copies,
+            retain_until=self.keeping.retain_until,
+        )
+
+
+class _Task(Struct, frozen=True):
+    """One file to send."""
+
+    opening: OpenPut
+    keeping: StoragePolicy
+
+
+class _Opened(Struct, frozen=True):
+    """A source to be streamed, and how to encrypt it."""
+
+    source: Source
+    seal_options: SealOptions
+
+
+class Sender:
+    """Encrypts files and sends their blocks to the home."""
+
+    def __init__(
+        self,
+        link: HomeLink,
+        signer: Signer,
+        journal: Journal,
+        *,
+        workers: Workers,
+        clock: Clock,
+        shape: Shape,
+    ) -> None:
+        self._link = link
+        self._signer = signer
+        self._workers = workers
+        self._clock = clock
+        self._journal = journal
+        self._shape = shape
+        self._buffers = Buffers(BUFFERS, sealed_size(shape.chunk_size))
+        self._per_message = 1
+        """Blocks in a message at the end of the last file: the next one begins with as many."""
+
+    async def send(
+        self, jobs: Sequence[tuple[Job, StoragePolicy]], options: PutOptions, progress: Progress
+    ) -> list[Draft | Stored]:
+        """Send the files' blocks to the home and, as far as they can be reached, to their holders.
+
+        Returns, in order, a draft to be recorded or the error of each file. While some files are sent, the next ones
+        are encrypted. If the home has no room, all of them are given up.
+        """
+        openings = await self._open(jobs)
+        tasks = [_Task(opening, keeping) for opening, (_, keeping) in zip(openings, jobs, strict=True)]
+        outcomes: dict[str, Draft | Stored] = {}
+        slots = asyncio.Semaphore(SENT_AT_ONCE)
+
+        async def send(some: Sequence[_Task], found: Sequence[_Found]) -> None:
+            try:
+                async for outcome in self._send(some, found, options, progress):
+                    outcomes[outcome.key] = outcome
+            finally:
+                slots.release()
+
+        try:
+            async with asyncio.TaskGroup() as group:
+                for batch in in_batches([job.size for job, _ in jobs], self._shape.inline_max):
+                    some = tasks[batch]
+                    await slots.acquire()
+                    group.create_task(send(some, await self._workers.run(Lane.SEAL, self._seal_small, some)))
+        except BaseExceptionGroup as errors:
+            error = leading(errors)
+            if isinstance(error, NoSpaceError):
+                await self._signer.give_up([opening.claim for opening in openings])
+            raise error from None
+        return [outcomes[job.key] for job, _ in jobs]
+
+    async def _open(self, jobs: Sequence[tuple[Job, StoragePolicy]]) -> list[OpenPut]:
+        opened: dict[str, OpenPut] = {}
+        for private in (False, True):
+            if some := [job for job, keeping in jobs if keeping.private is private]:
+                opened |= {one.job.key: one for one in await self._journal.open(some, private=private)}
+        return [opened[job.key] for job, _ in jobs]
+
+    async def _send(
+        self, tasks: Sequence[_Task], found: Sequence[_Found], options: PutOptions, progress: Progress
+    ) -> AsyncIterator[Draft | Stored]:
+        """Send the small files together, and stream the others."""
+        small = [(task, file) for task, file in zip(tasks, found, strict=True) if _is_sealed(file)]
+        for draft in await self._send_small(small, options):
+            progress(draft.file.size)
+            yield draft
+        for task, one in zip(tasks, found, strict=True):
+            if isinstance(one, CapsaError):
+                yield Stored(task.opening.job.key, error=one)
+            elif isinstance(one, _Opened):
+                yield await self._stream(task, one, options, progress)
+
+    def _seal_options(self, opening: OpenPut) -> SealOptions:
+        now_ns = int(self._clock.now() * 1e9)
+        return SealOptions(opening.secret, last_part(opening.job.key), now_ns, self._shape, opening.job.folder_metadata)
+
+    def _seal_small(self, tasks: Sequence[_Task]) -> list[_Found]:
+        """Encrypt the files that fit into their root pages, and open the others; return the error of a failed one."""
+        found: list[_Found] = []
+        for task in tasks:
+            try:
+                seal_options = self._seal_options(task.opening)  # before opening, since it records the time
+                source = task.opening.job.open()
+                if source.size is None or source.size > self._shape.inline_max:
+                    found.append(_Opened(source, seal_options))
+                    continue
+                try:
+                    found.append(seal_small(source, source.size, seal_options))
+                finally:
+                    source.close()
+            except CapsaError as error:
+                found.append(error)
+        return found
+
+    async def _send_small(self, small: Sequence[tuple[_Task, SealedFile]], options: PutOptions) -> list[Draft]:
+        if not small:
+            return []
+        roots = [Block(page.id, memoryview(page.block)) for _, file in small for page in file.pages]
+        copies = max(task.keeping.copies for task, _ in small)
+        new = await keep_small(self._link, small[0][0].opening.claim, copies, roots, spread=options.wait)
+        drafts = []
+        for (task, file), root in zip(small, roots, strict=True):
+            size, keeping = len(root.data), task.keeping
+            item = ClaimItem(task.opening.claim, keeping.copies, keeping.retain_until, (root.id,), (size,))
+            new_bytes = size if root.id in new else 0
+            sent = replace(file, pages=())
+            drafts.append(Draft(task.opening.job.key, keeping, sent, item, 1, new_bytes, keeping.copies + 1))
+        return drafts
+
+    async def _stream(self, task: _Task, opened: _Opened, options: PutOptions, progress: Progress) -> Draft | Stored:
+        try:
+            return await self._stream_once(task, opened, options, progress)
+        except _FileFailedError as failed:
+            if not task.opening.job.repeatable:  # no later put continues it
+                await self._signer.give_up([task.opening.claim])
+            return Stored(task.opening.job.key, error=failed.reason)
+
+    async def _stream_once(self, task: _Task, opened: _Opened, options: PutOptions, progress: Progress) -> Draft:
+        sealer = FileSealer(opened.source, opened.seal_options)
+        try:
+            async with Upload(
+                *(self._link, self._signer, task.opening.claim),
+                copies=task.keeping.copies,
+                retain_until=task.keeping.retain_until,
+                wait=options.wait,
+                ask_first=task.opening.job.repeatable,
+                per_message=self._per_message,
+            ) as upload:
+                await self._send_chunks(sealer, upload, progress, stream=not task.opening.job.repeatable)
+                while opened.source.growing and await self._sealing(sealer.prove):
+                    pass
+                file = await self._sealing(sealer.finish)
+                upload.add_pages(file.pages)
+                item = upload.last_item()
+        finally:
+            opened.source.close()
+        self._per_message = upload.per_message
+        return Draft(
+            *(task.opening.job.key, task.keeping, replace(file, pages=()), item),
+            *(upload.blocks, upload.new_bytes, upload.durable, upload.parts),
+        )
+
+    async def _send_chunks(self, sealer: FileSealer, upload: Upload, progress: Progress, *, stream: bool) -> None:
+        """Encrypt and send each batch of chunks while the next one is read, so that two cores share the work.
+
+        The chunks of a slow `stream` do not wait for each other.
+        """
+        rate, now = RecentRate(MEASURED_SECONDS), asyncio.get_running_loop().time
+
+        def together() -> int:
+            return min(upload.per_message, batch_at(rate.at(now()))) if stream else upload.per_message
+
+        async def send(chunks: Sequence[Chunk]) -> None:
+            buffers = await self._buffers.take(len(chunks))
+            try:
+                blocks, pages = await self._workers.run(Lane.CIPHER, sealer.seal, chunks, buffers)
+            except BaseException:
+                self._buffers.give(buffers, reusable=False)
+                raise
+            upload.add(blocks, partial(self._buffers.give, buffers))
+            upload.add_pages(pages)
+            progress(sum(chunk.length for chunk in chunks))
+
+        sending: asyncio.Task[None] | None = None
+        while not sealer.ended and (chunks := await self._sealing(sealer.read, together())):
+            rate.note(sum(chunk.length for chunk in chunks), now())
+            if sending is not None:
+                await sending
+            sending = upload.start(send(chunks))
+        if sending is not None:
+            await sending
+
+    async def _sealing(self, fn: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+        """Run a job for one file; an error fails only that file."""
+        try:
+            return await self._workers.run(Lane.SEAL, fn, *args, **kwargs)
+        except CapsaError as error:
+            raise _FileFailedError(error) from None
+
+
+def in_batches(sizes: Sequence[int | None], small_max: int) -> Iterator[slice]:
+    """Yield slices of files, given their sizes, that are opened in one job each.
+
+    A file larger than `small_max` bytes, or of unknown size, stays open until it is streamed, and counts as so many.
+    """
+    start = total = 0
+    for index, size in enumerate(sizes):
+        counted = small_max if size is None else min(size, small_max)
+        if index > start and (index - start == FILES_TOGETHER or total + counted > SIZE_TOGETHER):
+            yield slice(start, index)
+            start, total = index, 0
+        total += counted
+    if start < len(sizes):
+        yield slice(start, len(sizes))
+
+
+class _FileFailedError(CapsaError):
+    """One file could not be read or sealed."""
+
+    def __init__(self, reason: CapsaError) -> None:
+        super().__init__(reason.message, reason.hint)
+        self.reason = reason
+
+
+def _is_sealed(found: _Found) -> TypeGuard[SealedFile]:
+    return isinstance(found, SealedFile)

@@ -1,0 +1,187 @@
+"""The index of names in the home's folder `names`: brought up to date from the catalog, and read part by part.
+
+Nothing depends on it. What is missing, damaged or of another version is made anew; while another command writes it, or
+if the disk takes nothing, the lines come from the catalog itself, which takes longer. It is not synced: a part that
+power loss has cut short does not open.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+from collections import deque
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final, TypeAlias
+
+from capsa.client.catalog.contents import Contents
+from capsa.core.catalog.entries import StoredEntry
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import UnionCursor
+from capsa.core.encryption import BLOCK_SIZE_MAX
+from capsa.core.keys import OwnerKeys
+from capsa.core.search.leaves import UnreadLeaves
+from capsa.core.search.lines import PART_KEYS, Lines, Part
+from capsa.core.search.sealed_index import PartRef, Table, open_part, open_table, seal_part, seal_table
+from capsa.errors import FormatError, IntegrityError
+from capsa.runtime import Lane, Workers
+from capsa.stores.ownership import make_folder, open_or_create
+
+FOLDER: Final = "names"
+_TABLE: Final = "table"
+_ALL: Final = KeyRange()
+Names: TypeAlias = tuple[Part, list[str]]
+"""A part, and the media types that its rows refer to."""
+Change: TypeAlias = tuple[str, list[StoredEntry]]
+"""A key, and entries of it that were not read before."""
+
+
+class _Types:
+    """The table of media types; new ones get the next place."""
+
+    def __init__(self, known: tuple[str, ...]) -> None:
+        self.names = list(known)
+        self._places = {name: place for place, name in enumerate(known)}
+
+    def place_of(self, name: str) -> int:
+        if name not in self._places:
+            self._places[name] = len(self.names)
+            self.names.append(name)
+        return self._places[name]
+
+
+class NameIndex:
+    """The index of one home, for one catalog as it is now."""
+
+    def __init__(self, root: Path, keys: OwnerKeys, workers: Workers, contents: Contents) -> None:
+        self._folder = root / FOLDER
+        self._keys = keys
+        self._workers = workers
+        self._contents = contents
+
+    async def parts(self, keys: KeyRange = _ALL) -> AsyncIterator[Names]:
+        """Yield the lines of all keys, or at least those of a range, in their order."""
+        table = await self._up_to_date()
+        if table is None:
+            unread, types = UnreadLeaves(self._contents.roots.values(), ()), _Types(())
+            async for made in self._merged(Table(), unread, types):
+                if isinstance(made, Part):
+                    yield made, types.names
+            return
+        names = list(table.types)
+        for ref in table.parts:
+            if ref.last >= keys.low and (keys.high is None or ref.first < keys.high):
+                part = await self._workers.run(Lane.READ, self._load, ref)
+                if part is None:
+                    await self._workers.run(Lane.READ, self._throw_away, table)
+                    async for names_made in self._made_again(ref):
+                        yield names_made
+                else:
+                    yield part, names
+
+    async def _up_to_date(self) -> Table | None:
+        """Return the table of what the catalog has now; None if it cannot be written."""
+        table = await self._workers.run(Lane.READ, self._load_table)
+        unread, types = UnreadLeaves(self._contents.roots.values(), table.leaves), _Types(table.types)
+        first = await self._contents.drive(unread.next_key())
+        if first is None and unread.leaves == table.leaves:
+            return table
+        try:
+            with self._alone():
+                refs = list[PartRef]()
+                async for part in self._merged(table, unread, types, first):
+                    refs.append(
+                        part if isinstance(part, PartRef) else await self._workers.run(Lane.READ, self._save, part)
+                    )
+                table = Table(tuple(refs), tuple(types.names), frozenset(unread.leaves))
+                await self._workers.run(Lane.READ, self._save_table, table)
+                return table
+        except (OSError, FormatError):
+            return None
+
+    async def _merged(
+        self, table: Table, unread: UnreadLeaves, types: _Types, change: Change | None = None
+    ) -> AsyncIterator[PartRef | Part]:
+        """Yield all parts in order: as they are on the disk if nothing of theirs is new, else with what is."""
+        refs = deque(table.parts)
+        change = change or await self._contents.drive(unread.next_key())
+        while refs or change:
+            ref = refs.popleft() if refs else None
+            end = refs[0].first if refs else None
+            if ref is not None and (change is None or (end is not None and change[0] >= end)):
+                yield ref
+                continue
+            lines = Lines(None if ref is None else await self._workers.run(Lane.READ, self._open, ref))
+            while change and (end is None or change[0] < end):
+                if lines.merge(*change, types.place_of) >= 2 * PART_KEYS:  # what lies before will not change any more
+                    yield lines.cut(PART_KEYS)
+                change = await self._contents.drive(unread.next_key())
+            while lines.keys:
+                yield lines.cut(len(lines.keys) if len(lines.keys) < 2 * PART_KEYS else PART_KEYS)
+
+    async def _made_again(self, ref: PartRef) -> AsyncIterator[Names]:
+        """Yield the lines of a part that was lost from the catalog."""
+        types, lines = _Types(()), Lines()
+        cursor = UnionCursor(self._contents.roots.values(), KeyRange(ref.first, ref.last + "\0"))
+        while (view := await self._contents.drive(cursor.next_key())) is not None:
+            lines.merge(view.key, (*view.versions, *view.removed, *view.removals), types.place_of)
+        while lines.keys:
+            yield lines.cut(PART_KEYS), types.names
+
+    # --- the disk; all of this runs in a thread
+
+    @contextmanager
+    def _alone(self) -> Iterator[None]:
+        """Keep other commands from writing the index; `OSError` if one does."""
+        make_folder(self._folder)
+        descriptor = os.open(self._folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            yield
+        finally:
+            os.close(descriptor)
+
+    def _load_table(self) -> Table:
+        """Return the table on the disk; an empty one if there is none that is sound."""
+        try:
+            return open_table(self._keys, self._read(_TABLE))
+        except (OSError, IntegrityError):
+            return Table()
+
+    def _load(self, ref: PartRef) -> Part | None:
+        with suppress(OSError, IntegrityError):
+            return self._open(ref)
+        return None
+
+    def _open(self, ref: PartRef) -> Part:
+        return open_part(ref, self._read(ref.id.hex()))
+
+    def _read(self, name: str) -> bytes:
+        with (self._folder / name).open("rb") as file:
+            return file.read(BLOCK_SIZE_MAX + 1024)
+
+    def _save(self, part: Part) -> PartRef:
+        ref, block = seal_part(self._keys, part)
+        self._write(ref.id.hex(), block)
+        return ref
+
+    def _save_table(self, table: Table) -> None:
+        """Replace the table, and remove the files that it does not name."""
+        self._write(_TABLE, seal_table(self._keys, table))
+        named = {_TABLE, *(ref.id.hex() for ref in table.parts)}
+        for path in self._folder.iterdir():
+            if path.name not in named:
+                path.unlink()
+
+    def _write(self, name: str, data: bytes) -> None:
+        draft = self._folder / f"{name}.new"
+        with os.fdopen(open_or_create(draft, os.O_WRONLY | os.O_TRUNC), "wb") as file:
+            file.write(data)
+        draft.replace(self._folder / name)
+
+    def _throw_away(self, table: Table) -> None:
+        """Remove a damaged index, unless another command has replaced it meanwhile."""
+        if self._load_table() == table:
+            with suppress(OSError):
+                (self._folder / _TABLE).unlink()

@@ -1,0 +1,122 @@
+"""From lines of the index to the versions that they stand for, and what became of removed ones."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from enum import StrEnum
+
+from msgspec import Struct
+
+from capsa.client.bin.listing import BlockCounts, ask_blocks
+from capsa.client.catalog.contents import Contents
+from capsa.client.copies.counts import VersionCopies, ask_copies
+from capsa.client.link import HomeLink
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
+from capsa.core.catalog.entries import Dot, VersionEntry
+from capsa.core.catalog.pages import Page
+from capsa.core.catalog.view import KeyView
+from capsa.core.control.claims import BIN_SECONDS
+from capsa.core.files.names import SEPARATOR
+from capsa.core.ids import BlockId, NodeId
+from capsa.core.search.selection import Hit
+from capsa.core.text.times import rfc3339
+
+
+class Fate(StrEnum):
+    """What became of a version."""
+
+    CURRENT = "current"
+    OLDER = "older"
+    """The key has a newer one."""
+    SNAPSHOT = "snapshot"
+    """It was removed, and a snapshot shows it."""
+    BIN = "bin"
+    """It was removed, and can still be restored."""
+    GONE = "gone"
+
+
+class FoundLine(Struct, frozen=True):
+    """A line that was found, and its version, if that was looked up; a folder that only has files has none.
+
+    `copies` are those of a version that was not removed. What is in the bin stays there `until` then, in Unix seconds;
+    None if that depends on other nodes. `snapshot` is the name of the newest one that shows what was removed, or its
+    time if it has none.
+    """
+
+    hit: Hit
+    standing: Fate
+    version: VersionEntry | None = None
+    copies: VersionCopies | None = None
+    until: int | None = None
+    snapshot: str | None = None
+
+
+class Resolver:
+    """Looks up in the catalog, and asks the home's node."""
+
+    def __init__(self, link: HomeLink, contents: Contents, *, home: NodeId, now: float) -> None:
+        self._link = link
+        self._contents = contents
+        self._home = home
+        self._now = now
+        self._snapshots: list[StoredSnapshot] | None = None
+
+    async def resolve(self, hits: Sequence[Hit], *, every: bool = False) -> list[FoundLine]:
+        """Find out what became of up to 1,024 lines; look up the removed ones only, unless `every` one is wanted."""
+        asked = {hit.key for hit in hits if (every or hit.removed) and not hit.key.endswith(SEPARATOR)}
+        views = await self._contents.look_up_all(asked) if asked else {}
+        versions = [_version_of(hit, views.get(hit.key)) for hit in hits]
+        there = [one for hit, one in zip(hits, versions, strict=True) if one is not None and not hit.removed]
+        removed = [one for hit, one in zip(hits, versions, strict=True) if one is not None and hit.removed]
+        copies = await ask_copies(self._link, there, home=self._home, prove=False) if there else []
+        blocks = await ask_blocks(self._link, [BlockId(version.root) for version in removed]) if removed else []
+        # What lies in the bin is in no snapshot, whose claims would keep it.
+        shown = await self._snapshots_of(
+            [one for one, at in zip(removed, blocks, strict=True) if at.here + at.elsewhere and at.since is None]
+        )
+        counted = {one.version.dot: one for one in copies}
+        left = {version.root: one for version, one in zip(removed, blocks, strict=True)}
+        found: list[FoundLine] = []
+        for hit, version in zip(hits, versions, strict=True):
+            if version is not None and version.dot in shown:
+                found.append(FoundLine(hit, Fate.SNAPSHOT, version, snapshot=shown[version.dot]))
+            elif hit.removed and version is not None and views[hit.key].has_moved(version):
+                continue  # it is found under its new key
+            elif hit.removed:
+                found.append(self._removed(hit, version, None if version is None else left[version.root]))
+            else:
+                standing = Fate.OLDER if hit.rank else Fate.CURRENT
+                found.append(FoundLine(hit, standing, version, None if version is None else counted[version.dot]))
+        return found
+
+    async def _snapshots_of(self, versions: Iterable[VersionEntry]) -> dict[Dot, str]:
+        """Return the name, or else the time, of the newest snapshot that shows each of these versions, if any does."""
+        wanted, shown = {version.dot: version for version in versions}, dict[Dot, str]()
+        if wanted and self._snapshots is None:
+            self._snapshots = (await read_snapshots(self._link, self._contents, without_lost=True))[::-1]
+        pages: dict[BlockId, Page] = {}  # most of which snapshots share
+        last = None
+        for snapshot in self._snapshots or ():
+            if not wanted:
+                break
+            if snapshot.record.listing is None or snapshot.record.listing.id == last:
+                continue
+            last = snapshot.record.listing.id
+            views = await open_snapshot(self._link, snapshot, pages).look_up_all({one.key for one in wanted.values()})
+            for view in views.values():
+                for version in view.versions:
+                    if wanted.pop(version.dot, None) is not None:
+                        shown[version.dot] = snapshot.name or rfc3339(snapshot.created)
+        return shown
+
+    def _removed(self, hit: Hit, version: VersionEntry | None, root: BlockCounts | None) -> FoundLine:
+        """Judge by the first block, which goes and stays with the others."""
+        if root is None or not root.here + root.elsewhere:
+            return FoundLine(hit, Fate.GONE, version)
+        since = self._now if root.since is None else root.since
+        return FoundLine(hit, Fate.BIN, version, until=int(since + BIN_SECONDS) if root.here else None)
+
+
+def _version_of(hit: Hit, view: KeyView | None) -> VersionEntry | None:
+    versions = () if view is None else (*view.versions, *view.removed)
+    return versions[hit.rank] if hit.rank < len(versions) else None

@@ -1,0 +1,221 @@
+"""Forget snapshots: release what they show and no other one does, and clear away what a maker that died has left.
+
+A device releases the claims of its own snapshots alone, since it may have made another one that this home does not
+know yet. Those of a device that is gone for good are released by the device that forgets them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import replace
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.recorder import CatalogTransaction, Recorder
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
+from capsa.client.snapshots.recorder import SnapshotFiles
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.pages import Leaf, PageRef, Place, fetch
+from capsa.core.control.claims import BatchClaims, ClaimsOfBatch
+from capsa.core.ids import ClaimId, NodeId
+from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.listing import UNCLAIMED, pages_of
+from capsa.core.snapshots.record import BATCH_SIZE, VERSION, SnapshotRecord, SnapshotState
+from capsa.errors import IncompleteError, IntegrityError, NotFoundError
+
+TOGETHER: Final = 256
+"""Snapshots whose files are changed with one head."""
+NOT_FORGOTTEN: Final = "No snapshot can be forgotten now"
+
+
+class Forgetter:
+    """Forgets snapshots from this home, one command at a time: the caller sees to that."""
+
+    def __init__(
+        self, recorder: Recorder, files: SnapshotFiles, *, is_gone: Callable[[NodeId], bool] = lambda _: False
+    ) -> None:
+        """`is_gone` tells of another device whether it will never come back, as if it was revoked."""
+        self._recorder = recorder
+        self._files = files
+        self._is_gone = is_gone
+
+    async def forget(self, snapshots: Sequence[StoredSnapshot]) -> None:
+        """Forget these snapshots: they are hidden from now on, and what only they show goes as soon as may be."""
+        await self.check_whole()
+        for some in batched(snapshots, TOGETHER):
+            await self._files.write_all([(replace(one.record, state=SnapshotState.ENDING), one) for one in some])
+        await self.tidy()
+
+    async def check_whole(self) -> None:
+        """Raise `IncompleteError` unless all of the catalog and all snapshots in it can be read."""
+        await self._read()
+
+    async def tidy(self) -> None:
+        """Finish what was begun: let go of what forgotten snapshots showed, and of what a maker that died claimed.
+
+        While the catalog has gaps, that is left to a later call.
+        """
+        with suppress(IncompleteError):
+            await self._tidy()
+
+    async def _tidy(self) -> None:
+        found = await self._read()
+        devices = await self._find_devices(found)
+        for some in batched([one for one in found if one.device in devices and _is_pending(one)], TOGETHER):
+            # Once more: what is released must not be in the newest head that others know.
+            marks = self._marks(some, found)
+            written, withheld = await self._files.write_all([*((one.record, one) for one in some), *marks])
+            if withheld or sum(one.record.state is SnapshotState.RELEASED for one in written) < len(marks):
+                return
+            # And others may have told a home that was restored what it had made of them.
+            found = await self._read()
+            ending = {one.entry.key for one in written} & {one.entry.key for one in found if _is_pending(one)}
+            left = [one for one in found if one.record.state in (SnapshotState.WHOLE, SnapshotState.ENDING)]
+            await self._files.remove([one for one in found if one.entry.key in ending and await self._end(one, left)])
+
+    async def _read(self) -> list[StoredSnapshot]:
+        contents = await self._recorder.contents()
+        found = await read_snapshots(self._recorder.link, contents, *SnapshotState)
+        contents.check_whole(NOT_FORGOTTEN)
+        # A hidden snapshot of a revoked device shares claims with those before it: they wait for its holders.
+        waiting = contents.awaited - {self._recorder.owner.device}
+        return [one for one in found if one.device not in waiting or not _is_pending(one)]
+
+    async def _find_devices(self, found: Sequence[StoredSnapshot]) -> Collection[NodeId]:
+        """Return the devices whose snapshots this home ends: its own, and those that will never do so."""
+        ours = self._recorder.owner.device
+        others = {one.device for one in found if _is_pending(one)} - {ours}
+        revoked = await self._recorder.transact(_revoked) if others else ()
+        return {ours, *(device for device in others if device in revoked or self._is_gone(device))}
+
+    def _marks(
+        self, some: Sequence[StoredSnapshot], found: Sequence[StoredSnapshot]
+    ) -> list[tuple[SnapshotRecord, StoredSnapshot | None]]:
+        """Return what tells other devices, should they come back, that claims of their snapshots were released.
+
+        It takes the place of an earlier mark, which such a device may be removing just now.
+        """
+        devices = dict.fromkeys(one.device for one in some if one.device != self._recorder.owner.device)
+        marks = {one.device: one for one in found if one.record.state is SnapshotState.RELEASED}
+        return [
+            (
+                SnapshotRecord(
+                    version=VERSION,
+                    state=SnapshotState.RELEASED,
+                    device=device,
+                    number=0,
+                    created=int(self._recorder.clock.now()),
+                    name="",
+                    prefix="",
+                    batch=self._recorder.new_claim()[:BATCH_SIZE],
+                ),
+                marks.get(device),
+            )
+            for device in devices
+        ]
+
+    async def _end(self, snapshot: StoredSnapshot, left: list[StoredSnapshot]) -> bool:
+        """Release what nothing else shows; whether that could be found out."""
+        if snapshot.record.state is SnapshotState.BEGUN:
+            await self._release_batch(snapshot)
+            return True
+        left.remove(snapshot)
+        return await self._let_go(snapshot, left)
+
+    async def _release_batch(self, snapshot: StoredSnapshot) -> None:
+        after = b""
+        while True:
+            asked = BatchClaims(snapshot.record.batch, after)
+            claims = [ClaimId(claim) for claim in (await self._recorder.link.ask(asked, ClaimsOfBatch)).claims]
+            await self._recorder.release(claims)
+            if len(claims) < LIST_MAX:
+                return
+            after = claims[-1]
+
+    async def _let_go(self, snapshot: StoredSnapshot, left: Sequence[StoredSnapshot]) -> bool:
+        """Release the claims of a snapshot that those next to it do not have: so no other one has them.
+
+        A snapshot takes its claims from the last one that was whole. So of those, the nearest tell for all; and the
+        nearest that are being forgotten need their pages until it is their turn.
+        """
+        link, beside, shared = self._recorder.link, list[Contents](), set[bytes]()
+        for other in _nearest(snapshot, left):
+            contents = open_snapshot(link, other)
+            try:
+                shared |= {page.claim for page in (await _pages(contents))[1].values()}
+            except (IntegrityError, NotFoundError):
+                if other.record.state is SnapshotState.WHOLE:
+                    return False  # what it shows is unknown
+            else:
+                beside.append(contents)
+        claims: list[ClaimId] = []
+        async for claim in self._unshared(open_snapshot(link, snapshot), beside, shared):
+            claims.append(claim)
+            if len(claims) == LIST_MAX:
+                await self._recorder.release(claims)
+                claims = []
+        await self._recorder.release(claims)
+        return True
+
+    async def _unshared(
+        self, contents: Contents, beside: Sequence[Contents], shared: Collection[bytes]
+    ) -> AsyncIterator[ClaimId]:
+        """Yield the claims of a snapshot, on files and on its own pages, that those beside it do not have.
+
+        `shared` are the claims on their pages.
+        """
+        try:
+            leaves, pages = await _pages(contents)
+        except (IntegrityError, NotFoundError):  # they went when it was forgotten before, by another device
+            return
+        for leaf in leaves:
+            if leaf.child.page.claim in shared:
+                continue
+            try:
+                page = await contents.drive(fetch(leaf))
+            except (IntegrityError, NotFoundError):  # it is lost: what it named stays claimed
+                continue
+            assert isinstance(page, Leaf)
+            kept = {
+                entry.claim
+                for one in beside
+                for view in (await one.look_up_all(entry.key for entry in page.items)).values()
+                for entry in (*view.versions, *view.metadata)
+            }
+            for entry in page.items:
+                if isinstance(entry, VersionEntry) and entry.claim not in kept and entry.claim != UNCLAIMED:
+                    yield entry.claim
+        for page_ref in pages.values():
+            if page_ref.claim not in shared:
+                yield ClaimId(page_ref.claim)
+
+
+async def _revoked(transaction: CatalogTransaction) -> Collection[bytes]:
+    return transaction.revoked
+
+
+def _is_pending(one: StoredSnapshot) -> bool:
+    """Whether what a snapshot showed is to be released, or what its maker has left."""
+    return one.record.state in (SnapshotState.BEGUN, SnapshotState.ENDING)
+
+
+def _nearest(snapshot: StoredSnapshot, left: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
+    """Return the snapshots before and behind one: of those that are whole, and of those that are being forgotten."""
+    found = []
+    for state in (SnapshotState.WHOLE, SnapshotState.ENDING):
+        some = [one for one in left if one.record.state is state]
+        found.append(max((one for one in some if one.is_before(snapshot)), key=_number, default=None))
+        found.append(min((one for one in some if snapshot.is_before(one)), key=_number, default=None))
+    return [one for one in found if one is not None]
+
+
+async def _pages(contents: Contents) -> tuple[list[Place], dict[bytes, PageRef]]:
+    [root] = contents.roots.values()
+    return await contents.drive(pages_of(root))
+
+
+def _number(snapshot: StoredSnapshot) -> int:
+    return snapshot.record.number

@@ -1,0 +1,174 @@
+"""Write the small file that stands for a snapshot, in place of what it said before."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from blake3 import blake3
+from msgspec.structs import replace
+
+from capsa.client.catalog.recorder import CatalogTransaction, Recorder
+from capsa.client.catalog.writer import UNPLACED
+from capsa.client.puts.jobs import Job
+from capsa.client.puts.journal import Journal
+from capsa.client.puts.sealer import Block
+from capsa.client.puts.sources import Source
+from capsa.client.puts.upload import keep_small
+from capsa.client.snapshots.lookup import FOLDER, StoredSnapshot
+from capsa.core.catalog.entries import Entry, RemovalEntry, VersionEntry
+from capsa.core.claims import ClaimItem
+from capsa.core.files.names import last_part
+from capsa.core.files.pages import DEFAULT_SHAPE, MEDIA_TYPE_SNAPSHOT, ROOT_VERSION, Kind, Root
+from capsa.core.files.tree import seal_page
+from capsa.core.ids import format_id
+from capsa.core.snapshots.record import SnapshotRecord
+from capsa.core.text.times import rfc3339
+from capsa.errors import ChangedError
+
+_MODE: Final = 0o600
+
+
+class SnapshotFiles:
+    """The files of snapshots in the owner's catalog."""
+
+    def __init__(self, recorder: Recorder, journal: Journal) -> None:
+        self._recorder = recorder
+        self._journal = journal
+
+    async def write(self, record: SnapshotRecord, before: StoredSnapshot | None = None) -> StoredSnapshot:
+        """Record what a snapshot says now, in place of what was there `before`.
+
+        Raises `ChangedError` if another device has removed that.
+        """
+        written, _ = await self.write_all([(record, before)])
+        if not written:
+            raise ChangedError(
+                "Another computer of yours took this one for gone, and removed the snapshot that was being made.",
+                "Run the command again.",
+            )
+        return written[0]
+
+    async def write_all(
+        self, records: Sequence[tuple[SnapshotRecord, StoredSnapshot | None]]
+    ) -> tuple[list[StoredSnapshot], bool]:
+        """Record several at once, without those of which what was there before is gone.
+
+        Also return whether no other node may know of it yet.
+        """
+        recorder, owner = self._recorder, self._recorder.owner
+        keys = [before.entry.key if before else _key_of(record) for record, before in records]
+        roots = [_root(key, record) for key, (record, _) in zip(keys, records, strict=True)]
+        pages = [seal_page(owner.keys.convergence, root) for root in roots]
+        openings = await self._journal.open([Job(key, _unread) for key in keys], private=False)
+        blocks = [Block(page.id, memoryview(page.block)) for page in pages]
+        await keep_small(recorder.link, openings[0].claim, owner.copies, blocks, record=True)
+        items = [
+            ClaimItem(opening.claim, owner.copies, 0, (page.id,), (len(page.block),))
+            for opening, page in zip(openings, pages, strict=True)
+        ]
+        await recorder.signer.commit_all(items)
+        entries = [
+            VersionEntry(
+                key=key,
+                dot=UNPLACED,
+                lamport=0,
+                kind=Kind.FILE,
+                size=root.size,
+                media_type=MEDIA_TYPE_SNAPSHOT,
+                mtime_ns=root.mtime_ns,
+                root=page.id,
+                root_key=page.key,
+                claim=opening.claim,
+                digest=root.digest,
+                blocks=1,
+                copies=owner.copies,
+                retain_until=0,
+            )
+            for key, root, page, opening in zip(keys, roots, pages, openings, strict=True)
+        ]
+
+        seen = {key: before.dots for key, (_, before) in zip(keys, records, strict=True) if before}
+
+        async def add(transaction: CatalogTransaction) -> tuple[dict[str, VersionEntry], bool]:
+            there = await _there(transaction, keys)
+            claims = {entry.claim: entry for some in there.values() for entry in some}
+            done = {entry.key: claims[entry.claim] for entry in entries if entry.claim in claims}
+            if done:  # the node went away before it could answer
+                return done, True
+            old = {key: [entry for entry in there[key] if entry.dot in dots] for key, dots in seen.items()}
+            new = [
+                replace(entry, dot=transaction.dot(index), lamport=transaction.lamport)
+                for index, entry in enumerate(entry for entry in entries if old.get(entry.key, True))
+            ]
+            return {entry.key: entry for entry in new}, await _publish(transaction, new, old)
+
+        new, withheld = await recorder.transact(add)
+        unused = [entry.claim for entry in entries if entry.key not in new]
+        if unused:
+            await recorder.release(unused)
+        written = [
+            StoredSnapshot(new[key], record) for key, (record, _) in zip(keys, records, strict=True) if key in new
+        ]
+        return written, withheld
+
+    async def remove(self, snapshots: Sequence[StoredSnapshot]) -> None:
+        """Take the files of snapshots out of the catalog, as far as they say what they said; a repeat does nothing."""
+        seen = {snapshot.entry.key: snapshot.dots for snapshot in snapshots}
+
+        async def take_out(transaction: CatalogTransaction) -> None:
+            there = await _there(transaction, seen)
+            await _publish(
+                transaction,
+                [],
+                {key: [entry for entry in some if entry.dot in seen[key]] for key, some in there.items()},
+            )
+
+        await self._recorder.transact(take_out)
+
+
+async def _there(transaction: CatalogTransaction, keys: Iterable[str]) -> dict[str, Sequence[VersionEntry]]:
+    """Return what the files under these keys say by now."""
+    return {key: view.snapshots for key, view in (await transaction.before.look_up_all(keys)).items()}
+
+
+async def _publish(
+    transaction: CatalogTransaction, new: Sequence[Entry], old: Mapping[str, Sequence[VersionEntry]]
+) -> bool:
+    """Publish new files in place of old ones; return whether no other node has the head."""
+    removals = [
+        RemovalEntry(key, transaction.dot(index), transaction.lamport, tuple(sorted(entry.dot for entry in some)))
+        for index, (key, some) in enumerate(((key, some) for key, some in old.items() if some), start=len(new))
+    ]
+    if not new and not removals:
+        return False
+    ended = [entry.claim for some in old.values() for entry in some]
+    return (await transaction.publish([*new, *removals], ended=ended, renewing=True)).withheld
+
+
+def _key_of(record: SnapshotRecord) -> str:
+    moment = rfc3339(record.created).replace(":", "")
+    return f"{FOLDER}/{format_id(record.device)[:8]}/{moment}-{record.batch.hex()[:8]}"
+
+
+def _root(key: str, record: SnapshotRecord) -> Root:
+    content = record.encode()
+    return Root(
+        version=ROOT_VERSION,
+        kind=Kind.FILE,
+        chunk_size=DEFAULT_SHAPE.chunk_size,
+        size=len(content),
+        digest=blake3(content).digest(),
+        name=last_part(key),
+        media_type=MEDIA_TYPE_SNAPSHOT,
+        mtime_ns=record.created * 10**9,
+        mode=_MODE,
+        link_target="",
+        inline=content,
+        height=0,
+        entries=(),
+    )
+
+
+def _unread() -> Source:
+    raise AssertionError("The journal does not open a snapshot's file.")

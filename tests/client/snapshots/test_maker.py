@@ -1,0 +1,158 @@
+"""Snapshots of a real home: what they show stays, whatever becomes of the files, until they are forgotten."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
+from capsa.client.snapshots.service import SnapshotService
+from capsa.client.snapshots.shortfalls import recount
+from capsa.core.control.claims import BatchClaims, ClaimsOfBatch
+from capsa.core.control.commands import Copies
+from capsa.core.files.caps import Cap
+from capsa.core.snapshots.record import SHARED
+from tests.node.network import SMALL, Client, Network, live, noise, until, write
+
+
+class Notes:
+    """Notes in memory."""
+
+    def __init__(self) -> None:
+        self.kept: dict[str, bytes] = {}
+
+    def read(self, name: str) -> bytes:
+        return self.kept.get(name, b"")
+
+    def write(self, name: str, data: bytes) -> None:
+        self.kept[name] = data
+
+
+class Archive:
+    """A home whose files come and go, and its snapshots."""
+
+    def __init__(self, client: Client, folder: Path, notes: Notes) -> None:
+        self.client = client
+        self._folder = folder
+        self.desk = SnapshotService(client.files, notes, shape=SMALL)
+
+    async def put(self, key: str, seed: str, size: int = 30_000) -> None:
+        await self.client.put(write(self._folder / "source", noise(size, seed)), key)
+
+    async def remove(self, key: str) -> None:
+        [removed] = [one async for one in self.client.files.remover.remove([key])]
+        assert removed.error is None
+
+    async def keys(self, snapshot: StoredSnapshot) -> list[str]:
+        return [view.key async for view in open_snapshot(self.client.link, snapshot).scan()]
+
+    async def read(self, snapshot: StoredSnapshot, key: str) -> bytes:
+        [version] = (await open_snapshot(self.client.link, snapshot).look_up(key)).versions
+        cap = Cap(version.root, version.root_key)
+        target = self._folder / "target"
+        await self.client.reader.fetch_to(cap, await self.client.reader.open(cap), target, overwrite=True)
+        return target.read_bytes()
+
+
+@asynccontextmanager
+async def archive(tmp_path: Path, names: str = "ann bob") -> AsyncIterator[tuple[Network, Archive]]:
+    async with live(tmp_path, names, copies=1) as network, network.client("ann") as client:
+        yield network, Archive(client, tmp_path, Notes())
+
+
+@pytest.mark.gate
+async def test_a_snapshot_shows_what_was_there_and_keeps_it(tmp_path: Path) -> None:
+    async with archive(tmp_path) as (_, home):
+        await home.put("a/one", "one")
+        await home.put("a/two", "two", 100)
+        first = await home.desk.make(name="first")
+        await home.remove("a/one")
+        await home.put("a/three", "three")
+        second = await home.desk.make()
+        assert await home.keys(first) == ["a/one", "a/two"] and await home.keys(second) == ["a/three", "a/two"]
+        assert await home.read(first, "a/one") == noise(30_000, "one")
+        assert (first.record.files, first.record.size, first.record.lacking) == (2, 30_100, 0)
+        contents = await home.client.files.catalog.contents()
+        assert await read_snapshots(home.client.link, contents) == [first, second]
+        assert [view.key async for view in contents.scan()] == ["a/three", "a/two"]
+
+
+@pytest.mark.gate
+async def test_forgetting_releases_what_nothing_else_shows(tmp_path: Path) -> None:
+    async with archive(tmp_path) as (_, home):
+        await home.put("stays", "stays")
+        await home.put("goes", "goes")
+        first = await home.desk.make()
+        await home.remove("goes")
+        await home.put("between", "between")
+        second = await home.desk.make()
+        await home.remove("between")
+        third = await home.desk.make()
+        await home.desk.forget([second])
+        assert await home.read(first, "goes") == noise(30_000, "goes")
+        assert await home.read(third, "stays") == noise(30_000, "stays")
+        await home.remove("stays")
+        await home.desk.forget([third])
+        assert await home.read(first, "stays") == noise(30_000, "stays")
+        await home.desk.forget([first])
+        contents = await home.client.files.catalog.contents()
+        assert await read_snapshots(home.client.link, contents) == []
+        for one in (first, second, third):
+            assert not (await home.client.link.ask(BatchClaims(one.record.batch), ClaimsOfBatch)).claims
+
+
+@pytest.mark.gate
+async def test_a_snapshot_is_complete_once_its_copies_are_made(tmp_path: Path) -> None:
+    async with archive(tmp_path, "ann") as (network, home):
+        await home.put("alone", "alone")
+        first = await home.desk.make()
+        assert first.record.lacking == 1
+        await network.up("bob")
+        ann = network.node("ann")
+
+        async def is_complete() -> bool:
+            return not (await recount(home.client.link, [first], ann))[0].record.lacking
+
+        await until(is_complete)
+        second = await home.desk.make()
+        assert second.record.lacking == 0
+        found = await read_snapshots(home.client.link, await home.client.files.catalog.contents())
+        assert [one.record.lacking for one in found] == [0, 0]
+
+
+@pytest.mark.gate
+async def test_what_snapshots_share_is_counted_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async with archive(tmp_path, "ann") as (network, home):
+        for key in ("one", "two"):
+            await home.put(key, key)
+        made = [await home.desk.make() for _ in range(3)]
+        link, asked = home.client.link, list[bytes]()
+        ask = link.ask
+
+        async def noting(message: Any, reply: Any) -> Any:
+            asked.extend(message.claims if isinstance(message, Copies) else ())
+            return await ask(message, reply)
+
+        monkeypatch.setattr(link, "ask", noting)
+        assert [one.record.lacking for one in await recount(link, made, network.node("ann"))] == [2, 2, 2]
+        assert len(asked) == 2
+
+
+@pytest.mark.gate
+async def test_the_cap_of_a_shared_snapshot_lasts(tmp_path: Path) -> None:
+    async with archive(tmp_path, "ann") as (network, home):
+        await home.put("alone", "alone")
+        shared = await home.desk.make(name=SHARED)
+        assert shared.record.lacking == 1
+        await network.up("bob")
+
+        async def is_complete() -> bool:
+            return not (await recount(home.client.link, [shared], network.node("ann")))[0].record.lacking
+
+        await until(is_complete)
+        assert (await home.desk.make()).record.lacking == 0
+        assert shared in await read_snapshots(home.client.link, await home.client.files.catalog.contents())

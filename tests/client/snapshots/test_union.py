@@ -1,0 +1,26 @@
+"""Snapshots of several folders are read as one."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from capsa.client.snapshots.union import open_snapshots
+from tests.client.snapshots.test_maker import archive
+
+
+@pytest.mark.gate
+async def test_of_each_folder_the_newest_snapshot_tells(tmp_path: Path) -> None:
+    async with archive(tmp_path, "ann") as (_, home):
+        for key in ("a", "docs/one", "docs/two", "photos/one"):
+            await home.put(key, key, 100)
+        whole = await home.desk.make()
+        await home.remove("docs/one")
+        await home.remove("photos/one")
+        await home.put("docs/three", "three", 100)
+        docs = await home.desk.make("docs")
+        contents = await open_snapshots(home.client.link, [whole, docs])
+        assert [view.key async for view in contents.scan()] == ["a", "docs/three", "docs/two", "photos/one"]
+        assert [view.key async for view in contents.scan("docs/")] == ["docs/three", "docs/two"]
+        assert (await contents.look_up("docs/one")).current is None
