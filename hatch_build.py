@@ -1,4 +1,4 @@
-"""Writes into wheels and source archives which commit they were made from (see `capsa.api.builds`)."""
+"""Writes into wheels and source archives which commit they were made from (see `capsa.api.home.builds`)."""
 
 from __future__ import annotations
 

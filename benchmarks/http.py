@@ -21,7 +21,7 @@ from urllib.parse import urlsplit
 from benchmarks import ground
 from benchmarks.network import network
 from benchmarks.processes import FailedError, Node, telling_failures
-from capsa.api.browsers.listening import read_token
+from capsa.api.web.endpoint import read_token
 from capsa.core.text.quantities import parse_size
 
 _PIECE: Final = 1024 * 1024

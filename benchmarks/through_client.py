@@ -15,7 +15,7 @@ import sys
 import time
 from pathlib import Path
 
-from capsa.api.connection import connect_home
+from capsa.api.home.connection import connect_home
 from capsa.core.files.caps import parse_cap
 
 

@@ -13,7 +13,7 @@ from typing import Any, NoReturn
 import pytest
 from hypothesis import settings
 
-from capsa.api.builds import this_build
+from capsa.api.home.builds import this_build
 from tests.progress import Progress
 from tests.variants import leave_out, some
 

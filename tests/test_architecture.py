@@ -42,9 +42,9 @@ CONCRETE = (
 )
 MAY_CHOOSE = {
     "node/storage.py",
-    "api/running_node.py",
-    "api/nodes.py",
-    "api/doctor/rebuilding.py",
+    "api/home/running_node.py",
+    "api/home/node_runner.py",
+    "api/health/doctor/index_rebuild.py",
 }
 """What builds a node's store, and what talks to a node, or to a disk without one, before there is anything to pass."""
 

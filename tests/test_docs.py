@@ -13,7 +13,7 @@ import apsw
 import pytest
 
 import capsa
-from capsa.api.settings import SETTINGS_FILE, HomeSettings, read_settings
+from capsa.api.home.settings import SETTINGS_FILE, HomeSettings, read_settings
 from capsa.core.control.commands import COMMAND_MESSAGES
 from capsa.core.keys import Label
 from capsa.core.members.secrets import SECRET_MESSAGES

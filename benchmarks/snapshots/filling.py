@@ -8,7 +8,7 @@ from typing import Final
 from blake3 import blake3
 from msgspec.structs import replace
 
-from capsa.api.connection import HomeConnection
+from capsa.api.home.connection import HomeConnection
 from capsa.client.catalog.recorder import CatalogTransaction
 from capsa.client.catalog.writer import UNPLACED
 from capsa.client.puts.jobs import Job

@@ -11,9 +11,9 @@ from typing import Any, Final
 
 from benchmarks.snapshots.filling import change, fill
 from benchmarks.telling import mb
-from capsa.api.connection import HomeConnection, connect_home
-from capsa.api.keys.unlocking import unlock_with
-from capsa.api.snapshots import contents_at, find_snapshots, forget_snapshots, make_snapshot
+from capsa.api.home.connection import HomeConnection, connect_home
+from capsa.api.keystore.unlock import unlock_with
+from capsa.api.snapshots.operations import contents_at, find_snapshots, forget_snapshots, make_snapshot
 
 _PLACES: Final = 10
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.api.browsers.listening import read_token
+from capsa.api.web.endpoint import read_token
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.net.certificates import make_certificate
 

@@ -10,8 +10,8 @@ import fsspec
 import pytest
 
 import capsa
-from capsa.api.connection import connect_home
-from capsa.api.keys.unlocking import unlock_with
+from capsa.api.home.connection import connect_home
+from capsa.api.keystore.unlock import unlock_with
 from capsa.core.catalog.chains import new_chain
 from capsa.core.control.members import PublishStatements, StatementsPublished
 from capsa.core.ids import format_id

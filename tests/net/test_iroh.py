@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 from iroh import iroh_ffi
 
-from capsa.api.addresses import listen_addresses
+from capsa.api.home.addresses import listen_addresses
 from capsa.errors import UsageError
 from capsa.installation import how_to_add
 from capsa.net.transports.iroh import Address, IrohTransport, parse_address

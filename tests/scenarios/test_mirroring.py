@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.mirroring import Mirror
-from capsa.api.put_run import PutRun
-from capsa.api.sources import PutSources
+from capsa.api.files.mirror import Mirror
+from capsa.api.files.put_run import PutRun
+from capsa.api.files.sources import PutSources
 from capsa.client.puts.borders import Borders
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import PutOptions, uncounted

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from capsa.api.verifying import CopyReport, verify_copies
+from capsa.api.copies.verification import CopyReport, verify_copies
 from capsa.client.copies.counts import VersionCopies, ask_copies
 from capsa.client.copies.offload import FileOffloader, Offloaded
 from capsa.core.control.copies import Evict, Evicted

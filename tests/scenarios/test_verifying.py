@@ -7,7 +7,7 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from capsa.api.verifying import CopyReport, verify_copies
+from capsa.api.copies.verification import CopyReport, verify_copies
 from capsa.testing.world.inspection import lose_disk
 from capsa.testing.world.members import SHAPE, TIMING, Circle, Desk
 from capsa.testing.world.world import World, simulate

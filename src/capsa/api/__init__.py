@@ -26,13 +26,14 @@ from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
-    from capsa.api.blocking import Client
-    from capsa.api.looking_back import Change, FileThen
-    from capsa.api.making import create_home, join, recover
-    from capsa.api.members import Member, MemberDevice, Revocation
-    from capsa.api.nodes import run_node
-    from capsa.api.own_status import Status
-    from capsa.api.reading import AsyncStoredFile
+    from capsa.api.blocking_client import Client
+    from capsa.api.files.open_file import AsyncStoredFile
+    from capsa.api.files.put import NewFile, PutArguments
+    from capsa.api.health.own_status import Status
+    from capsa.api.home.create import create_home, join, recover
+    from capsa.api.home.node_runner import run_node
+    from capsa.api.members.roster import Member, MemberDevice, Revocation
+    from capsa.api.members.rotation import Rotation
     from capsa.api.results import (
         Balance,
         CopiedFile,
@@ -59,11 +60,10 @@ if TYPE_CHECKING:
         Verification,
         Version,
     )
-    from capsa.api.rotating import Rotation
-    from capsa.api.searching import FindArguments, FoundFile
-    from capsa.api.snapshots import Snapshot
-    from capsa.api.storing import NewFile, PutArguments
-    from capsa.api.usage import DiskUsage, UsedFolder
+    from capsa.api.search.find import FindArguments, FoundFile
+    from capsa.api.search.usage import DiskUsage, UsedFolder
+    from capsa.api.snapshots.operations import Snapshot
+    from capsa.api.snapshots.point_in_time import Change, FileThen
     from capsa.core.snapshots.rules import KeepRules
 
 __all__ = [

@@ -7,24 +7,16 @@ from collections.abc import AsyncIterable, AsyncIterator, Sequence
 from datetime import datetime
 from typing import BinaryIO, Unpack
 
-from capsa.api import (
-    browsing,
-    catalog,
-    fetching,
-    holding,
-    looking_back,
-    moves,
-    offloading,
-    searching,
-    snapshots,
-    storing,
-)
-from capsa.api.connection import HomeConnection
-from capsa.api.gaps import may_be_incomplete, may_end_incomplete
-from capsa.api.holding import Holders
-from capsa.api.looking_back import Change, When
+from capsa.api.catalog import entries
+from capsa.api.catalog import folders as browsing
+from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
+from capsa.api.copies import holders, offload
+from capsa.api.copies.holders import Holders
+from capsa.api.files import get, moves, put
+from capsa.api.files.open_file import AsyncStoredFile
+from capsa.api.files.put import NewFile, Progress, PutArguments, PutFolderArguments, ignore_progress
+from capsa.api.home.connection import HomeConnection
 from capsa.api.open_home import OpenHome
-from capsa.api.reading import AsyncStoredFile
 from capsa.api.results import (
     CopiedFile,
     FailedFile,
@@ -40,10 +32,12 @@ from capsa.api.results import (
     Verification,
     Version,
 )
-from capsa.api.searching import FindArguments, FoundFile
-from capsa.api.snapshots import Snapshot
-from capsa.api.storing import NewFile, Progress, PutArguments, PutFolderArguments, ignore_progress
-from capsa.api.usage import DiskUsage, measure
+from capsa.api.search import find
+from capsa.api.search.find import FindArguments, FoundFile
+from capsa.api.search.usage import DiskUsage, measure
+from capsa.api.snapshots import operations, point_in_time
+from capsa.api.snapshots.operations import Snapshot
+from capsa.api.snapshots.point_in_time import Change, When
 from capsa.client.catalog.writer import Expected
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.snapshots.rules import KeepRules
@@ -72,8 +66,8 @@ class AsyncClient(OpenHome):
         holds other bytes, `RefusedError` is raised unless `new_version` is given.
         """
         connection = await self._unlocked()
-        put_options = storing.make_put_options(connection.clock.now(), options)
-        return await storing.put_file(connection, path, key, put_options, progress)
+        put_options = put.make_put_options(connection.clock.now(), options)
+        return await put.put_file(connection, path, key, put_options, progress)
 
     async def write(
         self,
@@ -91,16 +85,16 @@ class AsyncClient(OpenHome):
         version, or None, when the file is recorded: where it says no, nothing is stored, and `SurpriseError` is raised.
         """
         connection = await self._unlocked()
-        put_options = storing.make_put_options(connection.clock.now(), options)
-        return await storing.write(connection, key, data, put_options, progress, modified, expected)
+        put_options = put.make_put_options(connection.clock.now(), options)
+        return await put.write(connection, key, data, put_options, progress, modified, expected)
 
     async def write_several(
         self, files: Sequence[NewFile], **options: Unpack[PutArguments]
     ) -> list[StoredFile | FailedFile]:
         """Store many small files together, in a fraction of the time; one that fails does not stop the rest."""
         connection = await self._unlocked()
-        put_options = storing.make_put_options(connection.clock.now(), options)
-        return await storing.write_several(connection, files, put_options)
+        put_options = put.make_put_options(connection.clock.now(), options)
+        return await put.write_several(connection, files, put_options)
 
     async def put_folder(
         self,
@@ -117,7 +111,7 @@ class AsyncClient(OpenHome):
         `put`, `options` are `snapshot` and `mirror`, as `PutFolderArguments` says.
         """
         connection = await self._unlocked()
-        async for outcome in storing.put_folder(connection, folder, key, options, exclude=exclude, progress=progress):
+        async for outcome in put.put_folder(connection, folder, key, options, exclude=exclude, progress=progress):
             yield outcome
 
     # --- fetching
@@ -134,7 +128,7 @@ class AsyncClient(OpenHome):
         progress: Progress = ignore_progress,
     ) -> FetchedFile:
         """Fetch a file, by key or cap, to a path, into a folder, or here under its own name: whole, or not at all."""
-        return await fetching.get_file(
+        return await get.get_file(
             await self._for(key, at, version),
             key,
             target,
@@ -155,13 +149,13 @@ class AsyncClient(OpenHome):
     ) -> AsyncIterator[FetchedFile | FailedFile]:
         """Fetch all that lies under a prefix into a folder; a repeat goes on where it stopped."""
         connection = await self._looking_back(at, prefix)
-        async for outcome in fetching.get_folder(connection, prefix, target, overwrite=overwrite, progress=progress):
+        async for outcome in get.get_folder(connection, prefix, target, overwrite=overwrite, progress=progress):
             yield outcome
 
     @may_be_incomplete
     async def open(self, key: str, *, version: str | int | None = None, at: When | None = None) -> AsyncStoredFile:
         """Open a stored file for reading, by key or cap."""
-        return await fetching.open_file(await self._for(key, at, version), key, _text(version))
+        return await get.open_file(await self._for(key, at, version), key, _text(version))
 
     async def read(self, key: str, *, version: str | int | None = None, at: When | None = None) -> bytes:
         """Return all bytes of a file, by key or cap."""
@@ -170,18 +164,18 @@ class AsyncClient(OpenHome):
 
     async def _for(self, what: str, at: When | None, version: str | int | None) -> HomeConnection:
         """Open the keys unless it is a cap, which needs none, and is one version."""
-        looking_back.check_alone(at, what, version)
+        point_in_time.check_alone(at, what, version)
         return self._open if looks_like_cap(what) else await self._looking_back(at, what)
 
     async def _looking_back(self, at: When | None, key: str) -> HomeConnection:
-        return await looking_back.look_back(await self._unlocked(), at, key)
+        return await point_in_time.look_back(await self._unlocked(), at, key)
 
     # --- the catalog
 
     @may_end_incomplete
     async def ls(self, prefix: str = "", *, at: When | None = None) -> AsyncIterator[File]:
         """List the files whose keys begin with a prefix, in order; `at` a time, as they were then."""
-        async for file in catalog.list_files(await self._looking_back(at, prefix), prefix):
+        async for file in entries.list_files(await self._looking_back(at, prefix), prefix):
             yield file
 
     @may_be_incomplete
@@ -198,7 +192,7 @@ class AsyncClient(OpenHome):
     @may_end_incomplete
     async def find(self, pattern: str = "", **options: Unpack[FindArguments]) -> AsyncIterator[FoundFile]:
         """Find files by a word or a shell pattern of their names, and by `options`, among all that was ever stored."""
-        async for found in searching.find_files(await self._unlocked(), pattern, options):
+        async for found in find.find_files(await self._unlocked(), pattern, options):
             yield found
 
     @may_be_incomplete
@@ -209,7 +203,7 @@ class AsyncClient(OpenHome):
     @may_be_incomplete
     async def search(self, text: str, *, after: str = "", limit: int = 1000) -> Listing:
         """List files and folders by words of their names, a part at a time, as `browse`; a part may be empty."""
-        return await searching.search(await self._unlocked(), text, after=after, limit=limit)
+        return await find.search(await self._unlocked(), text, after=after, limit=limit)
 
     @may_be_incomplete
     async def look_up(self, key: str, *, version: str | int | None = None, at: When | None = None) -> File:
@@ -219,27 +213,27 @@ class AsyncClient(OpenHome):
     @may_be_incomplete
     async def info(self, key: str, *, at: When | None = None) -> File:
         """Return one file, with its copies; the members are asked for those of what another device stored."""
-        return await catalog.describe(await self._looking_back(at, key), key)
+        return await entries.describe(await self._looking_back(at, key), key)
 
     @may_be_incomplete
     async def details(self, key: str, *, at: When | None = None) -> FileDetails:
         """Return how a file was stored, and where a link leads; unlike `info`, this reads the file's first block."""
-        return await fetching.read_details(await self._looking_back(at, key), key)
+        return await get.read_details(await self._looking_back(at, key), key)
 
     @may_be_incomplete
     async def holders(self, key: str, *, version: str | int | None = None) -> Holders:
         """Return which nodes have a file, and how much of it each proves to have now."""
-        return await holding.find_holders(await self._unlocked(), key, _text(version))
+        return await holders.find_holders(await self._unlocked(), key, _text(version))
 
     @may_be_incomplete
     async def history(self, key: str) -> list[Version]:
         """Return the versions of a file, newest first."""
-        return await catalog.list_versions(await self._unlocked(), key)
+        return await entries.list_versions(await self._unlocked(), key)
 
     @may_be_incomplete
     async def share(self, key: str, *, at: When | None = None) -> str:
         """Return the cap of a file: a secret by which anybody in the network can read it, as it is now, or was `at`."""
-        return await catalog.share(await self._looking_back(at, key), key)
+        return await entries.share(await self._looking_back(at, key), key)
 
     @may_be_incomplete
     async def copy(
@@ -298,43 +292,43 @@ class AsyncClient(OpenHome):
         Only the prefix `.` means everything. `expected` is called as by `write`; a folder has no version.
         """
         connection = await self._unlocked()
-        return await catalog.remove(connection, key, version=_text(version), recursive=recursive, expected=expected)
+        return await entries.remove(connection, key, version=_text(version), recursive=recursive, expected=expected)
 
     @may_end_incomplete
     async def trash(self, prefix: str = "", *, after: str = "") -> AsyncIterator[TrashEntry]:
         """List the removed versions that may still be restored, by their keys, from behind `after` on."""
-        async for entry in catalog.list_trash(await self._unlocked(), prefix, after):
+        async for entry in entries.list_trash(await self._unlocked(), prefix, after):
             yield entry
 
     @may_be_incomplete
     async def restore(self, key: str, *, version: str | int | None = None, to: str | None = None) -> StoredFile:
         """Bring a removed file back, by default the newest version, under its key or another."""
-        return await catalog.restore(await self._unlocked(), key, version=_text(version), to=to)
+        return await entries.restore(await self._unlocked(), key, version=_text(version), to=to)
 
     # --- snapshots
 
     @may_be_incomplete
     async def snapshot(self, prefix: str = "", name: str = "") -> Snapshot:
         """Make a snapshot of a folder, or of everything: as long as it is kept, `at` shows files as they are now."""
-        return await snapshots.make_snapshot(await self._unlocked(), prefix, name)
+        return await operations.make_snapshot(await self._unlocked(), prefix, name)
 
     @may_be_incomplete
-    async def snapshots(self) -> list[Snapshot]:
+    async def operations(self) -> list[Snapshot]:
         """Return the snapshots that all of the owner's devices made, the oldest first."""
-        return [Snapshot.of(one) for one in await snapshots.find_snapshots(await self._unlocked())]
+        return [Snapshot.of(one) for one in await operations.find_snapshots(await self._unlocked())]
 
     @may_end_incomplete
     async def diff(
         self, before: When, after: When = "now", prefix: str = "", *, start_after: str = ""
     ) -> AsyncIterator[Change]:
         """List the files that differ between two times, by their keys, from behind `start_after` on."""
-        async for change in looking_back.list_changes(await self._unlocked(), before, after, prefix, start_after):
+        async for change in point_in_time.list_changes(await self._unlocked(), before, after, prefix, start_after):
             yield change
 
     @may_be_incomplete
     async def bring_back(self, key: str, at: When) -> list[StoredFile]:
         """Store a file, or all that was in a folder, again as it was at a time, where it differs; the rest stays."""
-        return await looking_back.bring_back(await self._unlocked(), key, at)
+        return await point_in_time.bring_back(await self._unlocked(), key, at)
 
     @may_be_incomplete
     async def forget_snapshots(
@@ -345,13 +339,13 @@ class AsyncClient(OpenHome):
         Rules spare snapshots that have a name. What nothing else shows goes into the trash. `chosen` may be ids. With
         `preview`, they are only named.
         """
-        return await snapshots.forget_chosen(await self._unlocked(), chosen, keep, preview=preview)
+        return await operations.forget_chosen(await self._unlocked(), chosen, keep, preview=preview)
 
     # --- copies
 
     async def wait(self, *keys: str, timeout: float | str | None = None) -> int:
         """Wait until these files, or all that this home stored, have their copies; return how many lack some."""
-        return await catalog.wait_for_copies(await self._unlocked(), keys, timeout)
+        return await entries.wait_for_copies(await self._unlocked(), keys, timeout)
 
     @may_be_incomplete
     async def verify(self, key: str = "", *, deep: bool = False) -> Verification:
@@ -359,12 +353,12 @@ class AsyncClient(OpenHome):
 
         With `deep`, every byte of each copy is read, by the node that has it.
         """
-        return await catalog.verify(await self._unlocked(), key, deep=deep)
+        return await entries.verify(await self._unlocked(), key, deep=deep)
 
     @may_be_incomplete
     async def repair(self, key: str = "") -> Verification:
         """Verify copies, and have the missing ones made now; the node goes on if this is cancelled."""
-        return await catalog.verify(await self._unlocked(), key, repair=True)
+        return await entries.verify(await self._unlocked(), key, repair=True)
 
     @may_be_incomplete
     async def offload(self, *keys: str, recursive: bool = False, undo: bool = False) -> list[OffloadedFile]:
@@ -372,7 +366,7 @@ class AsyncClient(OpenHome):
 
         With `recursive`, all under some prefixes is meant; with `undo`, files are fetched back and kept here.
         """
-        return await offloading.offload(await self._unlocked(), keys, recursive=recursive, undo=undo)
+        return await offload.offload(await self._unlocked(), keys, recursive=recursive, undo=undo)
 
 
 def _text(version: str | int | None) -> str | None:

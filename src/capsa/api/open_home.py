@@ -10,20 +10,24 @@ from dataclasses import replace
 from types import TracebackType
 from typing import Self, Unpack
 
-from capsa.api import evicting, losing, network
-from capsa.api.absence import Absence, announce
-from capsa.api.connection import SETTLE_SECONDS, HomeConnection, connect_home
-from capsa.api.figures import Figures, ask_figures, check_room, find_failure
-from capsa.api.gaps import OnIncomplete, may_be_incomplete
-from capsa.api.health import FileCounter, Health, ask_health
-from capsa.api.homes import home_folder
-from capsa.api.keys.kits import make_kit
-from capsa.api.keys.lending import look_at_keys, unlock_home
-from capsa.api.keys.unlocking import Passphrase, are_lent, reveal_with, stop_keeping, unlock_with
-from capsa.api.leaving import Departure, leave
-from capsa.api.members import Member, Revocation, ask_members
-from capsa.api.own_status import Status
-from capsa.api.own_status import ask_status as ask_own_status
+from capsa.api.catalog.gaps import OnIncomplete, may_be_incomplete
+from capsa.api.copies import eviction, what_if
+from capsa.api.copies.departure import Departure, leave
+from capsa.api.health.figures import Figures, ask_figures, check_room, find_failure
+from capsa.api.health.own_status import Status
+from capsa.api.health.own_status import ask_status as ask_own_status
+from capsa.api.health.traffic import Flow, watch_traffic
+from capsa.api.health.verdict import FileCounter, Health, ask_health
+from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home
+from capsa.api.home.location import home_folder
+from capsa.api.keystore.keyring import look_at_keys, unlock_home
+from capsa.api.keystore.kit import make_kit
+from capsa.api.keystore.unlock import Passphrase, are_lent, reveal_with, stop_keeping, unlock_with
+from capsa.api.members import network
+from capsa.api.members.absence import Absence, announce
+from capsa.api.members.revoke import RevokeArguments, revoke
+from capsa.api.members.roster import Member, Revocation, ask_members
+from capsa.api.members.rotation import Rotation, rotate
 from capsa.api.results import (
     Balance,
     Event,
@@ -33,9 +37,6 @@ from capsa.api.results import (
     Loss,
     Peer,
 )
-from capsa.api.rotating import Rotation, rotate
-from capsa.api.thefts import RevokeArguments, revoke
-from capsa.api.traffic import Flow, watch_traffic
 from capsa.client.catalog.gaps import GapLog
 from capsa.core.keystore.kit import Kit
 from capsa.core.text.quantities import parse_duration
@@ -162,11 +163,11 @@ class OpenHome:
     @may_be_incomplete
     async def what_if(self, *names: str) -> Loss:
         """Return what losing some nodes for good would do to this owner's files; a name as `losing.predict` says."""
-        return await losing.predict(await self._unlocked(), names)
+        return await what_if.predict(await self._unlocked(), names)
 
     async def evict(self, *names: str, undo: bool = False) -> list[EvictedOwner]:
         """Store nothing more for some owners, and move their files to other nodes; a name as `what_if` takes it."""
-        return await evicting.evict(self._open, names, undo=undo)
+        return await eviction.evict(self._open, names, undo=undo)
 
     async def away(self, until: str = "", *, back: bool = False) -> Absence:
         """Announce that this computer is off `until` a day, or `back`; return what is announced."""

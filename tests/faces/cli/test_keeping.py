@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.api.keeping.records import KeptRecords, write_records, write_troubles
-from capsa.api.keeping.watches import announce_watch
+from capsa.api.schedule.records import KeptRecords, write_records, write_troubles
+from capsa.api.schedule.watches import announce_watch
 from capsa.core.health.alarms import Problem, Trouble
 from capsa.core.schedule import FolderHistory
 from capsa.faces.cli import main

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api import connection, running_node
-from capsa.api.connection import HomeConnection
+from capsa.api.home import connection, running_node
+from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
-from capsa.api.settings import HomeSettings
+from capsa.api.home.settings import HomeSettings
 from capsa.client.puts.jobs import PutOptions, Stored
 from capsa.core.control.status import Status, StatusReply
 from capsa.errors import HomeError, HomeInUseError

@@ -12,7 +12,7 @@ from urllib.parse import quote, urlsplit
 import pytest
 
 import capsa
-from capsa.api.browsers.listening import read_token
+from capsa.api.web.endpoint import read_token
 from capsa.faces.cli.demo.processes import NodeProcess
 
 

@@ -8,7 +8,7 @@ import re
 import pytest
 
 import capsa
-from capsa.api.settings import read_settings
+from capsa.api.home.settings import read_settings
 from capsa.faces.cli.demo.processes import NodeProcess
 from capsa.faces.service.homes import service_of
 from capsa.faces.service.managers import manager_of

@@ -10,8 +10,8 @@ import subprocess
 import pytest
 
 import capsa
-from capsa.api.browsers.listening import read_token
 from capsa.api.runtime import SystemEntropy
+from capsa.api.web.endpoint import read_token
 from capsa.faces.http.app import make_app
 from capsa.faces.http.unfinished import Uploads
 

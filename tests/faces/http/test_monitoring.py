@@ -9,7 +9,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from starlette.requests import Request
 
 from capsa import AsyncClient
-from capsa.api.figures import Figures, NodeFigures
+from capsa.api.health.figures import Figures, NodeFigures
 from capsa.errors import UnreachableError
 from capsa.faces.http.metrics import write_metrics
 from capsa.faces.http.monitoring import get_health

@@ -57,7 +57,7 @@ def _run(words: Sequence[str], screen: Screen) -> int:
 
 
 def _show_version(screen: Screen) -> None:
-    from capsa.api.builds import this_build  # here, since it is seldom asked for
+    from capsa.api.home.builds import this_build  # here, since it is seldom asked for
 
     build = this_build()
     screen.result(f"capsa {build.version}")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
 
-from capsa.api.connection import HomeConnection
-from capsa.api.finding import contents_now
+from capsa.api.catalog.lookup import contents_now
+from capsa.api.home.connection import HomeConnection
 from capsa.client.catalog.contents import Contents
 from capsa.core.files.names import Spellings, usual
 from capsa.core.snapshots.selector import means_now
@@ -29,8 +29,8 @@ async def contents_then(when: str, context: HomeConnection, asked: Spellings, sc
     """Return what was stored at a time, by a snapshot that shows what is `asked` for, and say on stderr by which."""
     if means_now(when):
         return await context.contents()
-    from capsa.api.publications import means_published  # here, since few look back
-    from capsa.api.snapshots import contents_at
+    from capsa.api.publications.folders import means_published  # here, since few look back
+    from capsa.api.snapshots.operations import contents_at
     from capsa.core.snapshots.moments import show_moment
 
     if await means_published(await context.contents(), usual(asked)):

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from capsa.api.connection import HomeConnection
-from capsa.api.publications import PublishedFolder, list_folders, means_published
+from capsa.api.home.connection import HomeConnection
+from capsa.api.publications.folders import PublishedFolder, list_folders, means_published
 from capsa.client.publications.reader import SIGN
 from capsa.core.files.names import SEPARATOR, Spellings, usual
 from capsa.core.text.times import rfc3339

@@ -16,8 +16,8 @@ from capsa.faces.cli.output import Json, Screen, about, describe, is_terminal, o
 from capsa.faces.cli.showing import copies_as_json, show_copies
 
 if TYPE_CHECKING:
-    from capsa.api.node_status import AwayLine
-    from capsa.api.snapshots import Snapshot
+    from capsa.api.health.node_status import AwayLine
+    from capsa.api.snapshots.operations import Snapshot
     from capsa.client.catalog.removal import Removed
     from capsa.client.puts.jobs import Preview, Stored
     from capsa.client.puts.walk import Skipped

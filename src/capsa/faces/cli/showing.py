@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from capsa.api.node_status import AwayLine
+from capsa.api.health.node_status import AwayLine
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import format_cap
 from capsa.core.files.names import SEPARATOR
@@ -18,7 +18,7 @@ from capsa.errors import CapsaError
 from capsa.faces.cli.output import Json, one_line, safe_line
 
 if TYPE_CHECKING:
-    from capsa.api.connection import HomeConnection
+    from capsa.api.home.connection import HomeConnection
     from capsa.client.copies.counts import VersionCopies
     from capsa.client.puts.jobs import Stored
 

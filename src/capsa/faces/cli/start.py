@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from capsa.api.connection import SETTLE_SECONDS, HomeConnection, connect_home, watch_node
+from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home, watch_node
 from capsa.errors import HomeInUseError
 from capsa.faces.cli.complaints import Complaints
 from capsa.faces.cli.deadline import EndDeadline
@@ -20,8 +20,8 @@ from capsa.faces.cli.keys.passphrases import unlock_of
 from capsa.faces.cli.running import signals_of_end
 
 if TYPE_CHECKING:
-    from capsa.api.nodes import Beside, Ready
-    from capsa.api.settings import HomeSettings
+    from capsa.api.home.node_runner import Beside, Ready
+    from capsa.api.home.settings import HomeSettings
 
 
 @asynccontextmanager
@@ -83,7 +83,7 @@ async def run_node(
     Return whether it is to start again. The `deadline` begins when it is asked to end. With `until_exit`, the home
     stays locked until the process ends.
     """
-    from capsa.api.nodes import run_home  # here, since a command that finds a node running needs none of it
+    from capsa.api.home.node_runner import run_home  # here, since a command that finds a node running needs none of it
 
     def asked(again: bool) -> None:
         if deadline is not None:

@@ -22,10 +22,10 @@ from fsspec.spec import AbstractFileSystem
 from fsspec.utils import isfilelike
 
 from capsa.api import Client, File
-from capsa.api.gaps import warn
+from capsa.api.catalog.gaps import warn
+from capsa.api.files.put import PutArguments
 from capsa.api.keywords import check_keywords
-from capsa.api.looking_back import When
-from capsa.api.storing import PutArguments
+from capsa.api.snapshots.point_in_time import When
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import SEPARATOR, folders_of, last_part, spellings
 from capsa.core.files.restore_paths import RestorePath, check_link

@@ -14,10 +14,10 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from capsa.api import AsyncClient
-from capsa.api.browsers.listening import read_token
-from capsa.api.homes import Home
+from capsa.api.home.location import Home
+from capsa.api.home.settings import read_settings
 from capsa.api.runtime import SystemClock, SystemEntropy
-from capsa.api.settings import read_settings
+from capsa.api.web.endpoint import read_token
 from capsa.core.ids import format_id
 from capsa.errors import CapsaError
 from capsa.faces.http.access import Access

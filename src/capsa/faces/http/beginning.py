@@ -12,10 +12,10 @@ from typing import Final
 from msgspec import Struct
 from starlette.responses import HTMLResponse, Response
 
-from capsa.api.homes import Home
-from capsa.api.keys.kits import are_words_of, note_tried, tried_at
+from capsa.api.home.location import Home
+from capsa.api.home.settings import read_settings
+from capsa.api.keystore.kit import are_words_of, note_tried, tried_at
 from capsa.api.runtime import SystemClock
-from capsa.api.settings import read_settings
 from capsa.core.ids import format_id
 from capsa.errors import RefusedError, UsageError, from_os_error
 from capsa.faces.http.operations import Call, Operation

@@ -6,7 +6,7 @@ from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
-from capsa.api.holding import Holders
+from capsa.api.copies.holders import Holders
 from capsa.api.results import File, StoredFile, TrashEntry, Version
 from capsa.errors import UsageError
 from capsa.faces.http.operations import Call, Operation

@@ -14,10 +14,10 @@ from msgspec import Struct
 from starlette.responses import Response
 
 from capsa.api import AsyncClient
-from capsa.api.browsers.listening import new_code
-from capsa.api.making import Newcomer, check_invite, found_network, join_network
+from capsa.api.home.create import Newcomer, check_invite, found_network, join_network
+from capsa.api.members.invite_preview import InviteFacts, try_invite
 from capsa.api.runtime import SystemClock, SystemEntropy
-from capsa.api.trying import InviteFacts, try_invite
+from capsa.api.web.endpoint import new_code
 from capsa.core.members.cards import parse_invite
 from capsa.errors import UsageError
 from capsa.faces.http import entering

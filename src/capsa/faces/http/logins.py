@@ -6,7 +6,7 @@ import hmac
 from collections.abc import Callable
 from typing import Final
 
-from capsa.api.browsers.listening import new_code
+from capsa.api.web.endpoint import new_code
 from capsa.runtime import Clock, Entropy
 
 SESSION_SECONDS: Final = 30 * 86400

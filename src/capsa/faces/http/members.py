@@ -6,8 +6,8 @@ from typing import Annotated, Final, TypeAlias
 
 from msgspec import Meta, Struct
 
-from capsa.api.absence import Absence
-from capsa.api.members import Member, Revocation
+from capsa.api.members.absence import Absence
+from capsa.api.members.roster import Member, Revocation
 from capsa.faces.http.operations import Call, Operation
 
 _Id: TypeAlias = Annotated[str, Meta(pattern="^[a-z2-7]{52}$")]

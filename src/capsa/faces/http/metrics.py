@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from capsa import __version__
-from capsa.api.figures import Figures
+from capsa.api.health.figures import Figures
 
 MEDIA_TYPE: Final = "text/plain; version=0.0.4"
 _HEALTHS: Final = ("ok", "degraded", "alone")

@@ -9,8 +9,8 @@ import msgspec
 from msgspec import Struct
 from starlette.responses import Response
 
-from capsa.api.health import Health
-from capsa.api.own_status import Status
+from capsa.api.health.own_status import Status
+from capsa.api.health.verdict import Health
 from capsa.api.results import Balance, Invitation, Loss, Peer
 from capsa.faces.http.following import follow
 from capsa.faces.http.operations import Call, Operation

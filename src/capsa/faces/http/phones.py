@@ -13,13 +13,13 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from capsa.api.browsers.address import HttpAddress
-from capsa.api.browsers.certificates import own_certificate
-from capsa.api.browsers.listening import link_of, listen_near
-from capsa.api.homes import Home
-from capsa.api.nodes import own_hosts
+from capsa.api.home.location import Home
+from capsa.api.home.node_runner import own_hosts
 from capsa.api.results import moment
 from capsa.api.runtime import SystemClock
+from capsa.api.web.address import HttpAddress
+from capsa.api.web.certificates import own_certificate
+from capsa.api.web.endpoint import link_of, listen_near
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import parse_duration
 from capsa.errors import RefusedError, UsageError

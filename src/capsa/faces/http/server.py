@@ -10,10 +10,10 @@ from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from pathlib import Path
 from typing import Final
 
-from capsa.api.browsers.address import parse_http
-from capsa.api.browsers.listening import listen_for_http, tell_address
+from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.api.runtime import SystemClock
-from capsa.api.settings import HomeSettings, read_settings
+from capsa.api.web.address import parse_http
+from capsa.api.web.endpoint import listen_for_http, tell_address
 from capsa.errors import UsageError
 
 _log = logging.getLogger(__name__)
@@ -96,7 +96,7 @@ def _certificate_of(root: Path, settings: HomeSettings) -> tuple[str, str | None
     """Return the files of the certificate that the settings name, else of one that the home makes itself."""
     if settings.tls_certificate is not None:
         return settings.tls_certificate, settings.tls_key
-    from capsa.api.browsers.certificates import own_certificate  # here, since few nodes need one
+    from capsa.api.web.certificates import own_certificate  # here, since few nodes need one
 
     return str(own_certificate(root, SystemClock()).path), None
 

@@ -12,7 +12,7 @@ import uvicorn
 from starlette.types import ASGIApp
 
 from capsa.api import AsyncClient
-from capsa.api.keys.unlocking import only_unlocked
+from capsa.api.keystore.unlock import only_unlocked
 from capsa.api.runtime import SystemEntropy
 from capsa.errors import IncompleteError
 from capsa.faces.http.app import make_app

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from msgspec import structs
 
-from capsa.api.doctor import home_checks
+from capsa.api.health.doctor import home_checks
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.faces.cli import main
 from capsa.faces.cli.commands.doctor import show

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.connection import connect_home
-from capsa.api.keys.unlocking import unlock_with
-from capsa.api.snapshots import make_snapshot
+from capsa.api.home.connection import connect_home
+from capsa.api.keystore.unlock import unlock_with
+from capsa.api.snapshots.operations import make_snapshot
 from tests.faces.cli.inprocess import Capsa, run
 
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api import shown
-from capsa.api.connection import HomeConnection
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots import shown
 from capsa.client.snapshots.lookup import StoredSnapshot
 from capsa.errors import UnreachableError
 from capsa.faces.cli.commands.snapshots import tell_apart

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.browsers.listening import read_token
-from capsa.api.homes import Home
+from capsa.api.home.location import Home
+from capsa.api.web.endpoint import read_token
 from capsa.core.ids import from_base32
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.faces.cli.support.secrets import has_secret, secrets_of

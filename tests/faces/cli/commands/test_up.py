@@ -14,7 +14,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from capsa.api.settings import HomeSettings
+from capsa.api.home.settings import HomeSettings
 from capsa.faces.cli.commands import up
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import Capsa, run, run_well

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.settings import HomeSettings
+from capsa.api.home.settings import HomeSettings
 from capsa.faces.cli.logs.starting import end_logging, start_logging
 
 

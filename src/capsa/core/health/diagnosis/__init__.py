@@ -1,4 +1,4 @@
 """Diagnose a home from facts: `home` its files, `machine` the computer, `network` the rest.
 
-`capsa.api.doctor` gathers the facts.
+`capsa.api.health.doctor` gathers the facts.
 """

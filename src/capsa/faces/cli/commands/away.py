@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.absence import announce
+from capsa.api.members.absence import announce
 from capsa.core.text.quantities import count_of
 from capsa.core.text.times import rfc3339
 from capsa.errors import UsageError

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import Final
 
-from capsa.api.network import ask_balance
+from capsa.api.members.network import ask_balance
 from capsa.api.results import Balance, OwnerBalance
 from capsa.core.text.quantities import show_size
 from capsa.faces.cli.drawing.cells import cells, left

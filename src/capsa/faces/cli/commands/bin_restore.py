@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator, Sequence
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from capsa.api.connection import HomeConnection
-from capsa.api.finding import find_keys
+from capsa.api.catalog.lookup import find_keys
+from capsa.api.home.connection import HomeConnection
 from capsa.client.bin.listing import BinState, RemovedVersion, examine, removed_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.current import CurrentContents

@@ -5,8 +5,8 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import Final
 
-from capsa.api.connection import HomeConnection
-from capsa.api.network import make_contact_card
+from capsa.api.home.connection import HomeConnection
+from capsa.api.members.network import make_contact_card
 from capsa.core.members.cards import ContactCard, format_card
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home

@@ -7,8 +7,8 @@ from argparse import SUPPRESS, ArgumentParser, Namespace
 from contextlib import suppress
 from typing import Final
 
-from capsa.api.homes import Home
-from capsa.api.running_node import link_to_node
+from capsa.api.home.location import Home
+from capsa.api.home.running_node import link_to_node
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
 from capsa.core.catalog.siblings import Siblings
 from capsa.core.files.names import check_prefix

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.moves import carry, find_route
+from capsa.api.files.moves import carry, find_route
 from capsa.client.files.moves import Moved
 from capsa.core.files.caps import format_cap
 from capsa.core.files.names import SEPARATOR, as_key

@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from collections import Counter
 from typing import Final
 
-from capsa.api.comparing import compare
+from capsa.api.snapshots.diff import compare
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.names import prefix_spellings
 from capsa.core.snapshots.differences import Difference

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
-from capsa.api.doctor.checks import check_is_home, examine
-from capsa.api.doctor.rebuilding import rebuilding
+from capsa.api.health.doctor.checks import check_is_home, examine
+from capsa.api.health.doctor.index_rebuild import rebuilding
 from capsa.core.health.diagnosis.findings import Finding, Level, worst
 from capsa.core.text.quantities import count_of
 from capsa.faces.cli.drawing.progress import Progress

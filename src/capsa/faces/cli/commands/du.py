@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.usage import DiskUsage, UsedFolder, measure
+from capsa.api.search.usage import DiskUsage, UsedFolder, measure
 from capsa.core.text.quantities import parse_count, show_size
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.evicting import evict
+from capsa.api.copies.eviction import evict
 from capsa.api.results import EvictedOwner
 from capsa.core.text.quantities import show_size
 from capsa.errors import UsageError

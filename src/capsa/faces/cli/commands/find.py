@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.searching import FindArguments, find
+from capsa.api.search.find import FindArguments, find
 from capsa.client.catalog.versions import version_id
 from capsa.client.search.resolver import Fate, FoundLine
 from capsa.core.files.names import SEPARATOR

@@ -6,8 +6,8 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.forgetting import size_to_free
-from capsa.api.snapshots import Snapshot, find_snapshots, forget_snapshots
+from capsa.api.snapshots.forget import size_to_free
+from capsa.api.snapshots.operations import Snapshot, find_snapshots, forget_snapshots
 from capsa.client.snapshots.lookup import StoredSnapshot as Found
 from capsa.core.files.names import spellings
 from capsa.core.snapshots.rules import KeepRules, KeptSnapshot, apply_rules, parse_keep_count, parse_keep_within

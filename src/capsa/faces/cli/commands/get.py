@@ -12,8 +12,8 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.connection import HomeConnection
-from capsa.api.finding import find_keys, find_version
+from capsa.api.catalog.lookup import find_keys, find_version
+from capsa.api.home.connection import HomeConnection
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.disk_paths import text_of
 from capsa.client.files.media import own_name

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.finding import find_view
+from capsa.api.catalog.lookup import find_view
 from capsa.client.catalog.versions import Numbered, number_versions, version_id
 from capsa.client.copies.counts import VersionCopies
 from capsa.client.copies.proofs import find_copies

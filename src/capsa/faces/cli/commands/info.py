@@ -5,8 +5,8 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.finding import find_version
-from capsa.api.node_status import ask_peers
+from capsa.api.catalog.lookup import find_version
+from capsa.api.health.node_status import ask_peers
 from capsa.client.copies.counts import ask_copies
 from capsa.client.copies.proofs import count_holdings, find_holdings
 from capsa.core.files.names import spellings

@@ -6,8 +6,8 @@ from argparse import ArgumentParser, Namespace
 from pathlib import Path
 from typing import Final
 
-from capsa.api.homes import Home
-from capsa.api.making import Newcomer, check_is_free, found_network
+from capsa.api.home.create import Newcomer, check_is_free, found_network
+from capsa.api.home.location import Home
 from capsa.core.ids import format_id
 from capsa.core.members.statements import check_name
 from capsa.faces.cli.given import whole_number

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.network import make_invite
+from capsa.api.members.network import make_invite
 from capsa.core.text.quantities import parse_duration, show_seconds
 from capsa.core.text.times import rfc3339
 from capsa.faces.cli.commands.card import note_loneliness

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.making import check_invite, join_network
+from capsa.api.home.create import check_invite, join_network
 from capsa.core.members.cards import parse_invite
 from capsa.errors import NotFoundError, UsageError
 from capsa.faces.cli.commands.init import ask_newcomer, free_place, show_new_home

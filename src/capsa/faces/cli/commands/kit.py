@@ -10,8 +10,8 @@ from argparse import ArgumentParser, Namespace
 from pathlib import Path
 from typing import Final
 
-from capsa.api.keys.kits import make_kit
-from capsa.api.new_files import check_new, write_new_file
+from capsa.api.home.new_files import check_new, write_new_file
+from capsa.api.keystore.kit import make_kit
 from capsa.core.ids import format_id
 from capsa.core.keystore.kit import Kit, format_kit
 from capsa.core.members.cards import format_card

@@ -7,7 +7,7 @@ import textwrap
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.leaving import Departure, is_last_device, leave, undo_leaving
+from capsa.api.copies.departure import Departure, is_last_device, leave, undo_leaving
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there

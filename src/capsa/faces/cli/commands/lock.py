@@ -6,8 +6,8 @@ import asyncio
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.keys.keychain import forget_keys
-from capsa.api.keys.unlocking import stop_keeping
+from capsa.api.keystore.keychain import forget_keys
+from capsa.api.keystore.unlock import stop_keeping
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.faces.cli.keys.passphrases import NO_PASSPHRASE
 from capsa.faces.cli.output import Screen

@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final
 
-from capsa.api.members import Member, MemberDevice, ask_members
-from capsa.api.node_names import ID_SHOWN
+from capsa.api.members.node_names import ID_SHOWN
+from capsa.api.members.roster import Member, MemberDevice, ask_members
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import show_age
 from capsa.core.text.times import rfc3339

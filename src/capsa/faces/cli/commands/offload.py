@@ -6,7 +6,7 @@ import time
 from argparse import ArgumentParser, Namespace
 from typing import TYPE_CHECKING, Final
 
-from capsa.api.offloading import offload_each
+from capsa.api.copies.offload import offload_each
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit

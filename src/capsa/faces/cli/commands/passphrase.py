@@ -6,8 +6,8 @@ from argparse import ArgumentParser, Namespace
 from contextlib import closing
 from typing import Final
 
-from capsa.api.homes import Home
-from capsa.api.keys.unlocking import change_passphrase
+from capsa.api.home.location import Home
+from capsa.api.keystore.unlock import change_passphrase
 from capsa.api.runtime import ThreadWorkers
 from capsa.errors import UsageError
 from capsa.faces.cli.homes import home_root

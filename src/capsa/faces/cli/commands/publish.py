@@ -5,9 +5,9 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.connection import HomeConnection
-from capsa.api.members import ask_members
-from capsa.api.publications import list_published, publish
+from capsa.api.home.connection import HomeConnection
+from capsa.api.members.roster import ask_members
+from capsa.api.publications.folders import list_published, publish
 from capsa.core.text.quantities import count_of
 from capsa.errors import RefusedError
 from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there

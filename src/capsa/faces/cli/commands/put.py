@@ -13,16 +13,16 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.api.connection import HomeConnection
-from capsa.api.keeping.following import follow
-from capsa.api.keeping.settled import SettledSources, check_folder
-from capsa.api.keeping.watches import announce_watch
-from capsa.api.keys.unlocking import are_lent, ask_how_long, unlock_with
-from capsa.api.mirroring import Mirror
-from capsa.api.put_run import Outcome, PutRun
-from capsa.api.put_snapshots import finish_put
+from capsa.api.files.mirror import Mirror
+from capsa.api.files.put_run import Outcome, PutRun
+from capsa.api.files.sources import PutSources, homes_at, is_folder, key_of
+from capsa.api.home.connection import HomeConnection
+from capsa.api.keystore.unlock import are_lent, ask_how_long, unlock_with
 from capsa.api.runtime import SystemClock
-from capsa.api.sources import PutSources, homes_at, is_folder, key_of
+from capsa.api.schedule.settled import SettledSources, check_folder
+from capsa.api.schedule.watch_loop import follow
+from capsa.api.schedule.watches import announce_watch
+from capsa.api.snapshots.after_put import finish_put
 from capsa.client.catalog.removal import Removed
 from capsa.client.puts.borders import Borders, made_up_devices
 from capsa.client.puts.exclusions import Exclusions

@@ -7,9 +7,9 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.members import Revocation, revoke
-from capsa.api.node_names import ID_SHOWN
-from capsa.api.thefts import rotate_after
+from capsa.api.members.node_names import ID_SHOWN
+from capsa.api.members.revoke import rotate_after
+from capsa.api.members.roster import Revocation, revoke
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError, UsageError

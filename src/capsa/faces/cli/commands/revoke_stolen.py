@@ -5,8 +5,8 @@ from __future__ import annotations
 import textwrap
 from typing import Final
 
-from capsa.api.node_names import ID_SHOWN
-from capsa.api.rotating import Rotation
+from capsa.api.members.node_names import ID_SHOWN
+from capsa.api.members.rotation import Rotation
 from capsa.core.text.quantities import count_of
 from capsa.faces.cli.output import Json, Screen, safe_line
 

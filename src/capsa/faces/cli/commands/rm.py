@@ -8,9 +8,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.connection import HomeConnection
-from capsa.api.finding import find_keys
-from capsa.api.shown import Showing, find_showing, ranges_for, take_out
+from capsa.api.catalog.lookup import find_keys
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.shown import ShownKeys, find_showing, ranges_for, take_out
 from capsa.client.catalog.removal import Removed
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.caps import looks_like_cap
@@ -113,7 +113,7 @@ class _Asked(Struct, frozen=True):
 
 async def _look_at_snapshots(
     context: HomeConnection, asked: _Asked, ranges: Sequence[KeyRange], screen: Screen
-) -> Showing:
+) -> ShownKeys:
     """Find the snapshots that show what is to be removed.
 
     Unless it is to be removed there, too, one that cannot be read stops nothing.
@@ -124,10 +124,10 @@ async def _look_at_snapshots(
         if asked.from_snapshots:
             raise
         screen.note(f"Snapshots may still show it, but one cannot be read: {error.message}")
-        return Showing([], [])
+        return ShownKeys([], [])
 
 
-def _tell_of_snapshots(screen: Screen, asked: _Asked, shown: Showing, *, done: bool) -> None:
+def _tell_of_snapshots(screen: Screen, asked: _Asked, shown: ShownKeys, *, done: bool) -> None:
     """Say which snapshots show what was removed, or showed it; unless all was `done`, they still do."""
     for some, where in ((shown.own, ""), (shown.others, " made by another computer")):
         if not some:

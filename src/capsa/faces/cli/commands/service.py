@@ -6,8 +6,8 @@ from argparse import ArgumentParser, Namespace
 from pathlib import Path
 from typing import Final
 
-from capsa.api.homes import Home
-from capsa.api.settings import read_settings
+from capsa.api.home.location import Home
+from capsa.api.home.settings import read_settings
 from capsa.core.text.times import rfc3339
 from capsa.errors import UsageError
 from capsa.faces.cli.commands import up

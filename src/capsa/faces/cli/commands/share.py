@@ -5,8 +5,8 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.finding import find_view, is_folder
-from capsa.api.snapshots import share_folder
+from capsa.api.catalog.lookup import find_view, is_folder
+from capsa.api.snapshots.operations import share_folder
 from capsa.core.files.caps import format_cap
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import Selection

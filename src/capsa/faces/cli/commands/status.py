@@ -8,12 +8,7 @@ from argparse import Namespace
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.health import FileCounter, ask_health
-from capsa.api.homes import Home
-from capsa.api.keeping.status import kept_folders, with_overdue
-from capsa.api.keeping.watches import describe_unstored, watched_folders
-from capsa.api.keys.unlocking import ask_how_long
-from capsa.api.node_status import (
+from capsa.api.health.node_status import (
     NamedNode,
     NodeCare,
     NodeStatus,
@@ -23,7 +18,12 @@ from capsa.api.node_status import (
     has_misplaced_files,
     judge_health,
 )
+from capsa.api.health.verdict import FileCounter, ask_health
+from capsa.api.home.location import Home
+from capsa.api.keystore.unlock import ask_how_long
 from capsa.api.results import KeptFolder, WatchedFolder
+from capsa.api.schedule.status import kept_folders, with_overdue
+from capsa.api.schedule.watches import describe_unstored, watched_folders
 from capsa.client.link import HomeLink
 from capsa.core.catalog.gaps import tell_gaps
 from capsa.core.health.diagnosis.network import describe_copies

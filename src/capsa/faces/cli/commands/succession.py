@@ -7,7 +7,7 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Iterable
 from typing import Final
 
-from capsa.api.succession import Successors, ask_successors, name_successor, succeed
+from capsa.api.members.succession import Successors, ask_successors, name_successor, succeed
 from capsa.core.ids import format_id
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there

@@ -9,8 +9,8 @@ from argparse import ArgumentParser, Namespace
 from pathlib import Path
 from typing import Final
 
-from capsa.api.homes import Home
-from capsa.api.new_files import check_new, write_new_file
+from capsa.api.home.location import Home
+from capsa.api.home.new_files import check_new, write_new_file
 from capsa.core.text.quantities import show_size
 from capsa.core.text.times import rfc3339
 from capsa.faces.cli.homes import home_root

@@ -6,9 +6,9 @@ import asyncio
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.homes import Home
-from capsa.api.keys.keychain import remember_keys
-from capsa.api.keys.unlocking import OPEN_SECONDS_MAX, keep_open
+from capsa.api.home.location import Home
+from capsa.api.keystore.keychain import remember_keys
+from capsa.api.keystore.unlock import OPEN_SECONDS_MAX, keep_open
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.core.text.quantities import parse_duration, show_seconds
 from capsa.core.text.times import rfc3339

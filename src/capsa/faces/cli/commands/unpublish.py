@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.publications import unpublish
+from capsa.api.publications.folders import unpublish
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.start import at_home

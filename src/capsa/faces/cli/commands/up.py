@@ -14,11 +14,11 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from capsa.api.addresses import NOWHERE, advertised_addresses, listen_addresses, peer_addresses
-from capsa.api.browsers.address import check_http
-from capsa.api.homes import Home
-from capsa.api.nodes import LOCK_SECONDS, Beside, Ready, completed
-from capsa.api.settings import LOG_FORMATS, HomeSettings, check_relay, write_settings
+from capsa.api.home.addresses import NOWHERE, advertised_addresses, listen_addresses, peer_addresses
+from capsa.api.home.location import Home
+from capsa.api.home.node_runner import LOCK_SECONDS, Beside, Ready, completed
+from capsa.api.home.settings import LOG_FORMATS, HomeSettings, check_relay, write_settings
+from capsa.api.web.address import check_http
 from capsa.core.ids import format_id
 from capsa.core.members.statements import check_name
 from capsa.core.store.owner_limit import limit_in_bytes, parse_limit

@@ -6,7 +6,7 @@ import time
 from argparse import ArgumentParser, Namespace
 from typing import TYPE_CHECKING, Final
 
-from capsa.api.verifying import CopyReport, verify_copies
+from capsa.api.copies.verification import CopyReport, verify_copies
 from capsa.core.text.quantities import count_of
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit

@@ -11,12 +11,12 @@ from threading import Thread
 from typing import Final
 
 from capsa.api import AsyncClient
-from capsa.api.browsers.listening import find_address, link_of, listen_for_http, new_code, read_token, tell_address
-from capsa.api.browsers.login import ask_login
-from capsa.api.homes import Home
-from capsa.api.nodes import free_listen
+from capsa.api.home.location import Home
+from capsa.api.home.node_runner import free_listen
+from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.api.runtime import SystemEntropy
-from capsa.api.settings import HomeSettings, read_settings
+from capsa.api.web.endpoint import find_address, link_of, listen_for_http, new_code, read_token, tell_address
+from capsa.api.web.login import ask_login
 from capsa.errors import CapsaError, UsageError
 from capsa.faces.cli.commands.up import keep_running
 from capsa.faces.cli.homes import home_root

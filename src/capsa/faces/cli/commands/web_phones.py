@@ -7,9 +7,9 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-from capsa.api.browsers.listening import link_of, new_code
 from capsa.api.results import moment
 from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.api.web.endpoint import link_of, new_code
 from capsa.core.text.quantities import show_seconds
 from capsa.core.text.times import rfc3339
 from capsa.faces.cli.drawing.codes import code_rows, lit

@@ -5,9 +5,9 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.losing import predict
-from capsa.api.network import ask_balance
-from capsa.api.node_names import ID_SHOWN
+from capsa.api.copies.what_if import predict
+from capsa.api.members.network import ask_balance
+from capsa.api.members.node_names import ID_SHOWN
 from capsa.api.results import Loss
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_size

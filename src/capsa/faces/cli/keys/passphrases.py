@@ -11,9 +11,9 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from capsa.api import connection
-from capsa.api.homes import Home
-from capsa.api.keys.unlocking import VARIABLE, ask_node, open_sealed
+from capsa.api.home import connection
+from capsa.api.home.location import Home
+from capsa.api.keystore.unlock import VARIABLE, ask_node, open_sealed
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.link import HomeLink
 from capsa.core.keys import OwnerKeys

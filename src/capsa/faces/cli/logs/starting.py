@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 from typing import Final, TextIO
 
-from capsa.api.settings import HomeSettings
+from capsa.api.home.settings import HomeSettings
 from capsa.errors import UsageError, from_os_error
 from capsa.faces.cli.logs.formats import JournalFormat, JsonFormat, TextFormat
 from capsa.faces.cli.logs.writing import FileOutlet, LogWriter, StreamOutlet

@@ -17,11 +17,8 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.builds import this_build
-from capsa.api.connection import connect_home
-from capsa.api.doctor.checks import examine
-from capsa.api.homes import Home
-from capsa.api.node_status import (
+from capsa.api.health.doctor.checks import examine
+from capsa.api.health.node_status import (
     NodeCare,
     NodeStatus,
     NodeTransfers,
@@ -33,7 +30,10 @@ from capsa.api.node_status import (
     ask_transfers,
     ask_unfinished,
 )
-from capsa.api.settings import HomeSettings, read_settings
+from capsa.api.home.builds import this_build
+from capsa.api.home.connection import connect_home
+from capsa.api.home.location import Home
+from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.errors import CapsaError
 from capsa.faces.cli.exits import as_capsa_error
 from capsa.faces.cli.support.masking import HIDDEN, Masker

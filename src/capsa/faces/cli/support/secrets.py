@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final
 
-from capsa.api.browsers.listening import read_token
-from capsa.api.homes import Home
-from capsa.api.keys.unlocking import VARIABLE
+from capsa.api.home.location import Home
+from capsa.api.keystore.unlock import VARIABLE
+from capsa.api.web.endpoint import read_token
 from capsa.client.recovery_phrase import phrase_of
 from capsa.core.ids import from_base32
 from capsa.core.keystore.key_file import OpenKeystore

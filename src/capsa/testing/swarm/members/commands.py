@@ -10,10 +10,10 @@ from itertools import count
 from types import SimpleNamespace
 from typing import Any, Final
 
-from capsa.api.absence import announce
-from capsa.api.connection import HomeConnection
-from capsa.api.leaving import leave, undo_leaving
-from capsa.api.rotating import newest_secret, rotate
+from capsa.api.copies.departure import leave, undo_leaving
+from capsa.api.home.connection import HomeConnection
+from capsa.api.members.absence import announce
+from capsa.api.members.rotation import newest_secret, rotate
 from capsa.core.control.commands import Greet, Greeted
 from capsa.testing.swarm.members.cast import Cast, NewSecret
 from capsa.testing.swarm.members.files import Files

@@ -1,0 +1,309 @@
+"""`capsa.Client`: `AsyncClient` for programs without asyncio. The work is done by a thread of its own."""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
+import inspect
+import io
+import os
+import threading
+import weakref
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from concurrent.futures import CancelledError, Future
+from contextlib import suppress
+from functools import wraps
+from types import TracebackType
+from typing import Any, Concatenate, Final, ParamSpec, Self, TypeVar
+
+from capsa.api.async_client import AsyncClient
+from capsa.api.catalog.gaps import OnIncomplete
+from capsa.api.files.open_file import AsyncStoredFile
+from capsa.api.keystore.unlock import Passphrase
+from capsa.api.snapshots.point_in_time import When
+from capsa.errors import CapsaError, LostConnectionError, UsageError
+
+P = ParamSpec("P")
+T = TypeVar("T")
+_BUFFER_SIZE: Final = 256 * 1024
+_TOGETHER: Final = 256
+"""Lines of a listing that come over from the other thread at once."""
+
+
+def _waits_for(
+    method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[Client, P], T]:
+    """Return a method of `Client` that does what this one of `AsyncClient` does, with its arguments."""
+
+    @wraps(method)
+    def call(self: Client, /, *args: P.args, **options: P.kwargs) -> T:
+        loop = self._opened()
+        return loop.run(method(loop.client, *args, **options))
+
+    return call
+
+
+def _each_of(
+    method: Callable[Concatenate[AsyncClient, P], AsyncIterator[T]], *, together: int = 1
+) -> Callable[Concatenate[Client, P], Iterator[T]]:
+    """Return a method of `Client` that iterates over what this one of `AsyncClient` gives, so many at once."""
+
+    @wraps(method)
+    def each(self: Client, /, *args: P.args, **options: P.kwargs) -> Iterator[T]:
+        loop = self._opened()
+        items = method(loop.client, *args, **options)
+        try:
+            while True:
+                some, error = loop.run(_take(items, together))
+                yield from some
+                if error is not None:
+                    raise error
+                if not some:
+                    return
+        finally:
+            loop.finish(_close(items))
+
+    signature = inspect.signature(method)
+    returned = str(signature.return_annotation).removeprefix("Async")
+    vars(each)["__signature__"] = signature.replace(return_annotation=returned)  # as `help` shows it
+    return each
+
+
+class Client:
+    """A home: its files, its node and its network. Threads may share one.
+
+    It opens when it is first used, and closes at the end of a `with` statement or by `close`. Everything else is as
+    with `AsyncClient`, whose methods these are. A `progress` function is called in another thread, and must not use the
+    client.
+    """
+
+    def __init__(
+        self,
+        home: str | os.PathLike[str] | None = None,
+        *,
+        passphrase: Passphrase = None,
+        on_incomplete: OnIncomplete = None,
+    ) -> None:
+        """Use the home in this folder, by default that of the command line; the rest as for `AsyncClient`."""
+        self._make = lambda: AsyncClient(home, passphrase=passphrase, on_incomplete=on_incomplete)
+        self._lock = threading.Lock()
+        self._loop: _Loop | None = None
+        self._closed = False
+
+    def __enter__(self) -> Self:
+        self._opened()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Let the home go, in order; a repeat does nothing."""
+        with self._lock:
+            loop, self._loop, self._closed = self._loop, None, True
+        if loop is not None:
+            loop.close()
+
+    def _opened(self) -> _Loop:
+        with self._lock:
+            if self._closed:
+                raise UsageError("This client is closed.", "Make a new one.")
+            if self._loop is None or self._loop.process != os.getpid():  # after a fork no thread is left
+                self._loop = _Loop(self._make)
+                weakref.finalize(self, self._loop.end).atexit = False
+            return self._loop
+
+    put = _waits_for(AsyncClient.put)
+    write = _waits_for(AsyncClient.write)
+    write_several = _waits_for(AsyncClient.write_several)
+    put_folder = _each_of(AsyncClient.put_folder)
+
+    get = _waits_for(AsyncClient.get)
+    get_folder = _each_of(AsyncClient.get_folder)
+    read = _waits_for(AsyncClient.read)
+
+    def open(self, key: str, *, version: str | int | None = None, at: When | None = None) -> io.BufferedReader:
+        """Open a stored file for reading, by key or cap: like a local one, with the next bytes fetched ahead."""
+        loop = self._opened()
+        opened = loop.run(loop.client.open(key, version=version, at=at))
+        return io.BufferedReader(_StoredFile(loop, opened), _BUFFER_SIZE)
+
+    ls = _each_of(AsyncClient.ls, together=_TOGETHER)
+    find = _each_of(AsyncClient.find, together=_TOGETHER)
+    usage = _waits_for(AsyncClient.usage)
+    info = _waits_for(AsyncClient.info)
+    details = _waits_for(AsyncClient.details)
+    holders = _waits_for(AsyncClient.holders)
+    history = _waits_for(AsyncClient.history)
+    share = _waits_for(AsyncClient.share)
+    copy = _waits_for(AsyncClient.copy)
+    move = _waits_for(AsyncClient.move)
+    remove = _waits_for(AsyncClient.remove)
+    trash = _each_of(AsyncClient.trash, together=_TOGETHER)
+    restore = _waits_for(AsyncClient.restore)
+
+    snapshot = _waits_for(AsyncClient.snapshot)
+    snapshots = _waits_for(AsyncClient.snapshots)
+    diff = _each_of(AsyncClient.diff, together=_TOGETHER)
+    bring_back = _waits_for(AsyncClient.bring_back)
+    forget_snapshots = _waits_for(AsyncClient.forget_snapshots)
+
+    wait = _waits_for(AsyncClient.wait)
+    verify = _waits_for(AsyncClient.verify)
+    repair = _waits_for(AsyncClient.repair)
+    offload = _waits_for(AsyncClient.offload)
+
+    status = _waits_for(AsyncClient.status)
+    peers = _waits_for(AsyncClient.peers)
+    members = _waits_for(AsyncClient.members)
+    revoke = _waits_for(AsyncClient.revoke)
+    health = _waits_for(AsyncClient.health)
+    balance = _waits_for(AsyncClient.balance)
+    evict = _waits_for(AsyncClient.evict)
+    away = _waits_for(AsyncClient.away)
+    leave = _each_of(AsyncClient.leave)
+    what_if = _waits_for(AsyncClient.what_if)
+    traffic = _each_of(AsyncClient.traffic)
+    events = _each_of(AsyncClient.events)
+    rotate = _waits_for(AsyncClient.rotate)
+    invite = _waits_for(AsyncClient.invite)
+
+    keys = _waits_for(AsyncClient.keys)
+    unlock = _waits_for(AsyncClient.unlock)
+    lock = _waits_for(AsyncClient.lock)
+    kit = _waits_for(AsyncClient.kit)
+
+
+async def _take(items: AsyncIterator[T], count: int) -> tuple[list[T], CapsaError | None]:
+    """Return the next items, none at the end, and the error that came behind them."""
+    taken: list[T] = []
+    try:
+        async for item in items:
+            taken.append(item)
+            if len(taken) == count:
+                break
+    except CapsaError as error:
+        return taken, error
+    return taken, None
+
+
+async def _close(items: AsyncIterator[Any]) -> None:
+    if (close := getattr(items, "aclose", None)) is not None:
+        await close()
+
+
+class _Loop:
+    """A thread with an event loop, in which a client is open until `close`."""
+
+    def __init__(self, make: Callable[[], AsyncClient]) -> None:
+        """Return when the client is open; raise what keeps it from that."""
+        self.process = os.getpid()
+        self.client: AsyncClient
+        self._make = make
+        self._error: BaseException | None = None
+        self._loop: asyncio.AbstractEventLoop
+        self._closing: asyncio.Event
+        opened: Future[None] = Future()
+        # A daemon: a program that forgets to close is not kept from ending; `atexit` closes before that.
+        self._thread = threading.Thread(target=self._work, args=(opened,), name="capsa-client", daemon=True)
+        self._thread.start()
+        opened.result()
+        atexit.register(self.close)
+
+    def run(self, work: Coroutine[Any, Any, T]) -> T:
+        """Do the work in the thread; return or raise what it does. An interrupt ends it."""
+        try:
+            future = asyncio.run_coroutine_threadsafe(work, self._loop)
+        except RuntimeError:  # the loop is closed
+            work.close()
+            raise self._why_ended() from None
+        try:
+            return future.result()
+        except CancelledError:  # with the loop
+            raise self._why_ended() from None
+        except BaseException:
+            future.cancel()
+            raise
+
+    def finish(self, work: Coroutine[Any, Any, None]) -> None:
+        """Do the last work for something that is given up; nothing is left to do if the client is closed.
+
+        It is not waited for in the client's own thread, which may collect garbage as well.
+        """
+        if threading.current_thread() is self._thread:
+            asyncio.run_coroutine_threadsafe(work, self._loop)
+            return
+        with suppress(LostConnectionError):
+            self.run(work)
+
+    def _why_ended(self) -> CapsaError:
+        if isinstance(self._error, CapsaError):
+            return self._error
+        return LostConnectionError("The client was closed during the call.", "Make a new one.")
+
+    def close(self) -> None:
+        """Close the client and end the thread; a repeat does nothing, nor does another process."""
+        self.end()
+        if self.process == os.getpid() and threading.current_thread() is not self._thread:
+            self._thread.join()
+
+    def end(self) -> None:
+        """Begin to close, and return at once: garbage is collected in any thread, and none may wait for another."""
+        if self.process == os.getpid() and self._thread.is_alive():
+            with suppress(RuntimeError):  # it has just ended
+                self._loop.call_soon_threadsafe(self._closing.set)
+
+    def _work(self, opened: Future[None]) -> None:
+        try:
+            asyncio.run(self._serve(opened))
+        except BaseException as error:  # noqa: BLE001 (it is raised where the client is used)
+            self._error = error
+            if not opened.done():
+                opened.set_exception(error)
+        finally:
+            atexit.unregister(self.close)
+
+    async def _serve(self, opened: Future[None]) -> None:
+        self._loop, self._closing = asyncio.get_running_loop(), asyncio.Event()
+        async with self._make() as self.client:
+            opened.set_result(None)
+            await self._closing.wait()
+
+
+class _StoredFile(io.RawIOBase):
+    """`AsyncStoredFile` as a raw file of Python's."""
+
+    def __init__(self, loop: _Loop, file: AsyncStoredFile) -> None:
+        self._loop = loop
+        self._file = file
+
+    @property
+    def name(self) -> str:
+        return self._file.name
+
+    def readable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, whence: int = io.SEEK_SET, /) -> int:
+        return self._file.seek(offset, whence)
+
+    def tell(self) -> int:
+        return self._file.tell()
+
+    def readinto(self, buffer: Any, /) -> int:
+        data = self._loop.run(self._file.read(len(buffer)))
+        buffer[: len(data)] = data
+        return len(data)
+
+    def readall(self) -> bytes:
+        return self._loop.run(self._file.read())
+
+    def close(self) -> None:
+        if not self.closed:
+            super().close()
+            self._loop.finish(self._file.close())

@@ -1,0 +1,97 @@
+"""Tell programs and people of the owner's computers whose newest list of files cannot be read."""
+
+from __future__ import annotations
+
+import asyncio
+import warnings
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
+from contextlib import aclosing, suppress
+from dataclasses import replace
+from functools import wraps
+from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeAlias, TypeVar, cast
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.keystore.unlock import only_unlocked, unlock_with
+from capsa.client.catalog.current import find_missing_roots
+from capsa.core.catalog.gaps import Gap, incomplete
+from capsa.errors import CapsaError, IncompleteError, IncompleteWarning, NotFoundError
+
+if TYPE_CHECKING:
+    from capsa.api.open_home import OpenHome
+
+H = TypeVar("H", bound="OpenHome")
+P = ParamSpec("P")
+T = TypeVar("T")
+OnIncomplete: TypeAlias = Callable[[IncompleteError], None] | None
+"""Called for a result that may be incomplete; it may raise the error."""
+
+_PATIENCE_SECONDS: Final = 7.0
+
+
+async def find_gaps(connection: HomeConnection) -> list[Gap]:
+    """Return the gaps of the catalog, as far as they show in some seconds; no passphrase is asked for.
+
+    While the keys are locked, only the first page of each device can be looked for.
+    """
+    gaps = connection.link.gaps
+    mark = gaps.mark
+    with suppress(CapsaError, TimeoutError):  # a report of health does not fail
+        async with asyncio.timeout(_PATIENCE_SECONDS):
+            if connection.opened is None:
+                await find_missing_roots(connection.link, connection.home.network, connection.home.node)
+                keys = await unlock_with(only_unlocked)(connection.home, connection.link)
+                connection = replace(connection, opened=keys, pages={}, snapshots={})
+            await connection.contents()
+    return gaps.since(mark)
+
+
+def warn(error: IncompleteError) -> None:
+    """Issue the `IncompleteWarning` that says what this error does."""
+    warnings.warn(f"{error.message} {error.hint}", IncompleteWarning, stacklevel=3)
+
+
+def may_be_incomplete(
+    method: Callable[Concatenate[H, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[H, P], Coroutine[Any, Any, T]]:
+    """Have a method that met a gap warn of its result, and raise `IncompleteError` for what it did not find."""
+
+    @wraps(method)
+    async def call(home: H, /, *args: P.args, **options: P.kwargs) -> T:
+        gaps = home.gaps
+        mark = gaps.mark
+        try:
+            result = await method(home, *args, **options)
+        except NotFoundError as error:
+            if met := gaps.since(mark):
+                raise incomplete(met, f"{error.message.rstrip('.')}, as far as is known") from None
+            raise
+        if met := gaps.since(mark):
+            (home.on_incomplete or warn)(incomplete(met))
+        return result
+
+    return call
+
+
+def may_end_incomplete(
+    method: Callable[Concatenate[H, P], AsyncIterator[T]],
+) -> Callable[Concatenate[H, P], AsyncIterator[T]]:
+    """Have a method that met a gap yield all that it can, and then raise `IncompleteError`."""
+
+    @wraps(method)
+    async def each(home: H, /, *args: P.args, **options: P.kwargs) -> AsyncIterator[T]:
+        gaps = home.gaps
+        mark = gaps.mark
+        try:
+            async with aclosing(cast(AsyncGenerator[T, None], method(home, *args, **options))) as items:
+                async for item in items:
+                    yield item
+        except NotFoundError as error:
+            if met := gaps.since(mark):
+                raise incomplete(met, f"{error.message.rstrip('.')}, as far as is known") from None
+            raise
+        if met := gaps.since(mark):
+            if home.on_incomplete is None:
+                raise incomplete(met)
+            home.on_incomplete(incomplete(met))
+
+    return each

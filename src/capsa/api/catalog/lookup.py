@@ -1,0 +1,68 @@
+"""What a key holds, for a command that is about one file: found, or told apart from nothing and from a folder."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capsa.api.home.connection import HomeConnection
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.versions import pick
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import SEPARATOR, Spellings, nothing_under, usual
+from capsa.errors import NotFoundError, UsageError
+
+
+async def find_version(
+    connection: HomeConnection, key: Spellings, wanted: str | None = None, contents: Contents | None = None
+) -> VersionEntry:
+    """Return a version of a key: the current one, or the one that `wanted` names; `NotFoundError`.
+
+    It is looked up in these `contents`, by default in `contents_now`.
+    """
+    return pick(await find_view(contents or await contents_now(connection, key), key), wanted)
+
+
+async def contents_now(connection: HomeConnection, asked: Spellings) -> Contents:
+    """Return what this owner has stored or, for a path such as `@Ann/films`, what that member publishes there.
+
+    Keys of this owner that begin with such a path come first. Raises as `open_published`.
+    """
+    contents = await connection.shown()
+    if connection.past is None and usual(asked).startswith("@"):
+        from capsa.api.publications.folders import means_published, open_published  # here, since it is rarely needed
+
+        if await means_published(contents, usual(asked)):
+            return await open_published(connection, usual(asked))
+    return contents
+
+
+async def find_keys(connection: HomeConnection, keys: Sequence[Spellings]) -> list[str]:
+    """Return the spelling of each key under which something is stored, or was."""
+    if all(len(spellings) == 1 for spellings in keys):  # as nearly always: the catalog need not be read
+        return [spellings[0] for spellings in keys]
+    contents = await connection.contents()
+    return [await contents.spelling(spellings) for spellings in keys]
+
+
+async def find_view(contents: Contents, spellings: Spellings) -> KeyView:
+    """Return the versions of a key, at least one; `NotFoundError`.
+
+    Raises `UsageError` for a cap, and does not repeat it: it is a secret.
+    """
+    key = await contents.spelling(spellings)
+    view = await contents.look_up(key)
+    if not view.versions:
+        if await is_folder(contents, key):
+            hint = f"Fetch it with 'capsa get -r {key}'; 'capsa ls {key}/' lists it."
+            raise NotFoundError(f"{key} is a folder, not a file.", hint)
+        if looks_like_cap(key):
+            raise UsageError("This is a cap, but a key is needed.", "Use caps with 'capsa get'.")
+        raise nothing_under(key)
+    return view
+
+
+async def is_folder(contents: Contents, key: str) -> bool:
+    """Whether anything is stored under a key and a slash."""
+    return await anext(aiter(contents.scan(key + SEPARATOR)), None) is not None

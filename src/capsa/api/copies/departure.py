@@ -1,0 +1,104 @@
+"""Take this computer out of its network, once others have the copies that it keeps."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.health.node_status import looks
+from capsa.api.home.connection import HomeConnection
+from capsa.client.members import read_roster
+from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
+from capsa.core.members.revocation import time_after
+from capsa.core.members.statements import revoke
+from capsa.core.signatures import encode_signed
+from capsa.core.text.quantities import count_of, show_size
+from capsa.errors import RefusedError
+
+_LOOKS_MIN: Final = 10
+"""How often a node has to say that the same is stuck, over some twenty seconds: others may be about to answer."""
+
+
+class Departure(Struct, frozen=True):
+    """How far this computer is in leaving: `left` at the end.
+
+    `moving` bytes are still to be moved to others, and for `stuck` bytes other nodes lack copies. `alone` versions of
+    this owner's files and catalog are on no other computer that answers. `told` other nodes heard that it left.
+    """
+
+    left: bool
+    moving: int
+    stuck: int
+    alone: int
+    told: int = 0
+
+
+async def is_last_device(connection: HomeConnection) -> bool:
+    """Whether this owner has no other device in the network."""
+    nodes = (await read_roster(connection.link, connection.home.network)).nodes
+    return not any(owner == connection.home.owner for node, owner in nodes.items() if node != connection.home.node)
+
+
+async def undo_leaving(connection: HomeConnection) -> Departure:
+    """Stay in the network, and keep copies for others again; `RefusedError` if this computer has left."""
+    return _departure(await connection.link.ask(Leave(LeaveStep.UNDO), LeaveReply))
+
+
+async def leave(connection: HomeConnection, *, now: bool = False) -> AsyncIterator[Departure]:
+    """Leave the network, and yield how far that is; a repeat goes on where an earlier call ended.
+
+    Raises `RefusedError`, and this computer stays for now, if no other node answers or takes what is here. With `now`,
+    it leaves at once, whatever lacks copies then.
+    """
+    told = await connection.link.ask(Leave(LeaveStep.ASK if now else LeaveStep.BEGIN), LeaveReply)
+    stuck, before = 0, told
+    async for _ in looks(None):
+        if now or told.left:
+            break
+        told = await connection.link.ask(Leave(), LeaveReply)
+        yield _departure(told)
+        readiness = judge_readiness(told)
+        if readiness is Readiness.READY:
+            break
+        same = (told.stuck, told.alone, told.others) == (before.stuck, before.alone, before.others)
+        stuck = stuck + 1 if same and readiness is not Readiness.MOVING else 0
+        before = told
+        if stuck >= _LOOKS_MIN:
+            raise _refusal(readiness, told)
+    if not told.left:
+        told = await connection.link.ask(Leave(LeaveStep.END, await _revoke(connection)), LeaveReply)
+    yield _departure(told)
+
+
+async def _revoke(connection: HomeConnection) -> bytes:
+    """Sign the revocation of this device, which keeps whom it admitted."""
+    home, key = connection.home, connection.keys.signing
+    roster = await read_roster(connection.link, home.network)
+    created, keeps = time_after(roster, home.owner, int(connection.clock.now())), roster.works_of(home.node)
+    return encode_signed(revoke(key, home.network, subject=home.node, created=created, keeps=keeps))
+
+
+def _refusal(readiness: Readiness, told: LeaveReply) -> RefusedError:
+    anyway = "Or leave with --now"
+    if readiness is Readiness.NO_OTHERS:
+        return RefusedError(
+            "No other node answers: nothing can be moved, and nobody would learn that this computer left.",
+            f"Try again when others are online. {anyway}: they learn it when they meet this node.",
+        )
+    if readiness is Readiness.ALONE:
+        files = count_of(told.alone, "version of your files is", "versions of your files are")
+        return RefusedError(
+            f"{files} on no other computer that answers now.",
+            f"Try again when others are online, or store them with copies ('capsa verify' names them). {anyway}, and "
+            "maybe lose them.",
+        )
+    return RefusedError(
+        f"No other node takes {show_size(told.stuck)} of what this one keeps for others.",
+        f"Invite another person, or ask others for more space. {anyway}: there will be fewer copies than wanted.",
+    )
+
+
+def _departure(told: LeaveReply) -> Departure:
+    return Departure(told.left, told.moving, told.stuck, told.alone, told.told)

@@ -1,0 +1,25 @@
+"""Evict owners from this computer: it stores nothing more for them, and moves their blocks to other nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capsa.api.health.node_status import ask_peers
+from capsa.api.home.connection import HomeConnection
+from capsa.api.members.node_names import find_nodes
+from capsa.api.results import EvictedOwner
+from capsa.core.control.copies import Evict, Evicted
+from capsa.core.ids import format_id
+
+
+async def evict(connection: HomeConnection, names: Sequence[str], *, undo: bool = False) -> list[EvictedOwner]:
+    """Evict the owners that have these nodes, or take them back with `undo`; return all evicted owners, by name.
+
+    A name is that of a node or an owner, or an id, as `capsa peers` shows them. Raises as `find_nodes`.
+    """
+    peers = await ask_peers(connection.link)
+    owners = {peer.owner for name in names for peer in find_nodes(name, peers)}
+    reply = await connection.link.ask(Evict(tuple(sorted(owners)), undo), Evicted)
+    called = {peer.owner: peer.name for peer in peers}
+    lines = [EvictedOwner(format_id(one.owner), called.get(one.owner, ""), one.size_bytes) for one in reply.owners]
+    return sorted(lines, key=lambda line: (line.name, line.owner))

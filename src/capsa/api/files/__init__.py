@@ -1,0 +1,1 @@
+"""Files: `put`, `get`, read as an `open_file`, copy and move."""

@@ -1,0 +1,183 @@
+"""Reading a stored file like an open one: seekable, with the next bytes fetched ahead."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+from types import TracebackType
+from typing import Final, Self
+
+from capsa.api.files.read_ahead import ReadAheadBudget
+from capsa.client.gets.reader import FileReader
+from capsa.core.files.pages import Kind, Root
+from capsa.errors import RefusedError
+
+_FIRST_SIZE: Final = 1024 * 1024
+"""Bytes that are fetched after a jump; each piece that follows is twice as long, up to the largest."""
+_LARGEST_SIZE: Final = 16 * 1024 * 1024
+_IDLE_SECONDS: Final = 5.0
+"""After which a file that is not read keeps nothing in memory: a film that was paused, or a line that is stuck."""
+
+
+class AsyncStoredFile:
+    """A stored file, open for reading. One task at a time may read."""
+
+    def __init__(self, reader: FileReader, root: Root, room: ReadAheadBudget) -> None:
+        if root.kind is not Kind.FILE:
+            raise RefusedError(f"{root.name} is a {root.kind.name.lower()}, not a file.", "Open a file in it.")
+        self._reader = reader
+        self._root = root
+        self._room = room
+        self._place = 0
+        self._here = b""
+        """Bytes that were fetched, which begin at `_start`."""
+        self._start = 0
+        self._held = 0
+        """What they took of the room."""
+        self._step = _FIRST_SIZE
+        self._ahead: tuple[asyncio.Task[bytes], int] | None = None
+        """The bytes that follow those, and what they take."""
+        self._busy = False
+        self._read_at = 0.0
+        self._idle: asyncio.TimerHandle | None = None
+
+    @property
+    def size(self) -> int:
+        """Return the bytes of the whole file."""
+        return self._root.size
+
+    @property
+    def name(self) -> str:
+        """Return the last part of the key that it was stored under."""
+        return self._root.name
+
+    @property
+    def media_type(self) -> str:
+        """Return the media type that it was stored with."""
+        return self._root.media_type
+
+    def tell(self) -> int:
+        """Return the place that the next read begins at."""
+        return self._place
+
+    def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
+        """Go to a place, as a file does; it may lie behind the end."""
+        base = {io.SEEK_SET: 0, io.SEEK_CUR: self._place, io.SEEK_END: self.size}[whence]
+        if base + offset < 0:
+            raise ValueError(f"negative seek position {base + offset}")
+        self._place = base + offset
+        return self._place
+
+    async def read(self, size: int = -1) -> bytes:
+        """Return the next bytes, fewer than `size` only at the end; all that are left for -1."""
+        stop = self.size if size < 0 else min(self._place + size, self.size)
+        pieces = []
+        while self._place < stop:
+            piece = (await self._piece())[: stop - self._place]
+            pieces.append(piece)
+            self._place += len(piece)
+        return b"".join(pieces)
+
+    async def read_some(self, size: int) -> memoryview:
+        """Return the next bytes as far as they are here, at least one and at most `size`; none at the end."""
+        if self._place >= self.size:
+            return memoryview(b"")
+        piece = (await self._piece())[:size]
+        self._place += len(piece)
+        return piece
+
+    async def _piece(self) -> memoryview:
+        """Return what is here from the place on, at least a byte; fetch it first if need be."""
+        loop = asyncio.get_running_loop()
+        self._busy = True
+        try:
+            return await self._find()
+        finally:
+            self._busy, self._read_at = False, loop.time()
+            if self._idle is None:
+                self._idle = loop.call_later(_IDLE_SECONDS, self._drop_idle, loop)
+
+    async def _find(self) -> memoryview:
+        offset = self._place - self._start
+        if not 0 <= offset < len(self._here):
+            goes_on = bool(self._here) and offset == len(self._here)
+            self._drop()
+            if not goes_on:
+                await self._end_ahead()
+            self._step = min(2 * self._step, _LARGEST_SIZE) if goes_on else _FIRST_SIZE
+            start, ahead, self._ahead = self._place, self._ahead, None
+            if ahead is None:
+                self._held = self._room.take(self._step)
+                if not goes_on and self._held == _FIRST_SIZE:
+                    start -= start % _FIRST_SIZE  # where a block begins
+                here = await self._fetch(start, self._held)
+            else:
+                task, self._held = ahead
+                here = await task
+            self._here, self._start = here, start
+            end = start + len(here)
+            if goes_on and end < self.size:  # after a jump, who knows what comes next
+                taken = self._room.take(self._step)
+                self._ahead = asyncio.create_task(self._fetch(end, taken)), taken
+        return memoryview(self._here)[self._place - self._start :]
+
+    async def _fetch(self, start: int, size: int) -> bytes:
+        out = io.BytesIO()
+        async with self._room.fetches:
+            await self._reader.read(self._root, out, start=start, stop=min(start + size, self.size))
+        return out.getvalue()
+
+    def _drop_idle(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Drop all that is here unless it was read lately."""
+        until = self._read_at + _IDLE_SECONDS
+        if self._busy or until > loop.time() or (self._ahead is not None and not self._ahead[0].done()):
+            self._idle = loop.call_at(max(until, loop.time() + 1), self._drop_idle, loop)
+            return
+        self._idle = None
+        self._drop()
+        if self._ahead is not None:
+            (task, taken), self._ahead = self._ahead, None
+            self._room.give(taken)
+            _ignore(task)
+
+    def _drop(self) -> None:
+        """Drop what was read."""
+        self._here = b""
+        self._room.give(self._held)
+        self._held = 0
+
+    async def _end_ahead(self) -> None:
+        """Fetch no more."""
+        if self._ahead is not None:
+            (task, taken), self._ahead = self._ahead, None
+            try:
+                await _end(task)
+            finally:
+                self._room.give(taken)
+
+    async def close(self) -> None:
+        """Fetch no more; a repeat does nothing."""
+        if self._idle is not None:
+            self._idle.cancel()
+            self._idle = None
+        self._drop()
+        await self._end_ahead()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        await self.close()
+
+
+async def _end(task: asyncio.Task[bytes]) -> None:
+    task.cancel()
+    await asyncio.wait([task])
+    _ignore(task)
+
+
+def _ignore(task: asyncio.Task[bytes]) -> None:
+    if not task.cancelled():
+        task.exception()  # marks it as retrieved: no caller waits

@@ -1,0 +1,123 @@
+"""All checks of a home, in order."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import Final
+
+from capsa.api.health.doctor import home_checks
+from capsa.api.health.doctor.network_checks import check_network, look_at_process
+from capsa.api.home.access import check_access
+from capsa.api.home.folder import FORMAT, Home
+from capsa.api.home.node_runner import default_listen
+from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.health.diagnosis.home import Process, check_files, check_permissions, check_process
+from capsa.core.health.diagnosis.machine import DiskFacts, check_capacity, check_clock, check_disk
+from capsa.errors import CapsaError, HomeError
+
+_CLOCK: Final = "clock"
+
+
+def check_is_home(root: Path) -> None:
+    """Raise `HomeError` if there is no home, or one of a newer format: nothing can be said of either."""
+    try:
+        Home.open(root)
+    except HomeError:
+        if not Home.exists(root) or _is_newer(root):
+            raise
+
+
+def _is_newer(root: Path) -> bool:
+    try:
+        with (root / "home.json").open("rb") as file:
+            return int(json.loads(file.read(64 * 1024))["format"]) > FORMAT
+    except (OSError, ValueError, TypeError, LookupError):
+        return False
+
+
+async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) -> list[Finding]:
+    """Make all checks, each by itself: the failure of one, as `explain` has it, is a finding, and the others go on."""
+    found = _Findings(explain)
+    found.check("files", lambda: check_files(home_checks.look_at_files(root)))
+    found.check("permissions", lambda: _permissions(root))
+    found.check("identity", lambda: home_checks.check_identity(root))
+    found.check("keys", lambda: home_checks.check_keys(root))
+    found.check("settings", lambda: home_checks.check_settings(root))
+    found.check("versions", home_checks.check_versions)
+    found.check("limits", home_checks.check_limits)
+    disk = DiskFacts(free=0, total=0)
+    try:
+        disk = home_checks.look_at_disk(root)
+        found.add(check_disk(disk))
+    except Exception as error:  # noqa: BLE001 - whatever it is, it is a finding
+        found.fail("disk", error)
+    process = Process(held=False, answers=False)
+    try:
+        process = await look_at_process(Home.open(root))
+        found.add(check_process(process))
+    except Exception as error:  # noqa: BLE001
+        found.fail("node", error)
+    if not process.held:
+        remembered = home_checks.settings_or_defaults(root)
+        listen = (default_listen(),) if remembered.listen is None else remembered.listen
+        found.check("databases", lambda: home_checks.check_databases(root))
+        for address in listen:
+            try:
+                found.add(await home_checks.check_port(address, remembered.tls))
+            except Exception as error:  # noqa: BLE001
+                found.fail("port", error)
+        found.check(
+            "capacity",
+            lambda: check_capacity(capacity=remembered.capacity, used=home_checks.kept_size(root), disk=disk),
+        )
+    found.check(_CLOCK, lambda: check_clock(time.time(), newest_file=home_checks.newest_file(root)))
+    if process.held and not process.answers:
+        return found.all
+    if found.hopeless:
+        found.add(
+            Finding("network", Level.NOTE, "The network was not checked.", "Correct the errors of this home first.")
+        )
+        return found.all
+    try:
+        found.add(*await check_network(root, disk))
+    except Exception as error:  # noqa: BLE001
+        found.fail("network", error)
+    return found.all
+
+
+def _permissions(root: Path) -> Finding:
+    check_access(root)
+    return check_permissions(home_checks.look_at_files(root))
+
+
+class _Findings:
+    """What was found so far. Of two findings on the clock the later one stays: it knows those of others, too."""
+
+    def __init__(self, explain: Callable[[BaseException], CapsaError]) -> None:
+        self.all: list[Finding] = []
+        self._explain = explain
+
+    def add(self, *findings: Finding) -> None:
+        if any(each.name == _CLOCK for each in findings):
+            self.all = [each for each in self.all if each.name != _CLOCK]
+        self.all += findings
+
+    def check(self, name: str, look: Callable[[], Finding | Iterable[Finding]]) -> None:
+        try:
+            told = look()
+            self.add(*([told] if isinstance(told, Finding) else told))
+        except Exception as error:  # noqa: BLE001 - whatever it is, it is a finding, and the other checks go on
+            self.fail(name, error)
+
+    def fail(self, name: str, error: BaseException) -> None:
+        told = self._explain(error)
+        self.add(Finding(name, Level.ERROR, told.message, told.hint))
+
+    @property
+    def hopeless(self) -> bool:
+        """Whether no node could run here: it is not to be tried in a home that is broken."""
+        broken = {"files", "permissions", "identity", "state.db", "disk"}
+        return any(each.level is Level.ERROR and each.name in broken for each in self.all)

@@ -1,0 +1,226 @@
+"""What `doctor` finds out about a home without a node: its files, its databases, the machine. Gathered here, judged in
+`capsa.core.health.diagnosis`.
+"""
+
+from __future__ import annotations
+
+import os
+import platform
+import shutil
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import apsw
+
+from capsa.api.home.access import user_name
+from capsa.api.home.builds import this_build
+from capsa.api.home.folder import Home
+from capsa.api.home.settings import HomeSettings, read_settings
+from capsa.core.health.diagnosis import home as judge
+from capsa.core.health.diagnosis import machine, network
+from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.keystore.key_file import SealedKeystore
+from capsa.errors import CapsaError, HomeError, RefusedError, UsageError
+from capsa.net.tls import TlsFiles
+from capsa.net.transports.table import try_listening
+from capsa.net.transports.tcp import why_not
+from capsa.node.state.tables import VERSION as STATE_VERSION
+from capsa.stores.disk import check_shared_memory
+
+DATABASE_SECONDS: Final = 3.0
+"""How long a database may be looked through; a larger one counts as sound."""
+_DATABASE_STEPS: Final = 100_000
+_NEEDED: Final = ("home.json", "keys/device", "keys/network", "keys/owner.json", "papers", "store")
+_SECRET: Final = ("", "keys", "keys/device", "keys/network", "keys/owner.json")
+_STATE: Final = "state.db"
+_INDEX: Final = "store/index.db"
+_MOUNTS: Final = Path("/proc/self/mountinfo")
+_MOUNTS_SIZE_MAX: Final = 1024 * 1024
+
+
+def look_at_files(root: Path) -> judge.HomeFiles:
+    """Find the files that are missing, cannot be read, or are open to others."""
+    there = [name for name in _NEEDED if not _is_missing(root / name)]
+    readable = [name for name in there if os.access(root / name, os.R_OK)]
+    owned = {name: (root / name).stat() for name in ("", *readable)}
+    user = os.geteuid()
+    return judge.HomeFiles(
+        folder=str(root),
+        missing=[name for name in _NEEDED if name not in there],
+        unreadable=[name for name in there if name not in readable],
+        user=user_name(user),
+        foreign=[name or str(root) for name, facts in owned.items() if user not in (0, facts.st_uid)],
+        open_to_others=[name or str(root) for name in _SECRET if _is_open(root / name)],
+        keeps_permissions=not os.access(root / "home.json", os.X_OK),  # it was made without that
+    )
+
+
+def _is_missing(path: Path) -> bool:
+    try:
+        path.lstat()
+    except (FileNotFoundError, NotADirectoryError):
+        return True
+    except OSError:  # it cannot be looked at
+        return False
+    return False
+
+
+def _is_open(path: Path) -> bool:
+    try:
+        return bool(path.stat().st_mode & 0o077)
+    except OSError:
+        return False
+
+
+def check_identity(root: Path) -> Finding:
+    """Whether what names the home in its network can be read, and is of one piece."""
+    home = Home.open(root)
+    home.secret()
+    home.credentials()
+    if home.device().node != home.node:
+        raise HomeError(
+            "The device key in this home belongs to another home.",
+            "Restore keys/device, or make a new home with 'capsa recover'.",
+        )
+    return Finding("identity", Level.OK, "The device key and the membership certificates can be read.")
+
+
+def check_keys(root: Path) -> Finding:
+    """Whether the keystore can be read, as far as can be said without opening it."""
+    try:
+        sealed = isinstance(Home.open(root).keystore(), SealedKeystore)
+    except CapsaError as error:
+        return judge.check_keys(problem=error.message, remedy=error.hint, sealed=False)
+    return judge.check_keys(problem="", remedy="", sealed=sealed)
+
+
+def check_settings(root: Path) -> Finding:
+    """Whether `up` would understand its remembered options."""
+    try:
+        read_settings(root)
+    except CapsaError as error:
+        return judge.check_settings(problem=error.message, remedy=error.hint)
+    return judge.check_settings(problem="", remedy="")
+
+
+def settings_or_defaults(root: Path) -> HomeSettings:
+    """Return the remembered options; none if the file cannot be understood."""
+    try:
+        return read_settings(root)
+    except CapsaError:
+        return HomeSettings()
+
+
+def check_databases(root: Path) -> Iterator[Finding]:
+    """Whether the databases of a home that is not in use are sound."""
+    if not (root / _STATE).exists() and any((root / "store").iterdir()):
+        yield judge.check_database(_STATE, problem="the file is missing", precious=True)
+    if look_at_disk(root).read_only:  # SQLite opens none there, which says nothing about them
+        return
+    for name, precious in ((_STATE, True), (_INDEX, False)):
+        if (root / name).exists():
+            yield judge.check_database(
+                name, problem=_problem(root / name, STATE_VERSION if precious else None), precious=precious
+            )
+
+
+def _problem(path: Path, version_max: int | None) -> str:
+    """Return what is wrong with a database; empty if it is sound, or too large to tell."""
+    give_up = time.monotonic() + DATABASE_SECONDS
+    try:
+        # Where nothing can be written, SQLite opens only what is said to stay as it is (sqlite.org/uri.html).
+        name = str(path) if os.access(path.parent, os.W_OK) else f"{path.as_uri()}?immutable=1"
+        database = apsw.Connection(name, flags=apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI)
+        try:
+            database.set_progress_handler(lambda: time.monotonic() > give_up, _DATABASE_STEPS)
+            version = database.pragma("user_version")
+            if version_max is not None and version > version_max:
+                return "a newer capsa wrote it: update capsa on this computer"
+            if version_max is not None and not version:
+                return "it is empty"
+            told = str(next(iter(database.execute("PRAGMA quick_check(1)")))[0])
+            return "" if told == "ok" else told
+        finally:
+            database.close()
+    except (apsw.InterruptError, apsw.BusyError):
+        return ""
+    except apsw.Error as error:
+        check_shared_memory(error)
+        return str(error)
+
+
+def look_at_disk(root: Path) -> machine.DiskFacts:
+    """Look at the file system that a home lies on."""
+    facts, space = os.statvfs(root), shutil.disk_usage(root)
+    return machine.DiskFacts(
+        free=space.free,
+        total=space.used + space.free,
+        read_only=bool(facts.f_flag & os.ST_RDONLY),
+        inodes_free=facts.f_favail,
+        inodes=facts.f_files,
+        file_system=_file_system(root),
+    )
+
+
+def _file_system(root: Path) -> str:
+    """Return its type, if the system tells (proc(5), mountinfo): that of the deepest mount above the folder."""
+    try:
+        with _MOUNTS.open("rb") as file:
+            lines = file.read(_MOUNTS_SIZE_MAX).decode(errors="replace").splitlines()
+    except OSError:
+        return ""
+    found = (0, "")
+    for line in lines:
+        mount, _, about = line.partition(" - ")
+        fields, kind = mount.split(" "), about.partition(" ")[0]
+        if len(fields) > 4 and root.resolve().is_relative_to(point := Path(fields[4].replace("\\040", " "))):
+            found = max(found, (len(point.parts), kind), key=lambda each: each[0])
+    return found[1]
+
+
+def kept_size(root: Path) -> int:
+    """Return the bytes of all segments: at least what is kept for others."""
+    size = 0
+    with suppress(FileNotFoundError):
+        for entry in os.scandir(root / "store" / "segments"):
+            with suppress(FileNotFoundError):
+                size += entry.stat().st_size
+    return size
+
+
+def newest_file(root: Path) -> float:
+    """Return when capsa last changed one of the home's files, in Unix seconds."""
+    times = [0.0]
+    for name in ("home.json", "capsa.toml", _STATE, f"{_STATE}-wal", _INDEX, f"{_INDEX}-wal"):
+        with suppress(OSError):
+            times.append((root / name).stat().st_mtime)
+    return max(times)
+
+
+def check_limits() -> Finding:
+    """Check how many files a process may have open."""
+    import resource
+
+    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return machine.check_limits(None if soft == resource.RLIM_INFINITY else soft)
+
+
+def check_versions() -> Finding:
+    """Report what runs here."""
+    return machine.check_versions(
+        capsa=str(this_build()), python=platform.python_version(), sqlite=apsw.sqlite_lib_version()
+    )
+
+
+async def check_port(address: str, tls: TlsFiles) -> Finding:
+    """Whether a node could listen where it is to listen: it is done for a moment."""
+    try:
+        await try_listening(address, tls)
+    except RefusedError as error:
+        return network.check_port(address, problem=why_not(error.__cause__ or error))
+    except UsageError as error:
+        return Finding("port", Level.ERROR, error.message, error.hint)
+    return network.check_port(address, problem="")

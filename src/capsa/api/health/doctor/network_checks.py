@@ -1,0 +1,171 @@
+"""What `doctor` finds out by the home's node: who is there, who answers where, what is short. Judged in
+`capsa.core.health.diagnosis.network`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import Final
+
+from capsa.api.catalog.gaps import find_gaps
+from capsa.api.health.doctor.home_checks import newest_file
+from capsa.api.health.node_status import ask_peers
+from capsa.api.home.builds import this_build
+from capsa.api.home.connection import HomeConnection, connect_home
+from capsa.api.home.folder import Home
+from capsa.api.home.running_node import link_to_node
+from capsa.client.link import HomeLink
+from capsa.client.members import read_roster
+from capsa.core.control import commands as c
+from capsa.core.control import status as q
+from capsa.core.health.diagnosis import machine
+from capsa.core.health.diagnosis import network as judge
+from capsa.core.health.diagnosis.findings import Finding
+from capsa.core.health.diagnosis.home import Process
+from capsa.core.health.diagnosis.routes import check_roads
+from capsa.core.ids import format_id
+from capsa.core.members.secrets import ChangeSecret, SecretChanged
+from capsa.core.text.times import rfc3339
+from capsa.errors import CapsaError, HomeError, HomeInUseError, UnknownKindError
+
+ANSWER_SECONDS: Final = 3.0
+"""Within which the home's node says that it is there."""
+NETWORK_SECONDS: Final = 12.0
+"""Within which all has been asked."""
+SETTLE_SECONDS: Final = 3.0
+"""For a node of our own, to meet the others."""
+_PEERS_PROBED_MAX: Final = 8
+
+
+async def look_at_process(home: Home) -> Process:
+    """Find out which process uses the home."""
+    with closing(link_to_node(home)) as link:
+        try:
+            async with asyncio.timeout(ANSWER_SECONDS):
+                facts = await link.ask(c.Greet(), c.Greeted)
+        except (CapsaError, TimeoutError):
+            holder = _holder(home)
+            return Process(held=holder is not None, answers=False, holder=holder or "")
+    return Process(held=True, answers=True, serving=facts.serving)
+
+
+def _holder(home: Home) -> str | None:
+    """Return a sentence on the process that holds the home; None if none does."""
+    try:
+        with home.locked():
+            return None
+    except HomeInUseError as held:
+        return held.message
+    except HomeError:  # this user may not use the home: said as such
+        return None
+
+
+async def check_network(root: Path, disk: machine.DiskFacts) -> list[Finding]:
+    """Check what only a node can tell; raises what keeps it from telling."""
+    async with asyncio.timeout(NETWORK_SECONDS), connect_home(root, settle=SETTLE_SECONDS) as context:
+        link = context.link
+        status = await link.ask(q.Status(), q.StatusReply)
+        lines = await ask_peers(link)
+        facts = await link.ask(q.Examine(), q.Examined)
+        others = [line for line in lines if line.node != context.home.node]
+        findings = [
+            judge.check_membership(admitted=status.admitted, refusal=context.facts.refusal, left=status.left),
+            machine.check_clock(time.time(), newest_file=newest_file(root), ahead=facts.clocks_ahead),
+        ]
+        async with asyncio.TaskGroup() as group:  # each of them may wait for silent addresses
+            roads = group.create_task(_roads(link))
+            gaps = group.create_task(find_gaps(context))
+            answers = group.create_task(_answers(link, others))
+            own = group.create_task(_own_addresses(context, facts, status.reachable))
+        if context.facts.serving:
+            findings.append(machine.check_node_version(node=context.facts.version, command=str(this_build())))
+            findings.append(machine.check_capacity(capacity=facts.capacity, used=facts.used, disk=disk))
+            if status.admitted:  # else it does not even let itself in
+                findings.append(own.result())
+        findings += judge.check_peers([_peer(line) for line in others], copies=facts.copies, owners=facts.owners)
+        findings += judge.check_vanished(status.vanished, len(others))
+        findings += judge.check_answers(answers.result())
+        findings += check_roads(roads.result())
+        findings += [
+            judge.check_copies(
+                status.underreplicated,
+                offline=[_called(line) for line in status.away],
+                refusing=[_called(one) for one in status.refusing],
+            ),
+            judge.check_damage(status.damaged),
+            *judge.check_holders([_called(node) for node in status.distrusted], missed=status.missed),
+        ]
+        findings += judge.check_gaps(gaps.result())
+        findings += judge.check_floods([one.name or format_id(one.owner)[:12] for one in status.slowed])
+        findings += judge.check_secret([_called(node) for node in await _without_secret(link)])
+        findings.append(judge.check_failure(status.failure))
+        forks = max(0, status.forks - status.joining)
+        findings += judge.check_keys_elsewhere(duplicate=facts.duplicate, forks=forks, alarms=status.alarms)
+        findings += judge.check_flooding(status.flooding)
+        findings += await _follower(context)
+        findings += judge.check_copies_of_home(joining=status.joining, joined=status.joined, now=time.time())
+        return findings
+
+
+async def _without_secret(link: HomeLink) -> Sequence[q.NamedNode]:
+    """Return the nodes that cannot take the network's new secret, if there is one and they may still use the old."""
+    try:
+        told = await link.ask(ChangeSecret(), SecretChanged)
+    except UnknownKindError:
+        return ()
+    return told.outdated if told.number and not told.final else ()
+
+
+async def _follower(context: HomeConnection) -> list[Finding]:
+    """Check that somebody may take over, if this home's owner leads the network."""
+    try:
+        roster = await read_roster(context.link, context.home.network)
+    except UnknownKindError:  # the running node is too old to tell
+        return []
+    follower = roster.succession.follower is not None
+    return judge.check_follower(
+        leads=roster.leader == context.home.owner, members=len(roster.members), follower=follower
+    )
+
+
+async def _own_addresses(context: HomeConnection, facts: q.Examined, reachable: str) -> Finding:
+    probes = [("this node", address, context.home.node) for address in facts.advertised]
+    answers = await _probe(context.link, probes)
+    return judge.check_own_addresses(answers, listening=bool(facts.listening), reachable=reachable)
+
+
+async def _answers(link: HomeLink, others: Sequence[q.PeerLine]) -> list[judge.Answer]:
+    """Dial the addresses of silent members: another program may answer there. The others have proved who they are."""
+    silent = [line for line in others if line.state != "alive" and line.addresses][:_PEERS_PROBED_MAX]
+    return await _probe(link, [(_called(line), line.addresses[0], line.node) for line in silent])
+
+
+async def _roads(link: HomeLink) -> Sequence[q.MemberRoads]:
+    """Return which addresses of the others work; nothing if the running node is too old to try them."""
+    try:
+        return (await link.ask(q.FindRoads(), q.RoadsFound)).nodes
+    except UnknownKindError:
+        return ()
+
+
+async def _probe(link: HomeLink, probes: Sequence[tuple[str, str, bytes]]) -> list[judge.Answer]:
+    async def probe(whose: str, address: str, node: bytes) -> judge.Answer:
+        told = await link.ask(q.Probe(address, node), q.Probed)
+        return judge.Answer(whose, address, told.outcome)
+
+    async with asyncio.TaskGroup() as group:
+        tasks = [group.create_task(probe(*each)) for each in probes]
+    return [task.result() for task in tasks]
+
+
+def _peer(line: q.PeerLine) -> judge.Peer:
+    away = rfc3339(line.away_until)[:10] if line.away_until else ""
+    return judge.Peer(_called(line), line.state, heard=line.seen_seconds_ago >= 0, away=away)
+
+
+def _called(line: q.PeerLine | q.AwayLine | q.NamedNode) -> str:
+    return line.name or format_id(line.node)[:12]

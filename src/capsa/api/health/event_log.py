@@ -1,0 +1,95 @@
+"""Log what the owner of a node wants to read after a month. `capsa.core.health.event_log` decides what that is."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from typing import Final
+
+from capsa.api.home.builds import this_build
+from capsa.core.health.event_log import ID_SHOWN, Entry, EventLog, Observation
+from capsa.core.ids import format_id
+from capsa.core.text.quantities import show_seconds, show_size
+from capsa.errors import CapsaError
+from capsa.node.app import Ready
+
+LOOK_SECONDS: Final = 60.0
+"""Between looks. The first comes after one, too: by then, members that are there have answered."""
+
+_log = logging.getLogger("capsa")
+
+
+@asynccontextmanager
+async def logged_life(look: Callable[[], Awaitable[Observation | None]]) -> AsyncIterator[Life]:
+    """Log the life of the node that runs within this context, which `look` looks at once a minute."""
+    life = Life()
+    diary = asyncio.create_task(_keep_diary(look))
+    try:
+        yield life
+    except asyncio.CancelledError as cancelled:
+        life.why = f"{cancelled.args[0]}." if cancelled.args else "The program that ran it ended it."
+        raise
+    except CapsaError as error:
+        life.why = error.message
+        raise
+    except BaseException as error:
+        life.why = f"{type(error).__name__}."
+        raise
+    finally:
+        diary.cancel()
+        life.end()
+
+
+class Life:
+    """When a node started, and why it ended. One that never started is not mentioned: its error is shown."""
+
+    def __init__(self) -> None:
+        self._began: float | None = None
+        self.why = ""
+
+    def began(self, ready: Callable[[Ready], None], capacity: int | None) -> Callable[[Ready], None]:
+        """Return what to call once the node is ready: it logs that, and calls `ready`."""
+
+        def begin(told: Ready) -> None:
+            self._began = asyncio.get_running_loop().time()
+            build, where = this_build(), f"listens on {', '.join(told.listen)}" if told.listen else "does not listen"
+            keeps = f"up to {show_size(capacity)}" if capacity else "nothing"
+            text = f"capsa {build} started: node {format_id(told.node)[:ID_SHOWN]} {where}, keeps {keeps} for others."
+            _log_entry(
+                Entry(text, {"version": str(build), "node": format_id(told.node), "listen": " ".join(told.listen)})
+            )
+            ready(told)
+
+        return begin
+
+    def asked(self, *, again: bool) -> None:
+        """Note that the owner asked for the end."""
+        self.why = "'capsa restart' starts it again." if again else "'capsa stop' was called."
+
+    def end(self) -> None:
+        """Log the end."""
+        if self._began is not None:
+            ran_s = asyncio.get_running_loop().time() - self._began
+            _log_entry(Entry(f"The node ended after {show_seconds(ran_s)}. {self.why}", {"seconds": round(ran_s)}))
+
+
+async def _keep_diary(look: Callable[[], Awaitable[Observation | None]]) -> None:
+    """Log what is new once a minute, until cancelled."""
+    diary = EventLog()
+    while True:
+        await asyncio.sleep(LOOK_SECONDS)
+        try:
+            seen = await look()
+        except Exception:  # noqa: BLE001 - such as a disk that cannot be asked: it may answer later
+            _log.debug("could not look at the node", exc_info=True)
+            continue
+        for entry in [] if seen is None else diary.read(seen, asyncio.get_running_loop().time()):
+            _log_entry(entry)
+
+
+def _log_entry(entry: Entry) -> None:
+    """Log one sentence, and its facts for those who read the log with a program."""
+    level = logging.WARNING if entry.urgent else logging.INFO
+    _log.log(level, "%s", entry.text, extra={"facts": entry.facts})

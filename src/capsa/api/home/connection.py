@@ -1,0 +1,230 @@
+"""The way to a home: through its running node, or as its node for as long as it takes."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import ExitStack, asynccontextmanager, closing, nullcontext
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, TypeAlias
+
+from capsa.api.files.read_ahead import ReadAheadBudget
+from capsa.api.home.folder import Home
+from capsa.api.home.running_node import RETRY_SECONDS, START_SECONDS, join_node, link_to_node
+from capsa.api.publications.renewal import Renewals
+from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.current import CurrentContents, Owner, read_contents
+from capsa.client.link import PATIENCE_SECONDS, HomeLink
+from capsa.core.catalog.pages import Page
+from capsa.core.control.commands import Greet, Greeted
+from capsa.core.ids import BlockId
+from capsa.core.keys import OwnerKeys
+from capsa.errors import HomeInUseError, RefusedError, leading
+from capsa.net.session import Session
+
+if TYPE_CHECKING:
+    from capsa.client.catalog.recorder import Recorder
+    from capsa.client.gets.reader import FileReader
+    from capsa.client.puts.file_writer import Files
+    from capsa.client.snapshots.lookup import StoredSnapshot
+
+SETTLE_SECONDS: Final = 5.0
+"""How long a program that runs without a node looks for members first."""
+_ADMISSION_POLL_SECONDS: Final = 0.1
+
+Unlock: TypeAlias = Callable[[Home, HomeLink], Awaitable[OwnerKeys]]
+"""Opens a home's keystore, by way of its node where that keeps the keys open; `LockedError` if it cannot."""
+
+
+@dataclass(frozen=True, slots=True)
+class HomeConnection:
+    """A home, the line to its node, what that node said of itself, and the owner's keys if they were opened."""
+
+    home: Home
+    link: HomeLink
+    facts: Greeted
+    workers: ThreadWorkers
+    opened: OwnerKeys | None = field(default=None, repr=False)
+    clock: SystemClock = field(default_factory=SystemClock)
+    entropy: SystemEntropy = field(default_factory=SystemEntropy)
+    file_workers: ThreadWorkers = field(default_factory=ThreadWorkers)
+    """Those of open files: `workers` may wait for one of them, as when it is stored under another key."""
+    room: ReadAheadBudget = field(default_factory=ReadAheadBudget)
+    """What open files may hold in memory."""
+    pages: dict[BlockId, Page] = field(default_factory=dict, repr=False)
+    """The last pages of the catalog that were read. They hold keys of files: drop them with those of the owner."""
+    snapshots: dict[frozenset[object], list[StoredSnapshot]] = field(default_factory=dict, repr=False)
+    """Those of the catalog that was read last, by the roots of its trees. They hold keys, too."""
+    past: Contents | None = field(default=None, repr=False)
+    """What a snapshot shows, to read files as they were then."""
+
+    @property
+    def keys(self) -> OwnerKeys:
+        """Return the owner's keys, which `connect_home` was asked to open."""
+        assert self.opened is not None
+        return self.opened
+
+    def owner(self) -> Owner:
+        """Return the owner whose catalog this home writes."""
+        return Owner(self.keys, self.home.network, self.home.node, self.facts.copies)
+
+    async def contents(self) -> CurrentContents:
+        """Read the catalog as it is now."""
+        return await read_contents(self.link, self.owner(), lasting=self.pages)
+
+    async def shown(self) -> Contents:
+        """Read what is to be shown: what was stored at the time that was chosen, by default now."""
+        return self.past or await self.contents()
+
+    def files(self) -> Files:
+        """Return what puts files, and writes the catalog."""
+        from capsa.client.puts.file_writer import Files  # here, since most commands only read
+
+        return Files(self.link, self.owner(), workers=self.workers, clock=self.clock, entropy=self.entropy)
+
+    def reader(self, *, listed: bool = False, workers: ThreadWorkers | None = None) -> FileReader:
+        """Return what reads files by their caps. A missing block of a file that is `listed` in the catalog is lost."""
+        from capsa.client.gets.blocks import LastingBlocks
+        from capsa.client.gets.reader import FileReader
+
+        return FileReader(LastingBlocks(self.link) if listed else self.link, workers=workers or self.workers)
+
+
+@asynccontextmanager
+async def connect_home(
+    root: Path,
+    *,
+    unlock: Unlock | None = None,
+    settle: float = 0.0,
+    on_lost: Callable[[], None] = lambda: None,
+    on_silent: Callable[[HomeInUseError], None] = lambda _: None,
+) -> AsyncIterator[HomeConnection]:
+    """Connect to the home's node; without a running one, be a node that does not listen for as long.
+
+    `unlock` opens the owner's keys. `settle` is how many seconds a node of our own may take to be admitted and to meet
+    a member. `on_lost` is called when the line to the node is lost, before waiting for it; `on_silent` when a node that
+    runs does not answer for some seconds, with what is raised if it never does. Raises `HomeError`, and what
+    `unlock` raises. Other programs that joined this node are served until they pause, unless this one fails; then one
+    of them is the node.
+
+    A home whose disk cannot be written can be read, as far as its files lie there: see `capsa.api.home.read_only`.
+    """
+    home = Home.open(root)
+    with ExitStack() as copied, closing(ThreadWorkers()) as workers:
+        try:
+            async with asyncio.TaskGroup() as group:
+                done = asyncio.Event()
+                joined = await join_node(home, on_silent)
+                lasting = joined is not None and joined[1].serving
+                if joined is None and is_read_only(home):
+                    from capsa.api.home.read_only import writable_copy  # here, since it is rarely needed
+
+                    home, settle = copied.enter_context(writable_copy(home)), 0.0
+                    group.create_task(_serve_until(home, workers, done, read_only=True))
+                elif not lasting:
+                    group.create_task(_serve_until(home, workers, done))
+                session, facts = joined or await _join_patiently(home)
+                link = link_to_node(home, session, patience=PATIENCE_SECONDS, on_lost=on_lost)
+                try:
+                    keys = None if unlock is None else await unlock(home, link)
+                    facts = facts if lasting else await _settled(link, facts, settle)
+                    with closing(ThreadWorkers()) as file_workers:
+                        connection = HomeConnection(home, link, facts, workers, keys, file_workers=file_workers)
+                        async with renewing(connection):
+                            yield connection
+                finally:
+                    link.close()
+                    done.set()
+        except BaseExceptionGroup as errors:
+            raise leading(errors) from None
+
+
+@asynccontextmanager
+async def renewing(connection: HomeConnection) -> AsyncIterator[None]:
+    """Let others see what changes meanwhile in the folders that the owner publishes."""
+
+    async def renew(recorder: Recorder) -> None:
+        from capsa.api.publications.folders import renew_publications  # here, since most commands only read
+
+        await renew_publications(connection, recorder)
+
+    renewals = Renewals(renew)
+    connection.link.on_recorded = renewals.recorded
+    running = asyncio.create_task(renewals.run())
+    try:
+        yield
+        await renewals.finish()
+    finally:
+        running.cancel()
+        await asyncio.wait([running])
+
+
+def is_read_only(home: Home) -> bool:
+    """Whether the disk that a home lies on takes no changes."""
+    return bool(os.statvfs(home.root).f_flag & os.ST_RDONLY)
+
+
+@asynccontextmanager
+async def watch_node(
+    root: Path, on_silent: Callable[[HomeInUseError], None] = lambda _: None
+) -> AsyncIterator[HomeConnection]:
+    """Connect to the home's running node, and never become one: `RefusedError` if none runs.
+
+    A question that it does not answer fails at once, as `LostConnectionError`, and may be asked again.
+    """
+    home = Home.open(root)
+    joined = await join_node(home, on_silent)
+    if joined is None or not joined[1].serving:
+        if joined is not None:
+            joined[0].close()
+        raise RefusedError("No node runs in this home.", "Start it with 'capsa up'.")
+    with closing(link_to_node(home, joined[0])) as link, closing(ThreadWorkers()) as workers:
+        connection = HomeConnection(home, link, joined[1], workers)
+        async with renewing(connection):
+            yield connection
+
+
+async def _join_patiently(home: Home) -> tuple[Session, Greeted]:
+    """Join our own node once it serves, or the one that holds the home's lock."""
+    give_up = asyncio.get_running_loop().time() + START_SECONDS
+    while True:
+        joined = await join_node(home)
+        if joined is not None:
+            return joined
+        if asyncio.get_running_loop().time() >= give_up:
+            raise HomeInUseError(f"Another process uses {home.root} and does not answer.", "End it, then try again.")
+        await asyncio.sleep(RETRY_SECONDS)
+
+
+async def _settled(link: HomeLink, facts: Greeted, settle: float) -> Greeted:
+    """Return what the node says once it has met the others, or after so many seconds."""
+    loop = asyncio.get_running_loop()
+    give_up = loop.time() + settle
+    while loop.time() < give_up and not facts.settled:
+        await asyncio.sleep(_ADMISSION_POLL_SECONDS)
+        facts = await link.ask(Greet(), Greeted)
+    return facts
+
+
+async def _serve_until(home: Home, workers: ThreadWorkers, done: asyncio.Event, *, read_only: bool = False) -> None:
+    """Run the home's node until `done`, and until the programs that joined it ask nothing for a moment.
+
+    While another program is the node, wait for its end, and take over: that one may be killed at any moment.
+    """
+    while not done.is_set():
+        try:
+            with nullcontext() if read_only else home.locked():  # no other process has the copy
+                from capsa.api.home.node_runner import make_temporary_node  # here, since most find a node running
+
+                node = make_temporary_node(home, workers, read_only=read_only)
+                async with asyncio.TaskGroup() as group:
+                    running = group.create_task(node.run())
+                    await done.wait()
+                    await node.wait_unused()
+                    running.cancel()
+                return
+        except HomeInUseError:
+            await asyncio.sleep(RETRY_SECONDS)

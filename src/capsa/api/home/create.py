@@ -1,0 +1,297 @@
+"""Make homes: a new owner founds a network or joins one; an owner comes back with the recovery words and a card.
+
+`capsa.create_home`, `join` and `recover` do it in one call each; a face that asks people takes the steps below them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+from collections.abc import Coroutine
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+from capsa.api.home.connection import connect_home
+from capsa.api.home.folder import Credentials, Home, HomeContents
+from capsa.api.home.location import home_folder
+from capsa.api.results import NewHome, RecoveredHome
+from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.client.catalog.recovery import Recovered
+from capsa.client.catalog.recovery import recover as recover_catalogs
+from capsa.client.link import HomeLink
+from capsa.client.recovery_phrase import phrase_of, read_phrase
+from capsa.core.control.commands import Greet, Greeted
+from capsa.core.ids import NetworkId, format_id
+from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
+from capsa.core.keystore.key_file import SALT_SIZE, SealedKeystore
+from capsa.core.keystore.passphrases import check_new_passphrase
+from capsa.core.members import statements
+from capsa.core.members.cards import ContactCard, Invite, parse_card_or_invite, parse_invite
+from capsa.core.signatures import encode_signed
+from capsa.core.text.times import rfc3339
+from capsa.errors import RefusedError, UnreachableError, UsageError
+
+T = TypeVar("T")
+
+_SECRET_SIZE: Final = 32
+_NONCE_SIZE: Final = 16
+_ADMISSION_SECONDS: Final = 4.0
+_AFTER_REFUSAL_SECONDS: Final = 1.0
+"""Another member may still admit a newcomer that one has refused."""
+_STANDING_SECONDS: Final = 15.0
+"""Within which a member that is up says whether the owner is one, too: dialling alone may take ten."""
+_STANDING_AFTER_REFUSAL_SECONDS: Final = 2.0
+"""Another member may know what one that refuses does not know yet."""
+_POLL_SECONDS: Final = 0.05
+
+
+def create_home(
+    home: str | os.PathLike[str] | None = None,
+    *,
+    name: str = "",
+    passphrase: str | None = None,
+    copies: int = 3,
+) -> NewHome:
+    """Make a home for a new owner, in a new network that keeps so many copies on other nodes.
+
+    `name` is what others see. Without a `passphrase` the owner's keys lie in the home as
+    they are. Keep the `phrase` of the result: nothing else brings the files back when the home is lost.
+    """
+    root = home_folder(home)
+    check_is_free(root)
+    new = Newcomer.make(name, passphrase)
+    return _told(found_network(root, new, copies=copies), new)
+
+
+def join(
+    invite: str, home: str | os.PathLike[str] | None = None, *, name: str = "", passphrase: str | None = None
+) -> NewHome:
+    """Make a home for a new owner, in the network of an invite; as `create_home`.
+
+    If no member answers now, the result is not `admitted` yet, and joining completes when the home's node runs.
+    """
+    root = home_folder(home)
+    check_is_free(root)
+    parsed = parse_invite(invite)
+    check_invite(parsed)
+    new = Newcomer.make(name, passphrase)
+    made, admitted = _run(join_network(root, new, parsed))
+    return _told(made, new, admitted=admitted)
+
+
+def recover(
+    phrase: str,
+    card: str,
+    home: str | os.PathLike[str] | None = None,
+    *,
+    name: str = "",
+    passphrase: str | None = None,
+) -> RecoveredHome:
+    """Make a further home of an owner, from the recovery words and a contact card or an invite, with all their files.
+
+    `name` is what others see of this computer; without one, that is its owner's. A repeat in the same folder asks all
+    members again.
+    """
+    contact = parse_card_or_invite(card)
+    new = Newcomer.make(name, passphrase, entropy=read_phrase(phrase))
+    made, recovered = _run(recover_home(home_folder(home), new, contact))
+    ids = (format_id(made.owner), format_id(made.network), format_id(made.node))
+    return RecoveredHome(str(made.root), *ids, recovered.keys, recovered.answered, recovered.others)
+
+
+def _told(home: Home, new: Newcomer, *, admitted: bool = True) -> NewHome:
+    ids = (format_id(home.owner), format_id(home.network), format_id(home.node))
+    return NewHome(str(home.root), *ids, new.phrase(), admitted)
+
+
+def _run(work: Coroutine[Any, Any, T]) -> T:
+    """Run it in a thread of its own: the caller may have an event loop already."""
+    with ThreadPoolExecutor(1) as threads:
+        return threads.submit(asyncio.run, work).result()
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Newcomer:
+    """An owner, new or known, and the keys of a new home; without a `passphrase` the owner's keys lie in the open."""
+
+    entropy: bytes
+    device_seed: bytes
+    name: str
+    created: int
+    passphrase: str | None
+
+    @classmethod
+    def make(cls, name: str, passphrase: str | None, *, entropy: bytes | None = None) -> Newcomer:
+        """Draw the keys; `entropy` is that of an owner who comes back.
+
+        Raises `UsageError` on a name or a passphrase that is unfit.
+        """
+        if name == statements.CHAIN_NAME:
+            raise UsageError("This name cannot be used.", "Choose another one.")
+        if passphrase is not None:
+            check_new_passphrase(passphrase)
+        random = SystemEntropy()
+        seeds = (entropy or random.take(ENTROPY_SIZE), random.take(_SECRET_SIZE))
+        return cls(*seeds, statements.check_name(name) if name else "", int(SystemClock().now()), passphrase)
+
+    @property
+    def owner(self) -> OwnerKeys:
+        return OwnerKeys.from_entropy(self.entropy)
+
+    @property
+    def device(self) -> DeviceKey:
+        return DeviceKey(self.device_seed)
+
+    def certificate(self, network: NetworkId) -> bytes:
+        """Sign that the device is the owner's."""
+        signed = statements.certify(self.owner.signing, self.device, network, created=self.created, name=self.name)
+        return encode_signed(signed)
+
+    def lay_out(self, root: Path, network: NetworkId, secret: bytes, credentials: Credentials) -> Home:
+        """Make the home."""
+        sealed = None
+        if self.passphrase is not None:
+            salt = SystemEntropy().take(SALT_SIZE)
+            sealed = SealedKeystore.seal(self.entropy, self.passphrase, owner=self.owner.owner, salt=salt)
+        return Home.create(
+            root, HomeContents(network, secret, self.entropy, self.device_seed, self.name, credentials, sealed)
+        )
+
+    def phrase(self) -> str:
+        """Return the owner's entropy as 24 English words (BIP-39)."""
+        return phrase_of(self.entropy)
+
+
+def check_is_free(root: Path) -> None:
+    """Raise `RefusedError` if a home is there already."""
+    if Home.exists(root):
+        raise RefusedError(f"There is already a home in {root}.", "Choose another folder with --home.")
+
+
+def found_network(root: Path, new: Newcomer, *, copies: int) -> Home:
+    """Make a home for a new owner in a new network, which keeps so many copies on other nodes."""
+    random = SystemEntropy()
+    founding = statements.found(
+        new.owner.signing, nonce=random.take(_NONCE_SIZE), created=new.created, name=new.name, copies=copies
+    )
+    network = statements.network_id(founding)
+    credentials = Credentials((encode_signed(founding), new.certificate(network)), ())
+    return new.lay_out(root, network, random.take(_SECRET_SIZE), credentials)
+
+
+def check_invite(invite: Invite) -> None:
+    """Raise `RefusedError` if it has expired."""
+    expires = invite.grant.expires
+    if expires and SystemClock().now() > expires:
+        raise RefusedError(f"This invite expired at {rfc3339(expires)}.", "Ask for a new one.")
+
+
+async def join_network(root: Path, new: Newcomer, invite: Invite) -> tuple[Home, bool]:
+    """Make a home for a new owner in the network of an invite; whether a member admitted it already.
+
+    `RefusedError` if no member will: then no home is left.
+    """
+    joined = statements.join(invite.one_time, new.owner.signing, invite.network, created=new.created, name=new.name)
+    signed = (invite.card.founding_statement, invite.grant_statement, joined)
+    credentials = Credentials((*map(encode_signed, signed), new.certificate(invite.network)), _addresses(invite.card))
+    before = _content(root)
+    home = new.lay_out(root, invite.network, invite.card.secret, credentials)
+    try:
+        if not credentials.addresses:
+            return home, False
+        async with connect_home(root) as connection:
+            facts = await _seek_admission(connection.link, _ADMISSION_SECONDS, _AFTER_REFUSAL_SECONDS)
+        if facts.refusal and not facts.admitted:
+            raise RefusedError("Invite rejected: it was used before, or has been revoked.", "Ask for a new one.")
+        return home, facts.admitted
+    except RefusedError:
+        _remove_what_is_new(root, before)
+        raise
+
+
+async def _seek_admission(link: HomeLink, seconds: float, after_refusal: float) -> Greeted:
+    """Return what the node says once a member knows the owner as one, too, or none did within `seconds`.
+
+    When one refuses, others still have `after_refusal` seconds.
+    """
+    loop = asyncio.get_running_loop()
+    give_up, refused = loop.time() + seconds, False
+    while not (facts := await link.ask(Greet(), Greeted)).admitted and loop.time() < give_up:
+        if facts.refusal and not refused:
+            refused, give_up = True, min(give_up, loop.time() + after_refusal)
+        await asyncio.sleep(_POLL_SECONDS)
+    return facts
+
+
+def is_home_of(root: Path, owner: OwnerKeys, card: ContactCard) -> bool:
+    """Whether this owner's home in this network is there already; `RefusedError` if there is another."""
+    if not Home.exists(root):
+        return False
+    home = Home.open(root)
+    if (home.owner, home.network) != (owner.owner, card.network):
+        raise RefusedError(f"There is already another home in {root}.", "Choose another folder with --home.")
+    return True
+
+
+async def recover_home(root: Path, new: Newcomer, card: ContactCard) -> tuple[Home, Recovered]:
+    """Make a further device of an owner, and read what the members keep; a repeat in the same folder asks them again.
+
+    Raises `UnreachableError` if no member answers, `RefusedError` if those that do know no such owner: then no home is
+    left that was not there before.
+    """
+    before = _content(root)
+    fresh = not is_home_of(root, new.owner, card)
+    if fresh:
+        credentials = Credentials(
+            (encode_signed(card.founding_statement), new.certificate(card.network)), _addresses(card)
+        )
+        new.lay_out(root, card.network, card.secret, credentials)
+    owner, met = new.owner, False
+
+    async def unlock(home: Home, link: HomeLink) -> OwnerKeys:
+        return owner
+
+    try:
+        async with connect_home(root, unlock=unlock) as connection:
+            facts = await _seek_admission(connection.link, _STANDING_SECONDS, _STANDING_AFTER_REFUSAL_SECONDS)
+            if facts.refusal and not facts.admitted:
+                raise RefusedError(
+                    "No member that answers knows the owner of these recovery words as a member.",
+                    "Check that the words and the card belong together, then ask the network's founder.",
+                )
+            recovered = await recover_catalogs(connection.link, connection.owner()) if facts.admitted else None
+            if recovered is None or not recovered.answered:
+                raise UnreachableError(
+                    "No member of the network answers at the addresses on this card.",
+                    "Try again when one is online, or ask any member for a new card ('capsa card'), and give it as "
+                    f"CARD.{'' if fresh else ' If this computer was revoked, choose a new folder with --home.'}",
+                )
+            met = True  # from now on the home is good for something
+            return connection.home, recovered
+    except BaseException:
+        if fresh and not met:
+            _remove_what_is_new(root, before)
+        raise
+
+
+def _addresses(card: ContactCard) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(address for contact in card.members for address in contact.addresses))
+
+
+def _content(root: Path) -> set[Path] | None:
+    return set(root.iterdir()) if root.is_dir() else None
+
+
+def _remove_what_is_new(root: Path, before: set[Path] | None) -> None:
+    """Leave no home that can never become a member's: remove what was not there before (None: not even `root`)."""
+    if before is None:
+        shutil.rmtree(root)
+        return
+    for path in set(root.iterdir()) - before:
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        else:
+            path.unlink()

@@ -1,0 +1,330 @@
+"""Run a home's node: the one place that chooses its disk, its transports, its clock and its threads."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import socket
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, TypeAlias
+
+from msgspec.structs import replace
+
+from capsa.api.health.event_log import logged_life
+from capsa.api.home.addresses import WILDCARDS, advertised_addresses, listen_addresses, peer_addresses
+from capsa.api.home.builds import this_build
+from capsa.api.home.folder import Home
+from capsa.api.home.location import home_folder
+from capsa.api.home.running_node import RETRY_SECONDS, join_node
+from capsa.api.home.settings import HomeSettings, check_relay, read_settings
+from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
+from capsa.api.web.endpoint import tell_address
+from capsa.core.keys import Label
+from capsa.core.members.statements import check_name
+from capsa.core.store.owner_limit import limit_in_bytes, parse_limit
+from capsa.core.store.scrub import PERIOD_SECONDS
+from capsa.core.text.quantities import check_rate_limit, parse_rate_limit, parse_size
+from capsa.errors import CapsaError, HomeInUseError, leading
+from capsa.net.base import Transport
+from capsa.net.lan import LanDiscovery, check_installed
+from capsa.net.throttle import limit_transports
+from capsa.net.transports.table import PORT, make_transports
+from capsa.net.transports.unix import UnixTransport
+from capsa.node.app import Node, Ready
+from capsa.node.settings import RELAY, REPAIR_AFTER_SECONDS, REPAIR_PERCENT, NodeConfig, Timing
+from capsa.stores.borrowing import BorrowingDisk
+from capsa.stores.compaction import CARE_RATE
+from capsa.stores.disk import SystemDisk
+from capsa.stores.log import segment_size_for
+from capsa.stores.preallocation import PREALLOCATION
+
+if TYPE_CHECKING:
+    from capsa.api.async_client import AsyncClient
+
+__all__ = [
+    "DEFAULT_LISTEN",
+    "LOCK_SECONDS",
+    "Ready",
+    "completed",
+    "default_listen",
+    "make_node",
+    "make_temporary_node",
+    "own_hosts",
+    "run_home",
+    "run_node",
+]
+
+DEFAULT_LISTEN: Final = f"tcp://{WILDCARDS[0]}:{PORT}"
+_OUTSIDE: Final = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
+"""Addresses that stand for any on the internet (RFC 5737, RFC 3849)."""
+LOCK_SECONDS: Final = 10.0
+"""How long a node waits for a program that holds its home without one."""
+
+Face: TypeAlias = Callable[["AsyncClient"], Awaitable[None]]
+"""Something that shows a home, such as a web page: it runs as long as the node."""
+Beside: TypeAlias = Callable[[], Awaitable[None]]
+"""A task that runs beside a node: from when that is ready until it is to end."""
+
+
+async def run_node(
+    home: str | os.PathLike[str] | None = None,
+    *,
+    faces: Sequence[Face] = (),
+    listen: Sequence[str] | None = None,
+    peers: Sequence[str] | None = None,
+    advertise: Sequence[str] | None = None,
+    capacity: int | str | None = None,
+    zone: str | None = None,
+    owner_limit: int | str | None = None,
+    relay: int | None = None,
+    limit_upload: int | str | None = None,
+    limit_download: int | str | None = None,
+    lan: bool | None = None,
+    ready: Callable[[Sequence[str]], None] = lambda addresses: None,
+) -> None:
+    """Run the home's node until cancelled, or ended by `capsa stop`, as `capsa up` does.
+
+    `ready` is called with the addresses it listens on, and again after `capsa restart`.
+
+    What is left out is as `capsa.toml` says. Each of `faces` is given the home, open, once the node is ready. One that
+    returns is done; one that raises ends the node, and its error is raised here.
+    """
+    root = home_folder(home)
+    given = HomeSettings(
+        listen=None if listen is None else listen_addresses(listen, "listen"),
+        peers=None if peers is None else peer_addresses(peers, "peers"),
+        advertise=None if advertise is None else advertised_addresses(advertise, "advertise"),
+        capacity=parse_size(capacity) if isinstance(capacity, str) else capacity,
+        zone=None if zone is None else check_name(zone),
+        owner_limit=parse_limit(owner_limit) if isinstance(owner_limit, str) else owner_limit,
+        relay=None if relay is None else check_relay(relay),
+        limit_upload=_rate_limit(limit_upload),
+        limit_download=_rate_limit(limit_download),
+        lan=lan,
+    )
+    tell_address(root, "")  # this node has no page
+    beside = [_shown(face, root) for face in faces]
+    while await run_home(root, completed(given, root), lambda is_ready: ready(is_ready.listen), beside=beside):
+        pass
+
+
+def _shown(face: Face, root: Path) -> Beside:
+    async def show() -> None:
+        from capsa.api.async_client import AsyncClient  # here, since `capsa up` shows no faces
+
+        async with AsyncClient(root) as client:
+            await face(client)
+
+    return show
+
+
+def _rate_limit(limit: int | str | None) -> int | None:
+    if isinstance(limit, str):
+        return parse_rate_limit(limit)
+    return None if limit is None else check_rate_limit(limit)
+
+
+def completed(given: HomeSettings, root: Path) -> HomeSettings:
+    """Return the settings given now, else those given before; half of the space that is free where none ever was."""
+    before = read_settings(root)
+    said = {name: value for name in given.__struct_fields__ if (value := getattr(given, name)) is not None}
+    options = replace(before, **said)
+    return replace(options, capacity=shutil.disk_usage(root).free // 2) if options.capacity is None else options
+
+
+async def run_home(
+    root: Path,
+    settings: HomeSettings,
+    ready: Callable[[Ready], None],
+    waiting: Callable[[HomeInUseError], None] = lambda _: None,
+    *,
+    beside: Sequence[Beside] = (),
+    asked: Callable[[bool], None] = lambda again: None,
+    until_exit: bool = False,
+) -> bool:
+    """Run the home's node with `completed` settings until cancelled, or the owner's request; both end it in order.
+
+    Return whether it is to start again; `asked` is told so when the owner asks for the end. An error of what runs
+    `beside` it ends the node, and is raised. The folders that the settings name are kept meanwhile.
+
+    Waits `LOCK_SECONDS` for a program that holds the home, and tells `waiting` so once; `HomeInUseError` after that.
+    With `until_exit`, the home stays locked until the process ends.
+    """
+    home = Home.open(root)
+    workers = ThreadWorkers()
+    if settings.keep:
+        from capsa.api.schedule.scheduler import Scheduler  # here, since most nodes keep none
+
+        beside = (*beside, Scheduler(root, settings.keep, workers, forget=settings.forget).run)
+    if settings.on_problem:
+        from capsa.api.schedule.alarms import Alarms
+
+        beside = (*beside, Alarms(root, settings.on_problem, workers).run)
+    try:
+        async with _locked(home, waiting, until_exit=until_exit):
+            node = make_node(home, workers, settings)
+            async with logged_life(node.look) as life:
+                again = await _run_until_asked(node, life.began(ready, settings.capacity), beside, asked)
+                life.asked(again=again)
+                return again
+    finally:
+        workers.close()
+
+
+async def _run_until_asked(
+    node: Node, ready: Callable[[Ready], None], beside: Sequence[Beside], asked: Callable[[bool], None]
+) -> bool:
+    async def run(one: Beside) -> None:
+        await one()
+
+    others: list[asyncio.Task[None]] = []
+
+    def begin(is_ready: Ready) -> None:
+        ready(is_ready)
+        others.extend(group.create_task(run(one)) for one in beside)
+
+    try:
+        async with asyncio.TaskGroup() as group:
+            running = group.create_task(node.run(begin))
+            try:
+                again = await node.ending.asked()
+                asked(again)
+            finally:  # they use the node, and end first
+                for task in others:
+                    task.cancel()
+                if others:
+                    await asyncio.wait(others)
+            running.cancel()
+    except BaseExceptionGroup as errors:
+        raise leading(errors) from None
+    return again
+
+
+@asynccontextmanager
+async def _locked(home: Home, waiting: Callable[[HomeInUseError], None], *, until_exit: bool) -> AsyncIterator[None]:
+    """Hold the home's lock, waiting a while for a program that runs without a node."""
+    give_up = asyncio.get_running_loop().time() + LOCK_SECONDS
+    told = False
+    while True:
+        try:
+            with home.locked(until_exit=until_exit):
+                yield
+                return
+        except HomeInUseError as held:
+            if await _has_node(home):
+                raise HomeInUseError(f"A node already runs in {home.root}.", "Use that one, or end it first.") from None
+            if asyncio.get_running_loop().time() >= give_up:
+                raise
+            if not told:
+                waiting(held)
+                told = True
+        await asyncio.sleep(RETRY_SECONDS)
+
+
+async def _has_node(home: Home) -> bool:
+    """Whether the process that holds the home is a node of its own, rather than a program that will end."""
+    try:
+        joined = await join_node(home)
+    except CapsaError:
+        return False
+    if joined is None:
+        return False
+    session, facts = joined
+    session.close()
+    return facts.serving
+
+
+def make_temporary_node(home: Home, workers: ThreadWorkers, *, read_only: bool) -> Node:
+    """Put a node together that runs as long as a program needs it: it does not listen, and keeps nothing for others."""
+    settings = HomeSettings()
+    with suppress(CapsaError):  # `up` refuses what cannot be understood; a get is not to fail by it
+        settings = read_settings(home.root)
+    settings = replace(settings, listen=(), peers=(), advertise=None, capacity=0, zone="", relay=0, lan=False)
+    return make_node(home, workers, settings, serving=False, read_only=read_only)
+
+
+def make_node(
+    home: Home, workers: ThreadWorkers, settings: HomeSettings, *, serving: bool = True, read_only: bool = False
+) -> Node:
+    """Put a node together. One that is `read_only`, of a `writable_copy`, connects to no others."""
+    credentials = home.credentials()
+    disk = BorrowingDisk(home.root) if read_only else SystemDisk(home.root)
+    segment_size = settings.segment_size or segment_size_for(disk.space()[1])
+    config = NodeConfig(
+        network=home.network,
+        secret=home.secret(),
+        device=home.device(),
+        owner=home.owner,
+        name=home.name,
+        listen=(default_listen(),) if settings.listen is None else settings.listen,
+        hosts=own_hosts,
+        advertise=settings.advertise,
+        bootstrap=tuple(dict.fromkeys((*(settings.peers or ()), *credentials.addresses))),
+        named=settings.peers or (),
+        capacity=settings.capacity or 0,
+        owner_limit=limit_in_bytes(settings.owner_limit, settings.capacity or 0),
+        zone=settings.zone or "",
+        relay=RELAY if settings.relay is None else settings.relay,
+        version=str(this_build()) if serving else "",
+        serving=serving,
+        read_only=read_only,
+        control=home.socket,
+        credentials=credentials.statements,
+        segment_size=segment_size,
+        preallocation=min(PREALLOCATION if settings.preallocation is None else settings.preallocation, segment_size),
+        care_rate=settings.care_rate or CARE_RATE,
+        repair_share=(settings.repair_share or REPAIR_PERCENT) / 100,
+        timing=Timing(
+            scrub=float(settings.scrub or PERIOD_SECONDS),
+            repair_after=float(settings.repair_after or REPAIR_AFTER_SECONDS),
+        ),
+    )
+    transports: dict[str, Transport] = {"unix": UnixTransport()}  # for the commands of this home, without limits
+    if not read_only:
+        limits = {"upload": settings.limit_upload or 0, "download": settings.limit_download or 0}
+        transports |= limit_transports(make_transports(settings.tls, home.device().derive(Label.QUIC)), **limits)
+    discovery = None
+    if settings.lan:
+        check_installed()
+        discovery = LanDiscovery(clock=SystemClock(), entropy=SystemEntropy())
+    return Node(
+        config,
+        disk=disk,
+        transports=transports,
+        clock=SystemClock(),
+        entropy=SystemEntropy(),
+        workers=workers,
+        discovery=discovery,
+    )
+
+
+def default_listen() -> str:
+    """Return where a node listens unless told otherwise: on all interfaces, by IPv6 only where there is no IPv4."""
+    return DEFAULT_LISTEN if any(":" not in host for host in own_hosts()) else f"tcp://[{WILDCARDS[1]}]:{PORT}"
+
+
+def free_listen() -> str:
+    """Return where the node of a new home can listen: at the usual port, or at another if a program has that."""
+    address = default_listen()
+    host = address.removeprefix("tcp://").rpartition(":")[0]
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    for port in (PORT, 0):
+        with suppress(OSError), socket.create_server((host.strip("[]"), port), family=family) as found:
+            return f"tcp://{host}:{found.getsockname()[1]}"
+    return address
+
+
+def own_hosts() -> tuple[str, ...]:
+    """Return this machine's IPv4 and IPv6 addresses towards the outside, or loopback if it has none. Sends nothing."""
+    found = []
+    for family, target in _OUTSIDE.items():
+        try:
+            with socket.socket(family, socket.SOCK_DGRAM) as probe:
+                probe.connect((target, 9))  # connecting a datagram socket only picks a route
+                found.append(str(probe.getsockname()[0]))
+        except OSError:
+            continue
+    return tuple(found) or ("127.0.0.1",)

@@ -1,0 +1,1 @@
+"""Members: the `roster`, invites, revocations, the network's secret and its leader."""

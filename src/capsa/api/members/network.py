@@ -1,0 +1,94 @@
+"""The network as this computer's node sees it, and inviting others."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+
+from capsa.api.health import node_status
+from capsa.api.health.own_status import ask_status
+from capsa.api.home.connection import HomeConnection
+from capsa.api.members.rotation import newest_secret
+from capsa.api.results import Balance, Event, Invitation, OwnerBalance, Peer, moment, peer_of
+from capsa.client.catalog.current import ask_heads
+from capsa.core.control.status import Balance as AskBalance
+from capsa.core.control.status import BalanceReply, Contacts, ContactsReply
+from capsa.core.ids import format_id
+from capsa.core.keys import Ed25519Key
+from capsa.core.members import statements
+from capsa.core.members.cards import Contact, ContactCard, Invite, format_invite, make_card
+from capsa.core.signatures import decode_signed
+from capsa.errors import RefusedError
+
+_SEED_SIZE = 32
+
+
+async def ask_peers(connection: HomeConnection) -> list[Peer]:
+    """Return every node that this one knows, itself first if it listens, the others by name."""
+    now = connection.clock.now()
+    return [peer_of(line, now) for line in await node_status.ask_peers(connection.link)]
+
+
+async def ask_balance(connection: HomeConnection) -> Balance:
+    """Return what this computer keeps for other owners, and they for it; first those with whom it shares most."""
+    lines = (await connection.link.ask(AskBalance(), BalanceReply)).owners
+    return Balance(
+        sum(line.kept_for for line in lines),
+        sum(line.kept_by for line in lines),
+        tuple(
+            OwnerBalance(format_id(line.owner), line.name, line.kept_for, line.kept_by, line.limit, line.limited)
+            for line in sorted(lines, key=lambda line: (-line.kept_for - line.kept_by, line.name))
+        ),
+    )
+
+
+async def watch(connection: HomeConnection, interval: float, *, begin: bool) -> AsyncIterator[Event]:
+    """Report what changes from now on: files, nodes that come and go, missing copies, the health of this node.
+
+    To `begin`, the first event is `status`, with the health as it is.
+    """
+    states = {peer.node: peer.state for peer in await ask_peers(connection)}
+    before, heads = await ask_status(connection), await ask_heads(connection.link)
+    if begin:
+        yield Event("status", moment(connection.clock.now()), state=before.health)
+    while True:
+        await asyncio.sleep(interval)
+        at = moment(connection.clock.now())
+        if (found := await ask_heads(connection.link)) != heads:
+            heads = found
+            yield Event("files", at)
+        for peer in await ask_peers(connection):
+            if states.get(peer.node) != peer.state:
+                states[peer.node] = peer.state
+                yield Event("node", at, peer.name or peer.node, peer.state)
+        now = await ask_status(connection)
+        if now.underreplicated != before.underreplicated:
+            yield Event("copies", at, missing=now.underreplicated)
+        if now.health != before.health:
+            yield Event("health", at, state=now.health)
+        before = now
+
+
+async def make_contact_card(connection: HomeConnection) -> ContactCard:
+    """Return the network's contact card, as this home's node knows the network now."""
+    told = await connection.link.ask(Contacts(), ContactsReply)
+    contacts = tuple(Contact(line.node, line.owner, line.addresses) for line in told.contacts)
+    return make_card(decode_signed(told.founding), await newest_secret(connection), contacts)
+
+
+async def make_invite(connection: HomeConnection, seconds: int) -> tuple[Invitation, ContactCard]:
+    """Sign an invite for one person, and return it with the card that it holds; `RefusedError` for a non-member."""
+    if not connection.facts.admitted:
+        raise RefusedError(
+            "This home is not a member yet, so it cannot invite.", "Keep 'capsa up' running until a member accepts it."
+        )
+    card = await make_contact_card(connection)
+    now, one_time = int(connection.clock.now()), connection.entropy.take(_SEED_SIZE)
+    grant = statements.invite(
+        connection.keys.signing,
+        connection.home.network,
+        one_time=Ed25519Key(one_time).public,
+        created=now,
+        expires=now + seconds,
+    )
+    return Invitation(format_invite(Invite(card, grant, one_time)), moment(now + seconds)), card

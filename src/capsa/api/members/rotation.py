@@ -1,0 +1,113 @@
+"""Change the network's secret."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec import Struct
+
+from capsa.api.health.own_status import NamedNode
+from capsa.api.home.connection import HomeConnection
+from capsa.client.members import read_statements
+from capsa.core.ids import OwnerId, format_id
+from capsa.core.members.roster import Roster
+from capsa.core.members.secrets import (
+    AFTER_MAX,
+    OWNER_CHANGES_MAX,
+    SECRET_SIZE,
+    ChangeSecret,
+    SecretChange,
+    SecretChanged,
+    SecretOrder,
+    change_secret,
+    commit,
+    order_secrets,
+    read_change,
+)
+from capsa.core.members.statements import digest
+from capsa.core.signatures import Signed, encode_signed
+from capsa.errors import RefusedError, UnknownKindError
+
+_NUMBER_MAX = 2**53 - 1
+
+
+class Rotation(Struct, frozen=True):
+    """The number of the network's newest secret, and how many other nodes have taken it already.
+
+    The nodes in `outdated` run a version of capsa that cannot take it: the secret before still lets them in, until the
+    change is `finished`.
+    """
+
+    number: int
+    taken: int
+    outdated: tuple[NamedNode, ...]
+    finished: bool
+
+
+async def newest_secret(connection: HomeConnection) -> bytes:
+    """Return the network's newest secret that this home has, for contact cards."""
+    try:
+        return (await connection.link.ask(ChangeSecret(), SecretChanged)).secret
+    except UnknownKindError:  # the node runs an older version, and knows one secret
+        return connection.home.secret()
+
+
+async def find_outdated(connection: HomeConnection) -> tuple[NamedNode, ...]:
+    """Return the members' nodes that cannot take a new secret, as far as is known."""
+    return _named(await connection.link.ask(ChangeSecret(), SecretChanged))
+
+
+async def rotate(connection: HomeConnection, *, finish: bool = False) -> Rotation:
+    """Give the network a new secret; or `finish` an earlier change, so that older secrets let no outdated node in.
+
+    Needs the owner's keys. Raises `RefusedError` for an owner who is no member, or has changed it too often.
+    """
+    network, link = connection.home.network, connection.link
+    if not connection.facts.admitted:
+        raise RefusedError(
+            "This home is not a member yet, so it cannot change the network's secret.",
+            "Keep 'capsa up' running until a member accepts it.",
+        )
+    statements = {digest(signed): signed for signed in await read_statements(link)}
+    roster = Roster.evaluate(network, statements.values())
+    order = order_secrets(statements.values(), roster, statements.__contains__)
+    _check_bounds(connection, roster, order, statements.values())
+    now, (number, commitment) = int(connection.clock.now()), order.newest
+    if finish:
+        if not number:
+            raise RefusedError("The network's secret was never changed.", "Change it with 'capsa rotate'.")
+        change = SecretChange(number, commitment, commitment, now, final=True)
+        secret = b""
+    else:
+        before = (await link.ask(ChangeSecret(), SecretChanged)).secret
+        secret = connection.entropy.take(SECRET_SIZE)
+        after = newest_revocations(roster, connection.home.owner)[:AFTER_MAX]
+        change = SecretChange(number + 1, commit(network, secret), commit(network, before), now, after)
+    signed = change_secret(connection.keys.signing, network, change)
+    told = await link.ask(ChangeSecret(encode_signed(signed), secret), SecretChanged)
+    return Rotation(change.number, told.taken, _named(told), finish)
+
+
+def newest_revocations(roster: Roster, owner: OwnerId) -> tuple[bytes, ...]:
+    """Return the digests of the revocations that count, an owner's own first: others may have signed any number."""
+    known = sorted(roster.ledger.revocations.values(), key=lambda each: (each.signer != owner, -each.body.created))
+    return tuple(each.digest for each in known)
+
+
+def _check_bounds(connection: HomeConnection, roster: Roster, order: SecretOrder, statements: Iterable[Signed]) -> None:
+    """Raise `RefusedError` if another change by this home's owner would not count."""
+    owner = connection.home.owner
+    if owner not in roster.leaders and order.changes.get(owner, 0) >= OWNER_CHANGES_MAX:
+        raise RefusedError(
+            f"You have changed the network's secret {OWNER_CHANGES_MAX} times, as often as a member can.",
+            "Ask another member to run 'capsa rotate'.",
+        )
+    if order.newest[0] >= _NUMBER_MAX:
+        changes = ((read_change(signed), OwnerId(signed.signer)) for signed in statements)
+        owners = {owner for change, owner in changes if change and change.number >= _NUMBER_MAX}
+        names = ", ".join(sorted(roster.name_of(owner) or format_id(owner)[:12] for owner in owners))
+        raise RefusedError(f"{names} used up the numbers of the network's secrets.", "Revoke that member first.")
+
+
+def _named(told: SecretChanged) -> tuple[NamedNode, ...]:
+    return tuple(NamedNode(format_id(one.node), format_id(one.owner), one.name) for one in told.outdated)

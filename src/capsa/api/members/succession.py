@@ -1,0 +1,164 @@
+"""Who leads the network, who follows, and taking over."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.health.node_status import ask_peers
+from capsa.api.home.connection import HomeConnection
+from capsa.api.members.node_names import ID_SHOWN
+from capsa.api.members.roster import find_subjects
+from capsa.client.members import publish, read_roster
+from capsa.core.ids import OwnerId, format_id
+from capsa.core.members.features import SUCCESSION, nodes_without, said_features
+from capsa.core.members.member_list import list_members
+from capsa.core.members.roster import Roster
+from capsa.core.members.statements import KEEPS_MAX, name_follower, take_over
+from capsa.core.members.succession import choose_witnesses, witnesses_needed, witnesses_of
+from capsa.core.signatures import Signed
+from capsa.errors import NotFoundError, RefusedError, UsageError
+
+CONFIRM_SECONDS: Final = 10.0
+"""How long taking over waits for confirmations: those of nodes that are on come at once."""
+_LOOK_SECONDS: Final = 0.2
+
+
+class Witness(Struct, frozen=True):
+    """A member whose node confirms that the follower takes over, and whether it did; `able` if it still has a node."""
+
+    owner: str
+    name: str
+    confirmed: bool
+    able: bool = True
+
+
+class Successors(Struct, frozen=True):
+    """The owner who leads the network, and the one who may follow; None if none was named.
+
+    To take over, the follower needs confirmations by `needed` of the witnesses; `pending` if it asked for them. Nodes
+    that it `waits_for` have to be updated first.
+    """
+
+    leader: str
+    leader_name: str
+    follower: str | None
+    follower_name: str
+    witnesses: tuple[Witness, ...]
+    needed: int
+    pending: bool
+    waits_for: tuple[str, ...]
+
+
+async def ask_successors(connection: HomeConnection) -> Successors:
+    """Return who leads the network, and who may follow."""
+    return _successors(await read_roster(connection.link, connection.home.network))
+
+
+async def name_successor(connection: HomeConnection, name: str | None) -> Successors:
+    """Name the member who may take over from this home's owner, by name or id; None takes the name back.
+
+    Raises `RefusedError` for an owner who does not lead the network, or if no third member could confirm a takeover,
+    and `NotFoundError` and `UsageError` for names that mean nobody, or several members.
+    """
+    roster, me = await read_roster(connection.link, connection.home.network), connection.home.owner
+    if roster.leader != me:
+        raise RefusedError(f"Only {_called(roster, roster.leader)}, who leads the network, can name who follows.")
+    follower = None if name is None else _find_member(roster, name)
+    if follower == me:
+        raise UsageError("You lead the network already.", "Name another member.")
+    present = {OwnerId(peer.owner) for peer in await ask_peers(connection.link) if peer.state == "alive"}
+    able = roster.members & set(roster.nodes.values())  # a member whose last computer left cannot confirm
+    witnesses = () if follower is None else choose_witnesses(able, present, leader=me, follower=follower)
+    if follower is not None and not witnesses:
+        raise RefusedError("A third member has to confirm when somebody takes over.", "Invite one first.")
+    last = roster.succession.naming
+    if follower != roster.succession.follower or (last is not None and set(last.body.witnesses) != set(witnesses)):
+        ended = roster.succession.ended.get(me, (0, b""))[0]
+        created = max(int(connection.clock.now()), ended + 1, last.body.created + 1 if last else 0)
+        named = name_follower(
+            connection.keys.signing, roster.network, follower=follower or b"", witnesses=witnesses, created=created
+        )
+        await publish(connection.link, [named])
+    return await ask_successors(connection)
+
+
+async def succeed(connection: HomeConnection, *, seconds: float = CONFIRM_SECONDS) -> Successors:
+    """Take over from the one who leads the network; wait so long for enough witnesses' nodes to confirm it.
+
+    They go on confirming afterwards, and a repeat only waits again. Raises `RefusedError` unless this home's owner is
+    the follower.
+    """
+    roster, me = await read_roster(connection.link, connection.home.network), connection.home.owner
+    check_follower(roster, me)
+    if roster.leader != me and not roster.succession.pending:
+        await publish(connection.link, [_takeover(connection, roster)])
+    ends = asyncio.get_running_loop().time() + seconds
+    while (told := await ask_successors(connection)).leader != format_id(me):
+        if asyncio.get_running_loop().time() >= ends:
+            break
+        await asyncio.sleep(_LOOK_SECONDS)
+    return told
+
+
+def check_follower(roster: Roster, me: OwnerId) -> None:
+    """Raise `RefusedError` unless this owner may take over, or leads already."""
+    follower = roster.succession.follower
+    if me in (roster.leader, follower):
+        return
+    leader = _called(roster, roster.leader)
+    named = "nobody" if follower is None else _called(roster, follower)
+    raise RefusedError(f"You cannot take over: {leader} leads the network, and named {named} to follow.")
+
+
+def _takeover(connection: HomeConnection, roster: Roster) -> Signed:
+    naming = roster.succession.naming
+    assert naming is not None
+    keeps = roster.leaders_revocations
+    if len(keeps) > KEEPS_MAX:
+        raise RefusedError(f"More than {KEEPS_MAX} owners were revoked, and some would come back.")
+    now = int(connection.clock.now())
+    return take_over(connection.keys.signing, roster.network, naming=naming.digest, created=now, keeps=keeps)
+
+
+def _find_member(roster: Roster, name: str) -> OwnerId:
+    """Return the member of this name or id, or whose device has it."""
+    entries = list_members(roster)
+    subjects = find_subjects(name, entries, {})
+    found = {entry.owner for entry in entries if entry.owner in subjects}
+    found = found or {entry.owner for entry in entries if any(one.node in subjects for one in entry.devices)}
+    if not found:
+        raise NotFoundError(f"No member is called {name!r}.", "'capsa members' lists them.")
+    if len(found) > 1:
+        ids = ", ".join(sorted(format_id(owner)[:ID_SHOWN] for owner in found))
+        raise UsageError(f"{name!r} means several members.", f"Give the id of one: {ids}.")
+    return found.pop()
+
+
+def _successors(roster: Roster) -> Successors:
+    succession = roster.succession
+    naming, follower = succession.naming, succession.follower
+    witnesses = sorted(witnesses_of(naming.body, roster.leader)) if naming is not None and follower is not None else []
+    others = [node for node, owner in roster.nodes.items() if owner != roster.leader]
+    able = roster.members & set(roster.nodes.values())
+    said = {node: one.names for node, one in said_features(roster.statements).items()}
+    outdated = nodes_without(SUCCESSION, others, said) if follower is not None else []
+    return Successors(
+        format_id(roster.leader),
+        roster.name_of(roster.leader),
+        None if follower is None else format_id(follower),
+        "" if follower is None else roster.name_of(follower),
+        tuple(
+            Witness(format_id(one), _called(roster, OwnerId(one)), one in succession.confirmed, one in able)
+            for one in witnesses
+        ),
+        witnesses_needed(naming.body, roster.leader) if naming is not None and witnesses else 0,
+        bool(succession.pending),
+        tuple(sorted({_called(roster, roster.nodes[node]) for node in outdated})),
+    )
+
+
+def _called(roster: Roster, owner: OwnerId) -> str:
+    return roster.name_of(owner) or format_id(owner)[:ID_SHOWN]

@@ -1,0 +1,1 @@
+"""Publications: `folders` that all members may read, and their `renewal` after each change."""

@@ -1,0 +1,143 @@
+"""Folders that members let all others read: published, found, and kept up to date."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from msgspec import Struct
+
+from capsa.api.catalog.lookup import is_folder
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import moment
+from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.recorder import Recorder
+from capsa.client.members import read_roster
+from capsa.client.publications.publisher import Publisher, read_publications
+from capsa.client.publications.reader import (
+    SIGN,
+    OthersContents,
+    PublishingMember,
+    find_folder,
+    find_publishers,
+    path_of,
+)
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.names import SEPARATOR, last_part
+from capsa.core.files.restore_paths import Selection
+from capsa.core.ids import OwnerId, format_id
+from capsa.core.publications import check_folder_name, combine
+from capsa.errors import NotFoundError, UsageError
+
+_LOCK = "publishing"
+
+
+class PublishedFolder(Struct, frozen=True):
+    """A folder that a member publishes. `path` is how to name it: `@Ann/films`; `owner` is the member's id.
+
+    `key` is what it is called in the member's own catalog. `published` is when the member last changed what it
+    publishes, by its own clock.
+    """
+
+    path: str
+    member: str
+    owner: str
+    name: str
+    key: str
+    published: datetime
+
+
+async def publish(connection: HomeConnection, prefix: str, name: str = "") -> PublishedFolder:
+    """Let all members read a folder, as it is and as it will be, until `unpublish`; a repeat changes nothing.
+
+    They name it `@MEMBER/NAME`, by default after the folder. Raises `NotFoundError` if nothing is stored there.
+    """
+    contents = await connection.contents()
+    key = await contents.spelling(Selection.spellings(prefix))
+    if not key:
+        raise UsageError("Not everything can be published at once.", "Name a folder.")
+    if not await is_folder(contents, key):
+        raise NotFoundError(f"{key} is no folder in which anything is stored.", "'capsa ls' lists all files.")
+    name = check_folder_name(name or last_part(key))
+    async with snapshots_turn(connection.home.root, _LOCK):
+        await _publishing(connection).publish(key, name)
+    [folder] = [one for one in await list_published(connection, own=True) if one.name == name]
+    return folder
+
+
+async def unpublish(connection: HomeConnection, name: str) -> None:
+    """Let others read a folder no longer; what they have read, they may keep. Raises `NotFoundError`."""
+    async with snapshots_turn(connection.home.root, _LOCK):
+        await _publishing(connection).unpublish(name)
+
+
+async def renew_publications(connection: HomeConnection, recorder: Recorder) -> None:
+    """Let others see what changed in the folders that this owner publishes."""
+    if await read_publications(connection.link, connection.home.network, own=True):
+        async with snapshots_turn(connection.home.root, _LOCK):
+            await Publisher(recorder, HomeNotes(connection.home.root)).renew()
+
+
+async def list_published(connection: HomeConnection, *, own: bool = False) -> list[PublishedFolder]:
+    """Return the folders that members publish, or only those of this owner."""
+    folders = await list_folders(connection, SIGN)
+    assert folders is not None
+    return [one for one in folders if not own or one.owner == format_id(connection.home.owner)]
+
+
+async def list_folders(connection: HomeConnection, path: str) -> list[PublishedFolder] | None:
+    """Return all published folders for `@`, those of a member for `@Ann`, and None for a path that leads into one.
+
+    Raises `NotFoundError` if no member has this name.
+    """
+    members, publishers = await _read(connection)
+    meant = set(members)
+    if path != SIGN:
+        named, owners = find_publishers(path, members)
+        if path != named:
+            return None
+        meant = set(owners)
+    return [
+        PublishedFolder(
+            f"{path_of(one, members.values())}{SEPARATOR}{folder.name}",
+            one.name,
+            format_id(one.owner),
+            folder.name,
+            folder.key,
+            moment(one.published.created),
+        )
+        for one in publishers
+        for folder in one.published.folders
+        if one.owner in meant
+    ]
+
+
+async def open_published(connection: HomeConnection, path: str) -> Contents:
+    """Return the files of the published folder that a path such as `@Ann/films/sea.mkv` leads into.
+
+    Raises `NotFoundError` if there is none, and `UsageError` if two members have this name.
+    """
+    members, publishers = await _read(connection)
+    found = find_folder(path, publishers, members)
+    return OthersContents(connection.link, found.folder.listing, found.folder.key, found.path)
+
+
+async def means_published(contents: Contents, key: str) -> bool:
+    """Whether a key is the path of something published: no file of one's own begins with it."""
+    return key.startswith(SIGN) and not await contents.views(KeyRange.under(key), 1)
+
+
+async def _read(connection: HomeConnection) -> tuple[dict[OwnerId, str], list[PublishingMember]]:
+    """Return the names of all members, and those who publish something, by name."""
+    values = await read_publications(connection.link, connection.home.network)
+    roster = await read_roster(connection.link, connection.home.network)
+    members = {owner: roster.name_of(owner) for owner in roster.members}
+    publishers = [
+        PublishingMember(owner, members[owner], combine([value for value in values if value.owner == owner]))
+        for owner in {value.owner for value in values} & members.keys()
+    ]
+    return members, sorted(publishers, key=lambda one: (one.name.casefold(), one.owner))
+
+
+def _publishing(connection: HomeConnection) -> Publisher:
+    return Publisher(connection.files().recorder, HomeNotes(connection.home.root))

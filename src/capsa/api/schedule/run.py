@@ -1,0 +1,158 @@
+"""Keep one folder once, in a process of its own.
+
+A node must answer while a disk that hangs is looked at, and is to be as small as before when all is stored.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import select
+import sys
+import threading
+import time
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from capsa.api.files.put_run import PutRun
+from capsa.api.files.sources import PutSources, homes_at
+from capsa.api.home.connection import HomeConnection, watch_node
+from capsa.api.keystore.keychain import recall_keys
+from capsa.api.keystore.unlock import unlock_with
+from capsa.api.schedule.run_end import finish_round
+from capsa.api.schedule.settled import SettledSources, check_folder
+from capsa.api.snapshots.forget import forget_by_rules
+from capsa.client.catalog.removal import Removed
+from capsa.client.puts.borders import Borders, made_up_devices
+from capsa.client.puts.exclusions import Exclusions
+from capsa.client.puts.jobs import PutOptions, Stored, uncounted
+from capsa.core.files.names import SEPARATOR
+from capsa.core.keys import OwnerKeys
+from capsa.core.schedule import Run, RunOrder
+from capsa.errors import CapsaError, ChangedError, LockedError, NoSpaceError, NotFoundError, UsageError
+
+_NICENESS: Final = 10
+_KEYS_LOOKED_AT: Final = 100
+_LOOK_S: Final = 60.0
+_WORK_S: Final = 0.25
+"""CPU time that counts as progress: whatever a round does takes some, and a round that hangs takes next to none."""
+
+
+async def keep_once(order: RunOrder) -> Run:
+    """Store what is new in a folder; a file that fails does not stop the others."""
+    try:
+        check_folder(order.rule.folder, order.history.files)
+        async with watch_node(Path(order.home)) as locked:
+            connection = replace(locked, opened=await _open_keys(locked))
+            done = await _keep(connection, order)
+            if order.forget and done.snapshot:
+                with suppress(CapsaError):  # the next snapshot is another chance
+                    await forget_by_rules(connection, order.forget, order.rule.key)
+            return done
+    except LockedError:
+        return Run(problem="run 'capsa unlock'", locked=True)
+    except CapsaError as error:
+        return Run(problem=_as_text(f"{error.message} {error.hint}".strip()))
+
+
+def _as_text(message: str) -> str:
+    """Return a message without its full stop, and with escapes for the bytes of a name that JSON cannot carry."""
+    return message.rstrip(".").encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
+
+
+async def _open_keys(connection: HomeConnection) -> OwnerKeys:
+    """Return the owner's keys, from the keychain if nothing else opens them; `LockedError` if that does not either."""
+    try:
+        return await unlock_with(None)(connection.home, connection.link)
+    except LockedError:
+        entropy = await asyncio.to_thread(recall_keys, connection.home)
+        if entropy is None:
+            raise
+        return OwnerKeys.from_entropy(entropy)
+
+
+async def _keep(connection: HomeConnection, order: RunOrder) -> Run:
+    rule = order.rule
+    if not (order.history.kept or rule.named):
+        await _check_own(connection, rule.key)
+    sources = PutSources(
+        [rule.folder],
+        rule.key,
+        Exclusions(rule.exclude, [rule.folder]),
+        Borders(homes_at(connection.home.root), made_up_devices()),
+        rule.one_file_system,
+    )
+    settled = SettledSources.of(sources, clock=connection.clock, quiet_s=order.quiet_s)
+    run = PutRun(settled, PutOptions(new_version=True, wait=False))
+    files = failed = 0
+    changed = order.history.changed or not order.history.snapshot
+    first: CapsaError | None = None
+    full: CapsaError | None = None
+    async for outcome in run.put(connection.files(), uncounted):
+        if not isinstance(outcome, Stored):
+            changed = changed or isinstance(outcome, Removed)
+            continue
+        if outcome.error is None:
+            files += 1
+            changed = changed or not outcome.unchanged
+        elif isinstance(outcome.error, NoSpaceError):
+            full = outcome.error
+        elif isinstance(outcome.error, ChangedError):
+            settled.busy.add(outcome.key)
+            if not order.quiet_s:  # it was waited for long enough: the owner is to know
+                first, failed = first or outcome.error, failed + 1
+        elif not isinstance(outcome.error, NotFoundError):  # else it was removed meanwhile
+            first = first or outcome.error
+            failed += 1
+    if full is not None:
+        raise full
+    if first is not None and not (files or settled.busy):
+        raise first
+    failure = _as_text(first.message) if first else ""
+    left = order.history.kept_back
+    done = Run(files, failed, len(settled.busy), failure=failure, changed=changed, kept_back=left)
+    if not order.snapshot:
+        return done
+    return await finish_round(connection, settled, run.origins.unstored | settled.unsettled, rule.mirror, done)
+
+
+async def _check_own(connection: HomeConnection, key: str) -> None:
+    """Raise if another device of the owner has files there: the two would add versions in turn, without end."""
+    contents, looked_at = await connection.contents(), 0
+    async for view in contents.scan(key + SEPARATOR):
+        if view.versions[0].dot.device != connection.home.node:
+            raise UsageError(
+                f"{key}/ has files of another device of yours.",
+                f'Give this folder a key of its own in capsa.toml, or go on there with key = "{key}".',
+            )
+        looked_at += 1
+        if looked_at == _KEYS_LOOKED_AT:
+            return
+
+
+def main() -> None:
+    """Read a `RunOrder` from stdin, and write its `Run` to stdout."""
+    order = msgspec.json.decode(sys.stdin.buffer.readline(), type=RunOrder)
+    threading.Thread(target=_end_with_node, daemon=True).start()
+    os.nice(_NICENESS)
+    done = asyncio.run(keep_once(order))
+    sys.stdout.buffer.write(msgspec.json.encode(done))
+
+
+def _end_with_node() -> None:
+    """End this process when its node does, even if that is killed; until then, write empty lines while it works."""
+    told = time.process_time()
+    with suppress(BrokenPipeError):
+        while not select.select([0], [], [], _LOOK_S)[0]:  # not `sys.stdin`, for which the end of Python would wait
+            if time.process_time() - told >= _WORK_S:
+                told = time.process_time()
+                os.write(1, b"\n")
+    os._exit(1)
+
+
+if __name__ == "__main__":
+    main()

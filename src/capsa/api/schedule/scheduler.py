@@ -1,0 +1,212 @@
+"""Keep folders beside a running node: wait until each is due, and have it stored."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from asyncio.subprocess import Process
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import ExitStack, aclosing, asynccontextmanager, suppress
+from pathlib import Path
+from typing import Final, TypeAlias
+
+import msgspec
+from msgspec.structs import replace
+
+from capsa.api.home.folder import Home
+from capsa.api.home.running_node import link_to_node
+from capsa.api.keystore.unlock import ask_how_long
+from capsa.api.runtime import SystemClock
+from capsa.api.schedule.changes import notice_changes
+from capsa.api.schedule.processes import end_process, read_result, start_python
+from capsa.api.schedule.records import KeptRecords, read_records, write_records
+from capsa.core.schedule import (
+    LOOK_THROUGH_S,
+    FolderHistory,
+    FolderRule,
+    Pace,
+    Run,
+    RunOrder,
+    describe_slower,
+    history_of,
+    is_due,
+    may_snapshot,
+)
+from capsa.core.snapshots.rules import KeepRules
+from capsa.errors import CapsaError
+from capsa.runtime import Clock, Lane, Workers
+
+LOOK_S: Final = 30.0
+"""How often the schedule is compared to the clock: that goes on while the computer sleeps, and may jump."""
+_PATIENCE_S: Final = 3600.0
+"""A folder that takes longer holds up no others: it may be large, or its disk hang."""
+_PATIENCE_WATCHED_S: Final = 600.0
+"""The same if a folder is watched: its changes are to be stored within the hour."""
+_STALLED_S: Final = 1200.0
+"""A round that does no work for so long is ended, and tried again."""
+_FAILED: Final = "storing it failed, as the log of the node says"
+_STALLED: Final = "storing it made no progress; check its disk"
+_log = logging.getLogger(__name__)
+
+KeepFolder: TypeAlias = Callable[[FolderRule, FolderHistory, float], Awaitable[Run]]
+"""Stores what is new in a folder, but no file that changed within the last so many seconds."""
+
+
+class Scheduler:
+    """Keeps the folders of a home: one after the other, except for those that take long."""
+
+    def __init__(
+        self,
+        root: Path,
+        rules: Sequence[FolderRule],
+        workers: Workers,
+        *,
+        keep: KeepFolder | None = None,
+        clock: Clock | None = None,
+        unlocked: Callable[[], Awaitable[bool]] | None = None,
+        forget: KeepRules | None = None,
+    ) -> None:
+        """Prepare it. `keep` stores a folder, by default in a process of its own; `unlocked` tells of the keys.
+
+        `forget` says which snapshots of the folders to keep; all if None.
+        """
+        self._root = root
+        self._rules = {rule.key: rule for rule in rules}
+        self._paces: dict[str, Pace] = {}
+        self._patience_s = _PATIENCE_WATCHED_S if any(rule.watch for rule in rules) else _PATIENCE_S
+        self._workers = workers
+        self._records = read_records(root)
+        self._keep = keep or self._keep_in_process
+        self._clock = clock or SystemClock()
+        self._unlocked = unlocked or self._are_keys_open
+        self._forget = forget or KeepRules()
+        self._changed = {key: asyncio.Event() for key in self._rules}
+        self._turn = asyncio.Lock()
+        self._writing = asyncio.Lock()
+        self._processes: dict[str, Process] = {}
+
+    async def run(self) -> None:
+        """Keep the folders until cancelled. A failure ends neither the node nor the rounds of any folder."""
+        first_look = asyncio.get_running_loop().time() + LOOK_THROUGH_S
+        self._paces = {key: Pace(look_at=first_look) for key in self._rules}
+        async with asyncio.TaskGroup() as group:
+            if watched := [rule for rule in self._rules.values() if rule.watch]:
+                group.create_task(self._notice(watched))
+            for rule in self._rules.values():
+                group.create_task(self._keep_up(rule))
+
+    async def _keep_up(self, rule: FolderRule) -> None:
+        """Keep one folder whenever it is due."""
+        loop, key = asyncio.get_running_loop(), rule.key
+        while True:
+            time.tzset()  # a process stays in the time zone in which it started, but a laptop travels
+            history = history_of(rule, self._records.folders, self._clock.now())
+            try:
+                await self._remember(key, history)
+                if await self._is_wanted(rule, history):
+                    async with self._in_turn():
+                        await self._keep_one(rule, history)
+            except Exception:  # noqa: BLE001 - it is told, and tried again
+                _log.exception("%s is not kept", rule.folder)
+                self._paces[key] = self._paces[key].failed(loop.time())
+                await self._remember(key, replace(history, problem=_FAILED, locked=False, changed=True))
+                await asyncio.sleep(LOOK_S)
+            soon = self._next_round(rule)
+            self._changed[key].clear()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(LOOK_S if soon is None else max(0.0, min(LOOK_S, soon - loop.time()))):
+                    await self._changed[key].wait()
+
+    def _next_round(self, rule: FolderRule) -> float | None:
+        """Return when a folder is to be read whatever its schedule says, on the loop's clock."""
+        pace = self._paces[rule.key]
+        return pace.next_look() if rule.watch else pace.next_round()
+
+    @asynccontextmanager
+    async def _in_turn(self) -> AsyncIterator[None]:
+        """Wait until no other folder is being stored, but for those that take long."""
+        await self._turn.acquire()
+        with ExitStack() as turn:
+            turn.callback(self._turn.release)
+            patience = asyncio.get_running_loop().call_later(self._patience_s, turn.close)
+            turn.callback(patience.cancel)
+            yield
+
+    async def _is_wanted(self, rule: FolderRule, history: FolderHistory) -> bool:
+        now, pace = asyncio.get_running_loop().time(), self._paces[rule.key]
+        changed = self._next_round(rule)
+        if changed is not None and now >= changed:
+            return True
+        if not (history.problem or is_due(rule, history.kept, self._clock.now())):
+            return False
+        return now >= pace.rest_until or (history.locked and await self._unlocked())
+
+    async def _keep_one(self, rule: FolderRule, history: FolderHistory) -> None:
+        loop = asyncio.get_running_loop()
+        began, at = loop.time(), self._clock.now()
+        pace = self._paces[rule.key]
+        self._paces[rule.key] = pace.begun()
+        begun = replace(history, changed=True)  # if this node ends meanwhile, the next one does not know what changed
+        await self._remember(rule.key, begun)
+        done = await self._keep(rule, history, pace.quiet_s(began))
+        pace, now = self._paces[rule.key], loop.time()
+        self._paces[rule.key] = pace.failed(now) if done.problem else pace.ended(began, now, busy=done.busy > 0)
+        await self._remember(rule.key, done.after(begun, at))
+        if done.problem and done.problem != history.problem:
+            _log.warning("%s is not kept: %s", rule.folder, done.problem)
+
+    async def _remember(self, key: str, history: FolderHistory) -> None:
+        if history == self._records.folders.get(key):
+            return
+        folders = {old: one for old, one in self._records.folders.items() if old in self._rules}
+        await self._write(replace(self._records, folders={**folders, key: history}))
+
+    async def _write(self, records: KeptRecords) -> None:
+        self._records = records
+        async with self._writing:  # else older records could be written last
+            try:
+                await self._workers.run(Lane.DISK, write_records, self._root, self._records)
+            except Exception:  # noqa: BLE001 - folders are kept without records, too
+                _log.exception("what became of the folders cannot be recorded")
+
+    async def _notice(self, rules: Sequence[FolderRule]) -> None:
+        async with aclosing(notice_changes([rule.folder for rule in rules], [str(self._root)])) as notices:
+            async for one in notices:
+                rule, now = rules[one.place], asyncio.get_running_loop().time()
+                pace = self._paces[rule.key]
+                self._paces[rule.key] = pace.returned(now) if one.anew else pace.changed(now)
+                self._changed[rule.key].set()
+                if one.slower != self._records.slower.get(rule.key, ""):
+                    if one.slower:
+                        _log.warning("%s: %s", rule.folder, describe_slower(one.slower))
+                    await self._write(replace(self._records, slower={**self._records.slower, rule.key: one.slower}))
+
+    async def _are_keys_open(self) -> bool:
+        link = link_to_node(Home.open(self._root))
+        try:
+            return await ask_how_long(link) > 0
+        except CapsaError:
+            return False
+        finally:
+            link.close()
+
+    async def _keep_in_process(self, rule: FolderRule, history: FolderHistory, quiet_s: float) -> Run:
+        if (before := self._processes.get(rule.key)) is not None and before.returncode is None:
+            return Run(problem=_STALLED)  # not even a signal ends it, and the next one would hang, too
+        watched = sum(other.watch for other in self._rules.values())
+        snapshot = may_snapshot(rule, history, self._clock.now(), watched=watched)
+        order = msgspec.json.encode(RunOrder(str(self._root), rule, history, quiet_s, snapshot, self._forget))
+        try:
+            process = await start_python(order, "-m", "capsa.api.schedule.run")
+        except CapsaError as error:
+            return Run(problem=error.message.rstrip("."))
+        self._processes[rule.key] = process
+        try:
+            return msgspec.json.decode(await read_result(process, _STALLED_S), type=Run)
+        except TimeoutError:
+            return Run(problem=_STALLED)
+        except msgspec.DecodeError:
+            return Run(problem=_FAILED)
+        finally:
+            await end_process(process)

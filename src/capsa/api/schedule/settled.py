@@ -1,0 +1,62 @@
+"""Folders that are there, and files in them that are not being written just now."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from typing import Self
+
+from capsa.api.files.sources import PutSources
+from capsa.client.puts.jobs import Job
+from capsa.client.puts.walk import Found
+from capsa.core.text.quantities import count_of
+from capsa.errors import UsageError, from_os_error
+from capsa.runtime import Clock
+
+
+def check_folder(folder: str, files: int = 0) -> None:
+    """Raise unless the folder can be listed, and has something in it if it had so many `files` before."""
+    try:
+        with os.scandir(folder) as found:
+            is_empty = next(found, None) is None
+    except OSError as error:
+        raise from_os_error(error, f"{folder} cannot be read") from None
+    if is_empty and files:
+        raise UsageError(f"{folder} is empty, but had {count_of(files, 'file')}.", "Is its disk mounted?")
+
+
+class SettledSources(PutSources, frozen=True, kw_only=True):
+    """Sources without the files that changed within the last `quiet_s` seconds, whose keys are added to `busy`.
+
+    Their sizes and times go into `unsettled`.
+    """
+
+    clock: Clock
+    quiet_s: float
+    busy: set[str]
+    unsettled: set[tuple[int, int]]
+
+    @classmethod
+    def of(cls, sources: PutSources, *, clock: Clock, quiet_s: float) -> Self:
+        """Return the same sources without what changed lately."""
+        same = {name: getattr(sources, name) for name in PutSources.__struct_fields__}
+        return cls(**same, clock=clock, quiet_s=quiet_s, busy=set(), unsettled=set())
+
+    def find(self) -> Iterator[Found]:
+        """Yield all files to put that have settled."""
+        for found in PutSources.find(self):
+            if isinstance(found, Job) and self._is_busy(found):
+                self.busy.add(found.key)
+                if found.fingerprint is not None:
+                    self.unsettled.add((found.fingerprint.size, found.fingerprint.mtime_ns))
+            else:
+                yield found
+
+    def lies_in_folder(self, key: str) -> bool:
+        """Return False: no person sees it, so that no file makes way for another, and all that was stored stays."""
+        return False
+
+    def _is_busy(self, job: Job) -> bool:
+        if job.folder_metadata or job.fingerprint is None:
+            return False
+        return 0 <= self.clock.now() - job.fingerprint.ctime_ns / 1e9 < self.quiet_s  # a time to come proves nothing

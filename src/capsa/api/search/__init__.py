@@ -1,0 +1,1 @@
+"""Search: `find` files by name, type, date and size, and add up their `usage`."""

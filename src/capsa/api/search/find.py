@@ -1,0 +1,192 @@
+"""Finding files and folders by name, type, date and size: by the index of all names that the catalog has or had."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing
+from datetime import datetime
+from typing import TypedDict
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.api.catalog.folders import LIMIT_MAX
+from capsa.api.home.connection import HomeConnection
+from capsa.api.keywords import check_keywords
+from capsa.api.publications.folders import means_published
+from capsa.api.results import File, Listing, file_of, moment
+from capsa.api.search.published import find_published
+from capsa.api.snapshots.operations import contents_at
+from capsa.client.catalog.contents import Contents
+from capsa.client.search.index import NameIndex
+from capsa.client.search.resolver import Fate, FoundLine, Resolver
+from capsa.core.batches import batched
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.names import SEPARATOR, prefix_spellings
+from capsa.core.files.pages import Kind
+from capsa.core.messages import LIST_MAX
+from capsa.core.search.bounds import parse_since
+from capsa.core.search.patterns import Pattern, parse_name, parse_pattern, parse_words
+from capsa.core.search.selection import Hit, Query, Scope, Selector
+from capsa.core.text.quantities import parse_size
+from capsa.errors import UsageError
+from capsa.runtime import Lane
+
+
+class FindArguments(TypedDict, total=False):
+    """What files are looked for, besides their names."""
+
+    type: str
+    """`file`, `link`, `folder`, a media type such as `image/jpeg`, or a half of one: `image`, `pdf`."""
+    newer: str | datetime
+    """Only files that were modified after this: a day, a time, or an age such as `7d`."""
+    older: str | datetime
+    larger: str | int
+    """Only files that have more bytes than this, such as `10MB`."""
+    smaller: str | int
+    prefix: str
+    """The beginning of the keys."""
+    after: str
+    """Only keys behind this one."""
+    deleted: bool
+    """Only keys that hold nothing now."""
+    all_versions: bool
+    """All versions of each key, rather than the newest."""
+    at: str
+    """Only what a snapshot shows: its name, or a day or time."""
+
+
+class FoundFile(Struct, frozen=True):
+    """A version that was found: `state` is current, older (the key has a newer one), snapshot, bin or gone.
+
+    What is in the bin stays there `until` then; None if that depends on other computers. `snapshot` is the name of the
+    newest one that shows a removed version, or its time if it has none: `at` takes either. A key that ends with `/` is
+    a folder that has files. `file` has the rest, but for what is gone or such a folder.
+    """
+
+    key: str
+    kind: str
+    size: int
+    media_type: str
+    mtime: datetime | None
+    state: str
+    until: datetime | None = None
+    snapshot: str | None = None
+    file: File | None = None
+
+
+async def find(
+    connection: HomeConnection, pattern: str, options: FindArguments, *, details: bool = True
+) -> AsyncIterator[FoundLine]:
+    """Yield what is looked for, in the order of keys; without `details`, only removed versions are looked up.
+
+    Raises `UsageError`, and `NotFoundError` if there is no such snapshot.
+    """
+    check_keywords(options, FindArguments.__annotations__)
+    contents = await connection.contents()
+    prefix = await contents.spelling(prefix_spellings(options.get("prefix", "")), prefix=True)
+    query = _query(prefix, options, connection.clock.now())
+    if pattern := pattern or ("*" if query.type == "folder" else ""):
+        named = await _name_in_use(connection, contents, pattern, Query(scope=query.scope, keys=KeyRange.under(prefix)))
+        query = replace(query, pattern=named or parse_pattern(pattern))
+    if await means_published(contents, prefix):
+        async for found in find_published(connection, prefix, query, every=details):
+            yield found
+        return
+    shown = (await contents_at(connection, options["at"], prefix))[0] if options.get("at") else None
+    resolver = _resolver(connection, contents)
+    async for hits in _each_hits(connection, contents, query):
+        resolved = await resolver.resolve(hits, every=details or shown is not None)
+        if shown is not None:
+            views = await shown.look_up_all({one.version.key for one in resolved if one.version is not None})
+            dots = {version.dot for view in views.values() for version in view.versions}
+            resolved = [one for one in resolved if one.version is not None and one.version.dot in dots]
+        for found in resolved:
+            yield found
+
+
+async def _name_in_use(connection: HomeConnection, contents: Contents, text: str, among: Query) -> Pattern | None:
+    """Return what finds a text as a name, if it looks like a pattern but a file or folder is called so."""
+    if (name := parse_name(text)) is None:
+        return None
+    query = replace(among, pattern=name, scope=Scope.CURRENT if among.scope is Scope.NEWEST else among.scope)
+    async with aclosing(_each_hits(connection, contents, query)) as hits:
+        return name if await anext(hits, None) else None
+
+
+def _query(prefix: str, options: FindArguments, now: float) -> Query:
+    deleted, every, at = options.get("deleted", False), options.get("all_versions", False), options.get("at", "")
+    if deleted + every + bool(at) > 1:
+        raise UsageError("Only one of deleted files, all versions and a snapshot can be asked for.")
+    keys, kind = KeyRange.under(prefix), options.get("type", "").lower()
+    return Query(
+        None,
+        Scope.DELETED if deleted else Scope.ALL if every or at else Scope.NEWEST,
+        keys.after(options["after"]) if options.get("after") else keys,
+        kind,
+        _time(options.get("newer"), now),
+        _time(options.get("older"), now),
+        _size(options.get("larger")),
+        _size(options.get("smaller")),
+    )
+
+
+async def _each_hits(connection: HomeConnection, contents: Contents, query: Query) -> AsyncGenerator[list[Hit], None]:
+    index = NameIndex(connection.home.root, connection.keys, connection.workers, contents)
+    selector = Selector(query)
+    async for part, types in index.parts(query.keys):
+        for hits in batched(await connection.workers.run(Lane.SEAL, selector.select, part, types), LIST_MAX):
+            yield hits
+
+
+def _resolver(connection: HomeConnection, contents: Contents) -> Resolver:
+    return Resolver(connection.link, contents, home=connection.home.node, now=connection.clock.now())
+
+
+async def find_files(connection: HomeConnection, pattern: str, options: FindArguments) -> AsyncIterator[FoundFile]:
+    """Find files by their names and more, as programs see them."""
+    async for found in find(connection, pattern, options):
+        hit, folder = found.hit, found.hit.key.endswith(SEPARATOR)
+        yield FoundFile(
+            hit.key,
+            Kind(hit.kind).name.lower(),
+            hit.size,
+            hit.media_type,
+            None if folder else moment(hit.mtime_ns / 1e9),
+            found.standing.value,
+            None if found.until is None else moment(found.until),
+            found.snapshot,
+            None if found.version is None or found.standing is Fate.GONE else file_of(found.version, found.copies),
+        )
+
+
+async def search(connection: HomeConnection, text: str, *, after: str, limit: int) -> Listing:
+    """List files and folders behind `after` whose keys have all words of a text, at least one of them in the name.
+
+    Neither capitals nor accents matter.
+    """
+    if not 1 <= limit <= LIMIT_MAX:
+        raise UsageError(f"A listing cannot have {limit} lines.", f"Give 1 to {LIMIT_MAX:,}, and go on at 'next'.")
+    keys = KeyRange().after(after) if after else KeyRange()
+    query = Query(parse_words(text), Scope.CURRENT, keys)
+    contents, hits = await connection.contents(), list[Hit]()
+    async for some in _each_hits(connection, contents, query):
+        hits += some
+        if len(hits) > limit:
+            break
+    found = await _resolver(connection, contents).resolve(hits[:limit], every=True)
+    return Listing(
+        tuple(file_of(one.version, one.copies) for one in found if one.version is not None),
+        tuple(one.hit.key for one in found if one.version is None),
+        hits[limit - 1].key if len(hits) > limit else None,
+    )
+
+
+def _time(given: str | datetime | None, now: float) -> float | None:
+    if isinstance(given, datetime):
+        return given.timestamp()
+    return None if given is None else parse_since(given, now)
+
+
+def _size(given: str | int | None) -> int | None:
+    return parse_size(given) if isinstance(given, str) else given

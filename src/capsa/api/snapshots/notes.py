@@ -1,0 +1,58 @@
+"""What a home keeps for its snapshots in its own folder: whose turn it is, and notes that make the next one quick."""
+
+from __future__ import annotations
+
+import asyncio
+import fcntl
+import os
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+from capsa.api.home.running_node import RETRY_SECONDS
+from capsa.errors import DiskError
+
+_FOLDER: Final = "snapshots"
+
+
+class HomeNotes:
+    """Notes in files of the home, which can be deleted at any time."""
+
+    def __init__(self, root: Path) -> None:
+        self._folder = root / _FOLDER
+
+    def read(self, name: str) -> bytes:
+        try:
+            return (self._folder / name).read_bytes()
+        except OSError:
+            return b""
+
+    def write(self, name: str, data: bytes) -> None:
+        new = self._folder / f"{name}.new"
+        with suppress(OSError):
+            new.write_bytes(data)
+            new.replace(self._folder / name)
+
+
+@asynccontextmanager
+async def snapshots_turn(root: Path, name: str = "lock") -> AsyncIterator[None]:
+    """Wait until no other command of this home makes or forgets snapshots, or does what has a lock of this `name`."""
+    folder = root / _FOLDER
+    try:
+        folder.mkdir(mode=0o700, exist_ok=True)
+        lock = os.open(folder / name, os.O_CREAT | os.O_RDWR, 0o600)
+    except OSError as error:
+        raise DiskError(
+            f"{folder} cannot be written: {error.strerror}.", "Free some space, or look at the disk."
+        ) from None
+    try:
+        while True:
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                break
+            except BlockingIOError:
+                await asyncio.sleep(RETRY_SECONDS)
+        yield
+    finally:
+        os.close(lock)

@@ -1,0 +1,117 @@
+"""Where a home's node answers HTTP, and the token by which it knows its owner's programs.
+
+http.address   where the node answers, or did so last; empty or absent if it answers nowhere
+http.token     a secret that allows all that the owner can do through HTTP
+"""
+
+from __future__ import annotations
+
+import socket
+from base64 import urlsafe_b64encode
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Final
+from urllib.parse import urlsplit
+
+from capsa.api.home.folder import Home
+from capsa.api.home.running_node import join_node
+from capsa.api.runtime import SystemEntropy
+from capsa.api.web.address import HTTP_PORT, HttpAddress
+from capsa.errors import RefusedError, from_os_error
+from capsa.runtime import Entropy
+from capsa.stores.ownership import write_file
+
+_ADDRESS_FILE: Final = "http.address"
+_TOKEN_FILE: Final = "http.token"
+_TOKEN_SIZE: Final = 32
+
+
+def listen_for_http(root: Path, address: HttpAddress | None) -> tuple[socket.socket, str]:
+    """Listen, and return the socket and its URL.
+
+    Without an `address`, it is the usual port, or the one that was used last, or any: several homes run on one machine.
+    An `address` that was given is used, or refused by `RefusedError`.
+    """
+    if address is not None:
+        return _listen(address, address.port)
+    usual = HttpAddress()
+    for port in dict.fromkeys((_last_port(root), usual.port)):
+        with suppress(RefusedError):
+            return _listen(usual, port)
+    return _listen(usual, 0)
+
+
+def listen_near(address: HttpAddress) -> tuple[socket.socket, str]:
+    """Listen at an address, or at any other port where that is taken; return the socket and its URL."""
+    with suppress(RefusedError):
+        return _listen(address, address.port)
+    return _listen(address, 0)
+
+
+def _listen(address: HttpAddress, port: int) -> tuple[socket.socket, str]:
+    try:
+        family, *_, place = socket.getaddrinfo(address.host, port, type=socket.SOCK_STREAM)[0]
+        listener = socket.create_server(place[:2], family=family, backlog=128)
+    except OSError as error:
+        where = f"{address.host}:{port}"
+        raise RefusedError(f"The node cannot answer HTTP at {where}: {error.strerror}.", "Choose another.") from None
+    listener.setblocking(False)
+    return listener, address.url(listener.getsockname()[1])
+
+
+def _last_port(root: Path) -> int:
+    with suppress(ValueError):
+        return urlsplit(_told_address(root)).port or HTTP_PORT
+    return HTTP_PORT
+
+
+def _told_address(root: Path) -> str:
+    try:
+        return (root / _ADDRESS_FILE).read_text()
+    except OSError:
+        return ""
+
+
+def tell_address(root: Path, url: str) -> None:
+    """Write down where the node answers HTTP, for this home's commands; nothing for a node that does not."""
+    if url == _told_address(root):
+        return
+    try:
+        write_file(root / _ADDRESS_FILE, url.encode())
+    except OSError:  # the disk is full: commands would show the token to whatever answers at the old address
+        with suppress(OSError):
+            (root / _ADDRESS_FILE).unlink()
+
+
+async def find_address(root: Path) -> str | None:
+    """Return the URL at which the home's running node answers HTTP, empty if it does not; None if no node runs."""
+    joined = await join_node(Home.open(root))
+    if joined is None:
+        return None
+    with closing(joined[0]):
+        if not joined[1].serving:
+            return None
+        return _told_address(root)
+
+
+def read_token(root: Path) -> str:
+    """Return the token that opens the home's HTTP API, a secret; make it if there is none."""
+    path = root / _TOKEN_FILE
+    try:
+        with suppress(FileNotFoundError):
+            if token := path.read_text(errors="replace").strip():
+                return token
+        write_file(path, urlsafe_b64encode(SystemEntropy().take(_TOKEN_SIZE)).rstrip(b"=") + b"\n")
+        return path.read_text().strip()  # of two that make one, both use the same
+    except OSError as error:
+        raise from_os_error(error, f"{path} cannot be used") from None
+
+
+def new_code(entropy: Entropy) -> str:
+    """Return a secret that lets one browser in."""
+    return entropy.take(16).hex()
+
+
+def link_of(url: str, code: str) -> str:
+    """Return the link with which a browser shows a code."""
+    return f"{url}/login?code={code}"

@@ -1,0 +1,190 @@
+"""A view that follows a folder: what goes with `put -r --mirror`, and what stays."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import AsyncIterator, Sequence
+from contextlib import aclosing
+from pathlib import Path
+
+import pytest
+
+from capsa.api.files.mirror import Before, Mirror
+from capsa.api.files.put_run import PutRun
+from capsa.api.files.sources import PutSources
+from capsa.api.home.connection import HomeConnection, connect_home
+from capsa.api.home.create import create_home
+from capsa.api.keystore.unlock import unlock_with
+from capsa.client.puts.borders import Borders
+from capsa.client.puts.exclusions import Exclusions
+from capsa.client.puts.jobs import Job, PutOptions, uncounted
+from capsa.client.puts.sources import FileSource
+from capsa.core.files.mirror import parse_mirror_limit
+from capsa.errors import DiskError, NoSpaceError, RefusedError
+
+NEW = PutOptions(new_version=True)
+
+
+@pytest.fixture
+async def ann(tmp_path: Path) -> AsyncIterator[HomeConnection]:
+    """A home of her own, without a running node."""
+    create_home(tmp_path / "ann", name="Ann", copies=0, passphrase=None)
+    async with connect_home(tmp_path / "ann", unlock=unlock_with(None)) as connection:
+        yield connection
+
+
+@pytest.fixture
+def photos(tmp_path: Path) -> Path:
+    """A folder with twenty files, half of them in another one."""
+    folder = tmp_path / "photos"
+    fill(folder, *(f"{number}" for number in range(10)), *(f"in/{number}" for number in range(10)))
+    return folder
+
+
+def fill(folder: Path, *names: str) -> None:
+    for name in names:
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(name)
+
+
+def empty(folder: Path) -> None:
+    shutil.rmtree(folder)
+    folder.mkdir()
+
+
+def failing(*_: object, **__: object) -> None:
+    raise DiskError("It cannot be read.")
+
+
+async def no_snapshot() -> None:
+    """In place of a snapshot."""
+
+
+async def put(
+    ann: HomeConnection,
+    folder: Path,
+    *,
+    key: str | None = None,
+    exclude: Sequence[str] = (),
+    borders: Borders = Borders(),  # noqa: B008 - immutable
+    limit: str = "10%",
+    options: PutOptions = NEW,
+    before: Before = no_snapshot,
+) -> list[str]:
+    """Store a folder, and mirror it; return the keys that went, and those that failed to with a `!`."""
+    files = ann.files()
+    sources = PutSources([str(folder)], key, Exclusions(exclude, [str(folder)]), borders)
+    run = PutRun(sources, options)
+    async for _ in run.put(files, uncounted):
+        pass
+    mirror = Mirror(files, sources, parse_mirror_limit(limit), run.origins.unstored)
+    return [f"{'!' if one.error else ''}{one.key}" async for one in mirror.carry_out(before)]
+
+
+async def listed(ann: HomeConnection) -> list[str]:
+    return [view.key async for view in (await ann.contents()).scan()]
+
+
+@pytest.mark.gate
+async def test_what_was_deleted_or_renamed_goes_and_comes_back_from_the_bin(ann: HomeConnection, photos: Path) -> None:
+    assert await put(ann, photos) == []
+    (photos / "1").unlink()
+    (photos / "in" / "2").rename(photos / "two")
+    (photos / "3").write_text("changed")
+    assert await put(ann, photos) == ["photos/1", "photos/in/2"]
+    assert "photos/two" in await listed(ann)
+    view = await (await ann.contents()).look_up("photos/1")
+    assert (len(view.versions), len(view.removed)) == (0, 1)
+    assert await put(ann, photos) == []
+
+
+@pytest.mark.gate
+async def test_what_came_from_elsewhere_stays(ann: HomeConnection, photos: Path, tmp_path: Path) -> None:
+    fill(other := tmp_path / "other", "more", "1")
+    await put(ann, photos)
+    assert await put(ann, other, key="photos") == []  # `1` has other bytes here, and is from this folder now
+    (photos / "1").unlink()
+    [stored] = [one async for one in ann.files().put([Job("photos/2", lambda: FileSource(other / "more"))], NEW)]
+    assert stored.error is None
+    (photos / "2").unlink()  # its newest version was stored by itself
+    assert await put(ann, photos) == []
+    (other / "1").unlink()
+    assert await put(ann, other, key="photos") == ["photos/1"]
+
+
+@pytest.mark.gate
+async def test_a_whole_folder_goes_only_if_that_is_allowed_and_after_a_snapshot(
+    ann: HomeConnection, photos: Path
+) -> None:
+    async def fail() -> None:
+        raise NoSpaceError("The disk is full.")
+
+    await put(ann, photos)
+    everything = await listed(ann)
+    shutil.rmtree(photos / "in")
+    with pytest.raises(RefusedError, match="10 of 20 files are no longer"):
+        await put(ann, photos)
+    with pytest.raises(RefusedError):
+        await put(ann, photos, limit="49%")
+    with pytest.raises(NoSpaceError, match="nothing was taken out of the view: The disk is full"):
+        await put(ann, photos, limit="10", before=fail)
+    assert await listed(ann) == everything
+    assert len(await put(ann, photos, limit="50%")) == 10
+    empty(photos)
+    with pytest.raises(RefusedError, match="is empty, but 10 files came from it"):
+        await put(ann, photos, limit="100%")
+
+
+@pytest.mark.gate
+async def test_a_put_that_died_early_leaves_the_rest_to_the_next(ann: HomeConnection, photos: Path) -> None:
+    sources = PutSources([str(photos)], None, Exclusions((), [str(photos)]), Borders())
+    async with aclosing(PutRun(sources, NEW).put(ann.files(), uncounted)) as outcomes:  # type: ignore[type-var]
+        await anext(outcomes)  # stored, but where it was found is not noted
+    for name in ("1", "2"):
+        (photos / name).unlink()
+    assert await put(ann, photos) == []
+    (photos / "3").unlink()
+    (photos / "4").unlink()
+
+    async def die() -> None:
+        raise KeyboardInterrupt
+
+    with pytest.raises(KeyboardInterrupt):
+        await put(ann, photos, before=die)
+    assert await put(ann, photos) == ["photos/3", "photos/4"]
+
+
+@pytest.mark.gate
+async def test_what_is_retained_stays_and_is_named(ann: HomeConnection, photos: Path) -> None:
+    await put(ann, photos, options=PutOptions(retain_until=int(ann.clock.now()) + 10**6))
+    fill(photos, "new")
+    await put(ann, photos)
+    (photos / "1").unlink()
+    assert await put(ann, photos) == ["!photos/1"]
+    (photos / "new").unlink()
+    assert await put(ann, photos) == ["!photos/1", "photos/new"]
+
+
+@pytest.mark.gate
+async def test_a_renamed_file_that_cannot_be_stored_keeps_its_old_key(
+    ann: HomeConnection, photos: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await put(ann, photos)
+    (photos / "1").rename(photos / "one")
+    with monkeypatch.context() as patched:
+        patched.setattr("capsa.client.puts.walk.FileSource", failing)
+        assert await put(ann, photos) == []
+    assert await put(ann, photos) == ["photos/1"]
+
+
+@pytest.mark.gate
+async def test_a_folder_that_was_emptied_stays_as_an_empty_one(ann: HomeConnection, photos: Path) -> None:
+    fill(photos, "few/1", "few/2")
+    await put(ann, photos)
+    (photos / "few" / "1").unlink()
+    (photos / "few" / "2").unlink()
+    assert await put(ann, photos) == ["photos/few/1", "photos/few/2"]
+    await put(ann, photos)
+    assert "photos/few" in await listed(ann)
+    (photos / "few").rmdir()
+    assert await put(ann, photos) == ["photos/few"]

@@ -1,0 +1,45 @@
+"""What a client keeps of the catalog between its calls."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+import capsa
+from capsa.api.keystore.unlock import only_unlocked
+from capsa.client.link import HomeLink
+from capsa.core.ids import BlockId
+from capsa.faces.cli.demo.processes import NodeProcess
+
+
+@pytest.mark.full
+async def test_pages_of_the_catalog_are_kept_as_long_as_the_keys(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    capsa.create_home(tmp_path / "home", passphrase="correct horse", copies=0)
+    fetched: list[BlockId] = []
+    fetch = HomeLink.fetch
+
+    async def count(link: HomeLink, block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
+        fetched.append(block)
+        return await fetch(link, block, size, keep=keep)
+
+    monkeypatch.setattr(HomeLink, "fetch", count)
+
+    async def list_thrice(home: capsa.AsyncClient) -> int:
+        fetched.clear()
+        for _ in range(3):
+            assert [file.key async for file in home.ls()] == ["note"]
+        return len(fetched)
+
+    node = NodeProcess.started(tmp_path / "home", "--listen", "none", "--capacity", "1GB")
+    try:
+        async with capsa.AsyncClient(tmp_path / "home", passphrase="correct horse") as home:
+            await home.write("note", b"x")
+            assert await list_thrice(home) == 1
+        async with capsa.AsyncClient(tmp_path / "home", passphrase=only_unlocked) as home:
+            await home.unlock("correct horse")
+            assert await list_thrice(home) == 3
+    finally:
+        node.stop()

@@ -1,0 +1,187 @@
+"""When a keeper has folders stored, on a virtual clock."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+from collections.abc import Callable
+from pathlib import Path
+from typing import ParamSpec, TypeVar
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.api.schedule.records import RECORDS_FILE, read_records
+from capsa.api.schedule.scheduler import Scheduler
+from capsa.core.schedule import DAY, FolderHistory, FolderRule, Run
+from capsa.runtime import Lane
+from capsa.testing.world.loop import run
+
+PHOTOS = FolderRule("/photos", "photos")
+HOUR = 3600.0
+P = ParamSpec("P")
+R = TypeVar("R")
+
+
+class Wall:
+    """A wall clock that goes with the loop's, and can be set."""
+
+    def __init__(self) -> None:
+        self.ahead = 1_800_000_000.0
+
+    def now(self) -> float:
+        return self.ahead + asyncio.get_running_loop().time()
+
+
+class AtOnce:
+    """Workers without threads."""
+
+    async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+        return fn(*args, **kwargs)
+
+
+class Folders:
+    """Tells when rounds began, by the wall clock, and how they end."""
+
+    def __init__(self, wall: Wall, end: Callable[[], Run] = lambda: Run(1)) -> None:
+        self.wall = wall
+        self.end = end
+        self.rounds: list[float] = []
+
+    async def keep(self, rule: FolderRule, history: FolderHistory, quiet_s: float) -> Run:
+        self.rounds.append(self.wall.now())
+        await asyncio.sleep(1)
+        return self.end()
+
+
+async def let_run(root: Path, folders: Folders, seconds: float) -> None:
+    """Run a node's keeper for so long, and end it."""
+
+    async def is_unlocked() -> bool:
+        return False
+
+    keeper = Scheduler(root, [PHOTOS], AtOnce(), keep=folders.keep, clock=folders.wall, unlocked=is_unlocked)
+    task = asyncio.create_task(keeper.run())
+    await asyncio.sleep(seconds)
+    task.cancel()
+    await asyncio.wait([task])
+
+
+@pytest.mark.gate
+def test_a_laptop_that_sleeps_keeps_its_folder_soon_after_it_wakes(tmp_path: Path) -> None:
+    async def month() -> None:
+        wall = Wall()
+        folders = Folders(wall)
+        for day in range(30):
+            await let_run(tmp_path, folders, 2 * HOUR)
+            assert len(folders.rounds) == day + 1
+            wall.ahead += 22 * HOUR + 60  # the loop's clock stands still while the computer sleeps
+
+    run(month())
+
+
+@pytest.mark.gate
+def test_a_clock_that_jumps_to_and_fro_makes_no_flood_and_no_drought(tmp_path: Path) -> None:
+    async def jumps() -> None:
+        wall = Wall()
+        folders = Folders(wall)
+        await let_run(tmp_path, folders, HOUR)
+        wall.ahead += 400 * DAY
+        await let_run(tmp_path, folders, HOUR)
+        wall.ahead -= 400 * DAY
+        await let_run(tmp_path, folders, HOUR)
+        assert len(folders.rounds) == 3
+        await let_run(tmp_path, folders, 3 * DAY)
+        assert len(folders.rounds) == 6
+
+    run(jumps())
+
+
+def test_a_node_that_was_ended_in_the_middle_goes_on(tmp_path: Path) -> None:
+    async def life() -> None:
+        folders = Folders(Wall())
+        await let_run(tmp_path, folders, 0.5)
+        await let_run(tmp_path, folders, HOUR)
+        assert len(folders.rounds) == 2
+
+    run(life())
+
+
+@pytest.mark.gate
+def test_locked_keys_are_waited_for_without_many_tries_and_used_within_a_minute(tmp_path: Path) -> None:
+    async def life() -> None:
+        folders, open_now = Folders(Wall(), lambda: Run(problem="run 'capsa unlock'", locked=True)), asyncio.Event()
+
+        async def unlocked() -> bool:
+            return open_now.is_set()
+
+        keeper = Scheduler(tmp_path, [PHOTOS], AtOnce(), keep=folders.keep, clock=folders.wall, unlocked=unlocked)
+        task = asyncio.create_task(keeper.run())
+        await asyncio.sleep(DAY)
+        assert len(folders.rounds) < 40
+        assert read_records(tmp_path).folders["photos"].locked
+        folders.end, folders.rounds = lambda: Run(1), []
+        open_now.set()
+        await asyncio.sleep(60)
+        assert len(folders.rounds) == 1
+        assert not read_records(tmp_path).folders["photos"].problem
+        task.cancel()
+        await asyncio.wait([task])
+
+    run(life())
+
+
+@pytest.mark.gate
+def test_a_folder_whose_disk_hangs_holds_up_no_other_for_long(tmp_path: Path) -> None:
+    async def life() -> None:
+        letters = Folders(Wall())
+
+        async def keep(rule: FolderRule, history: FolderHistory, quiet_s: float) -> Run:
+            if rule is PHOTOS:
+                await asyncio.Event().wait()
+            return await letters.keep(rule, history, quiet_s)
+
+        keeper = Scheduler(
+            tmp_path, [PHOTOS, FolderRule("/letters", "letters")], AtOnce(), keep=keep, clock=letters.wall
+        )
+        task = asyncio.create_task(keeper.run())
+        await asyncio.sleep(HOUR / 2)
+        assert not letters.rounds
+        await asyncio.sleep(10 * DAY)
+        assert len(letters.rounds) == 10
+        task.cancel()
+        await asyncio.wait([task])
+
+    run(life())
+
+
+def test_a_system_that_starts_no_process_for_a_while_is_waited_for(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def refuse(*_: object, **__: object) -> None:
+        raise BlockingIOError(errno.EAGAIN, "Resource temporarily unavailable")
+
+    async def life() -> None:
+        monkeypatch.setattr(asyncio, "create_subprocess_exec", refuse)
+        keeper = Scheduler(tmp_path, [replace(PHOTOS, watch=True)], AtOnce(), clock=Wall())
+        task = asyncio.create_task(keeper.run())
+        await asyncio.sleep(HOUR)
+        assert not task.done()
+        assert "Resource temporarily unavailable" in read_records(tmp_path).folders["photos"].problem
+        task.cancel()
+        await asyncio.wait([task])
+
+    run(life())
+
+
+def test_records_that_cannot_be_written_or_read_stop_nothing(tmp_path: Path) -> None:
+    async def life() -> None:
+        (tmp_path / RECORDS_FILE).write_bytes(b"\xff{")
+        folders = Folders(Wall())
+        await let_run(tmp_path, folders, HOUR)
+        (tmp_path / RECORDS_FILE).unlink()
+        (tmp_path / RECORDS_FILE).mkdir()
+        await let_run(tmp_path, folders, HOUR)
+        assert len(folders.rounds) == 2
+
+    run(life())
