@@ -15,7 +15,7 @@ from capsa.core.store.segments import RecordHeader, RecordKind
 from capsa.stores.disk import Disk, SystemDisk
 from capsa.stores.index import Applied, Index, SegmentState
 from capsa.stores.queries import Place, Queries
-from capsa.stores.recovering.recovery import open_index
+from capsa.stores.recovery.startup import open_index
 from capsa.stores.tables.id_map import range_of
 from capsa.stores.tables.schema import ID_TIERS, VERSION
 from capsa.testing.store_cast import START, claim_id, claim_part, ids_of, make_blocks, running

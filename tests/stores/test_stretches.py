@@ -6,11 +6,11 @@ import pytest
 
 from capsa.core.store.segments import RECORD_HEADER_SIZE
 from capsa.stores.queries import Place
-from capsa.stores.reader import Reader
+from capsa.stores.reader import SegmentReader
 from capsa.stores.stretches import read_records
 from capsa.testing.world.faults import Operation
 from tests.stores.rigs import sim_disk
-from tests.stores.test_scrubbing import SEGMENTS, segment
+from tests.stores.test_scrub import SEGMENTS, segment
 
 CONTENT = bytes(range(251)) * 20_000
 
@@ -32,7 +32,7 @@ def test_each_is_what_lies_at_its_place(offsets: list[int]) -> None:
     disk = sim_disk()
     disk.make_folder(SEGMENTS)
     disk.open(segment(1), create=True).write(0, [CONTENT])
-    reader = Reader(disk, SEGMENTS, disk.database("index.db", durable=False))
+    reader = SegmentReader(disk, SEGMENTS, disk.database("index.db", durable=False))
     places = [Place(1, offset, 64) for offset in offsets]
     expected = [
         (CONTENT[at - RECORD_HEADER_SIZE : at], CONTENT[at : at + 64]) if 88 <= at < 2**62 else (b"", b"")
@@ -45,7 +45,7 @@ def test_what_the_disk_refuses_is_empty_and_the_next_stretch_is_read() -> None:
     disk = sim_disk()
     disk.make_folder(SEGMENTS)
     disk.open(segment(1), create=True).write(0, [CONTENT])
-    reader = Reader(disk, SEGMENTS, disk.database("index.db", durable=False))
+    reader = SegmentReader(disk, SEGMENTS, disk.database("index.db", durable=False))
     disk.faults.fail(Operation.READ, segment(1))
     places = [Place(1, offset, 64) for offset in (100, 300, 2_000_000)]
     assert [len(payload) for _, payload in read_records(reader, places)] == [0, 0, 64]

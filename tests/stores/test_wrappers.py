@@ -11,7 +11,7 @@ from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId, format_block_id
 from capsa.errors import IntegrityError, NoSpaceError, RefusedError
 from capsa.stores.base import PENDING_SECONDS
 from capsa.stores.memory import MemoryStore
-from capsa.stores.wrappers.abandoning import AbandoningStore
+from capsa.stores.wrappers.cancelled_puts import AbandoningStore
 from capsa.stores.wrappers.quota import QuotaStore, SpaceGuard
 from capsa.stores.wrappers.verify import VerifyingStore
 from capsa.testing.store_cast import (

@@ -13,7 +13,7 @@ from capsa.node.state.tables import STATE_NAME, State
 from capsa.runtime import Clock, Entropy, Lane, Workers
 from capsa.stores.disk import Disk
 from capsa.stores.segments import SegmentStore
-from capsa.stores.wrappers.abandoning import AbandoningStore
+from capsa.stores.wrappers.cancelled_puts import AbandoningStore
 from capsa.stores.wrappers.quota import QuotaStore, SpaceGuard
 from capsa.stores.wrappers.verify import VerifyingStore
 

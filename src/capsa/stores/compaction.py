@@ -31,10 +31,10 @@ from capsa.core.store.segments import (
 )
 from capsa.errors import NoSpaceError
 from capsa.runtime import Lane, Workers, wait_uncancelled
-from capsa.stores.carrying import LISTS, POINTED, Carrier, Damaged, IntactRecord, counting_list
 from capsa.stores.index import SegmentState
 from capsa.stores.queries import Place, SegmentLoad
-from capsa.stores.reader import Reader, is_possible
+from capsa.stores.reader import SegmentReader, is_possible
+from capsa.stores.relocation import LISTS, POINTED, Carrier, Damaged, IntactRecord, counting_list
 from capsa.stores.scan import headers
 from capsa.stores.stretches import read_records
 
@@ -66,7 +66,7 @@ class Compaction:
 
     def __init__(
         self,
-        readers: Mapping[Lane, Reader],
+        readers: Mapping[Lane, SegmentReader],
         carrier: Carrier,
         workers: Workers,
         *,
@@ -233,7 +233,7 @@ class Piece(Struct, frozen=True):
         return sum(len(record.payload) for record in self.records)
 
 
-def look_through(reader: Reader, segment: SegmentState, survey: Survey) -> None:
+def look_through(reader: SegmentReader, segment: SegmentState, survey: Survey) -> None:
     """Go on with a survey for a while; `OSError` if the segment's headers cannot be read. Runs on the care lane."""
     signed: list[tuple[RecordKind, bytes, Place]] = []
     try:
@@ -263,14 +263,14 @@ def look_through(reader: Reader, segment: SegmentState, survey: Survey) -> None:
             (survey.claims if kind is RecordKind.CLAIM else survey.others).add(place.offset, place.length)
 
 
-def _weight(reader: Reader, header: RecordHeader, place: Place) -> int:
+def _weight(reader: SegmentReader, header: RecordHeader, place: Place) -> int:
     """The bytes of what counts in a list of block ids; 0 if nothing does, or it is damaged."""
     payload = reader.verified(place, header.id)
     counting = counting_list(reader.index, IntactRecord(header, payload, place)) if payload is not None else ()
     return record_size(ID_SIZE * len(counting)) if counting else 0
 
 
-def blocks_of(reader: Reader, segment: SegmentState, behind: int) -> tuple[Spots, int | None]:
+def blocks_of(reader: SegmentReader, segment: SegmentState, behind: int) -> tuple[Spots, int | None]:
     """Blocks that count in a segment, of those numbered above `behind`, in the order of the disk; and the number to go
     on behind, if there may be more. Runs on the care lane."""
     spots = Spots()
@@ -282,7 +282,7 @@ def blocks_of(reader: Reader, segment: SegmentState, behind: int) -> tuple[Spots
     return spots, rows[-1][0] if len(rows) == _SORTED_BLOCKS else None
 
 
-def read_piece(reader: Reader, segment: SegmentState, places: Sequence[Place]) -> Piece:
+def read_piece(reader: SegmentReader, segment: SegmentState, places: Sequence[Place]) -> Piece:
     """Read the records with their payloads at these places of a segment; `OSError` if a header cannot be read.
 
     Runs on the care lane. Where there is no genuine header, nothing is read: the segment stays until scrubbing has
@@ -303,7 +303,7 @@ def read_piece(reader: Reader, segment: SegmentState, places: Sequence[Place]) -
     return piece
 
 
-def _header(reader: Reader, segment: SegmentState, place: Place, read: bytes) -> RecordHeader | None:
+def _header(reader: SegmentReader, segment: SegmentState, place: Place, read: bytes) -> RecordHeader | None:
     """The header in front of a payload, from what was read of it or else what is read once more."""
     header, offset = SegmentHeader(segment.number, segment.secret), place.offset - RECORD_HEADER_SIZE
     if (record := decode_record_header(header, offset, read)) is not None or offset < 0:

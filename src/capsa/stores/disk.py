@@ -23,9 +23,9 @@ from msgspec import Struct
 from capsa.core.ids import Buffer
 from capsa.errors import DiskError
 from capsa.stores import macos
+from capsa.stores.durable_files import sync_file, sync_folder, write_at
 from capsa.stores.ownership import create_file, make_folder
 from capsa.stores.uncached import UncachedReader
-from capsa.stores.writing import sync_file, sync_folder, write_at
 
 OVERSTRAINED: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ESTALE})
 """Errors of a machine that is short of something, or lost sight of the disk: they say nothing about what lies there."""

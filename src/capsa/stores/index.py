@@ -19,9 +19,9 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId, ClaimId, OwnerId
 from capsa.core.store.segments import RecordKind
 from capsa.stores.queries import Place, Queries
-from capsa.stores.tables.blocks import Blocks
+from capsa.stores.tables.blocks import BlockRows
 from capsa.stores.tables.candidates import Candidates
-from capsa.stores.tables.claims import Claims
+from capsa.stores.tables.claims import ClaimRows
 from capsa.stores.tables.doubts import Doubts
 from capsa.stores.tables.id_map import TIERS, WritableIdMap
 from capsa.stores.tables.records import Applied, Value, runs_of_blocks, value_of
@@ -68,8 +68,8 @@ class Index(Queries):
         self._writable_ids = ids
         self._tallies = Tallies(connection)
         self._candidates = Candidates(connection)
-        self._blocks = Blocks(connection, ids, self._tallies, self._candidates)
-        self._claims = Claims(connection, self._blocks, self._tallies, self._candidates)
+        self._blocks = BlockRows(connection, ids, self._tallies, self._candidates)
+        self._claims = ClaimRows(connection, self._blocks, self._tallies, self._candidates)
         self._doubts = Doubts(connection)
         if not has_tables:
             with self._transaction():

@@ -60,7 +60,7 @@ def segment_numbers(disk: Disk, folder: str) -> list[int]:
     return [int(match[1]) for name in disk.names(folder) if (match := _NAME.fullmatch(name))]
 
 
-class Mark(Struct, frozen=True):
+class CommitMark(Struct, frozen=True):
     """The last committed bytes of a segment, from `offset` on, and when its file had been `modified` by then."""
 
     offset: int
@@ -86,7 +86,7 @@ class OpenSegment(Struct, eq=False):
     """The index does not know it yet."""
     identity: Hashable = None
     """That of its file (`FileStatus`)."""
-    mark: Mark | None = None
+    mark: CommitMark | None = None
 
     def state(self, frontier: int) -> SegmentState:
         """What the index is to know about it."""
@@ -311,7 +311,7 @@ class SegmentLog:
             status = file_status(self._disk, segment_name(self._folder, segment.header.number))
             if status is not None and status.modified is not None:
                 offset = max(0, segment.frontier - _MARK_SIZE)
-                segment.mark = Mark(offset, segment.file.read(offset, segment.frontier - offset), status.modified)
+                segment.mark = CommitMark(offset, segment.file.read(offset, segment.frontier - offset), status.modified)
 
     def _is_overwritten(self, segment: OpenSegment) -> bool:
         """Whether an older copy was written over the file, as `cp` does it.

@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from capsa.stores.writing import sync_file, sync_folder
+from capsa.stores.durable_files import sync_file, sync_folder
 
 _PRIVATE: Final = 0o600
 

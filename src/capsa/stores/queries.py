@@ -13,10 +13,10 @@ from msgspec import Struct
 from capsa.core.ids import BlockId, ClaimId, OwnerId
 from capsa.core.store.segments import RecordKind
 from capsa.stores.base import PENDING_RENEWED_SECONDS, PENDING_SECONDS, StoreStats
+from capsa.stores.tables.coverage import Coverage
 from capsa.stores.tables.id_map import NUMBER_MAX, IdMap, range_of
-from capsa.stores.tables.keeping import Keeping
 from capsa.stores.tables.schema import ID_TIERS
-from capsa.stores.tables.sums import Sums
+from capsa.stores.tables.sums import SumRows
 
 _Id = TypeVar("_Id", bound=bytes)
 
@@ -112,8 +112,8 @@ class Queries:
         self._db = connection
         connection.row_trace = _checked
         self._ids = ids or IdMap(connection)
-        self.sums = Sums(connection)
-        self.keeping = Keeping(connection, self._ids)
+        self.sums = SumRows(connection)
+        self.keeping = Coverage(connection, self._ids)
 
     def close(self) -> None:
         """Let go of the connection."""

@@ -28,7 +28,7 @@ _OFFSET_MAX: Final = 2**62
 _HINT: Final = "Fetch its blocks from other holders."
 
 
-class Reader:
+class SegmentReader:
     """Blocks and claim parts by id; keeps the files that were read last open."""
 
     def __init__(self, disk: Disk, folder: str, connection: apsw.Connection) -> None:

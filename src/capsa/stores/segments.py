@@ -22,8 +22,8 @@ from capsa.core.store.segments import RecordKind
 from capsa.errors import CapsaError, DiskError, NoSpaceError
 from capsa.runtime import Clock, Entropy, Lane, Workers, wait_uncancelled
 from capsa.stores.base import COLLECTED_MAX, Scrubbed, StoreStats
-from capsa.stores.carrying import Carrier
 from capsa.stores.commit import AbandonBlocks, Committer, DropBlocks, KeepSigned, PutBlocks, Request, still_claimed
+from capsa.stores.commit_queue import QueuedRequest, take_batch
 from capsa.stores.compaction import CARE_RATE, Compaction
 from capsa.stores.disk import Disk
 from capsa.stores.guard import FileGuard
@@ -31,13 +31,13 @@ from capsa.stores.index import Index
 from capsa.stores.log import SEGMENT_SIZE, SegmentLog
 from capsa.stores.pins import MisplacedError, Pins
 from capsa.stores.preallocation import PREALLOCATION
-from capsa.stores.reader import INDEX_NAME, Reader
-from capsa.stores.recovering.recovery import closed, index_failed, is_full, not_opened, open_store, reading
+from capsa.stores.reader import INDEX_NAME, SegmentReader
+from capsa.stores.recovery.startup import closed, index_failed, is_full, not_opened, open_store, reading
+from capsa.stores.relocation import Carrier
 from capsa.stores.reserve import RESERVE_SIZE, Reserve
-from capsa.stores.scrubbing import Scrubbing
+from capsa.stores.scrub import Scrub
 from capsa.stores.tables.schema import ERRORS
 from capsa.stores.tables.sums import PartSum
-from capsa.stores.waiting import Waiting, take_batch
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -80,14 +80,14 @@ class SegmentStore:
         """Set when files turn out to be lost; whoever waits for it clears it."""
         self._misplaced = False
         self._guard: FileGuard | None = None
-        self._queue: deque[Waiting] = deque()
+        self._queue: deque[QueuedRequest] = deque()
         self._arrived = asyncio.Event()
         self._index: Index | None = None
         self._committer: Committer | None = None
-        self._readers: dict[Lane, Reader] = {}
+        self._readers: dict[Lane, SegmentReader] = {}
         self._care_rate = care_rate
         self._compaction: Compaction | None = None
-        self._scrubbing: Scrubbing | None = None
+        self._scrubbing: Scrub | None = None
 
     @property
     def failure(self) -> DiskError | None:
@@ -116,11 +116,11 @@ class SegmentStore:
             carrier = Carrier(self._disk, self._segments, self._log, self._index, self.reserve, guard)
             for lane in (Lane.READ, Lane.CARE):
                 connection = self._disk.database(index_name, durable=False)
-                self._readers[lane] = Reader(self._disk, self._segments, connection)
+                self._readers[lane] = SegmentReader(self._disk, self._segments, connection)
             self._compaction = Compaction(
                 self._readers, carrier, self._workers, segment_size=self._segment_size, rate=self._care_rate
             )
-            self._scrubbing = Scrubbing(self._readers[Lane.CARE], carrier, self._workers, self._clock)
+            self._scrubbing = Scrub(self._readers[Lane.CARE], carrier, self._workers, self._clock)
         except (OSError, *ERRORS) as error:
             raise not_opened(error) from error
 
@@ -187,7 +187,7 @@ class SegmentStore:
         """Wait until a request is carried out, once it has begun also if cancelled: its buffers may be reused then."""
         if self._committer is None:
             raise closed()
-        waiting = Waiting(request, asyncio.get_running_loop().create_future())
+        waiting = QueuedRequest(request, asyncio.get_running_loop().create_future())
         self._queue.append(waiting)
         self._arrived.set()
         try:
@@ -469,7 +469,7 @@ class SegmentStore:
             return await self._workers.run(Lane.READ, fn, *args, **kwargs)
 
     @property
-    def _reading(self) -> Reader:
+    def _reading(self) -> SegmentReader:
         if Lane.READ not in self._readers:
             raise closed()
         return self._readers[Lane.READ]

@@ -1,6 +1,6 @@
 """Read neighbouring records of a segment together: a read costs as much as its first pages.
 
-Nothing is verified here. A caller that finds a wrong record reads it again alone (`Reader.verified`), so that an
+Nothing is verified here. A caller that finds a wrong record reads it again alone (`SegmentReader.verified`), so that an
 unreadable page costs only the records on it.
 """
 
@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 from capsa.core.store.segments import RECORD_HEADER_SIZE
 from capsa.stores.disk import OVERSTRAINED
 from capsa.stores.queries import Place
-from capsa.stores.reader import Reader, is_possible
+from capsa.stores.reader import SegmentReader, is_possible
 
 _STRETCH_SIZE: Final = 1024 * 1024
 _GAP_MAX: Final = 16 * 1024
@@ -22,7 +22,7 @@ Read: TypeAlias = tuple[bytes, bytes]
 """A record's header and payload as they were read, or a part of that; both empty where the disk refused."""
 
 
-def read_records(reader: Reader, places: Sequence[Place]) -> Iterator[Read]:
+def read_records(reader: SegmentReader, places: Sequence[Place]) -> Iterator[Read]:
     """What lies at places of one segment, in the order given, which should be that of the disk.
 
     `OSError` if the machine is overstrained.
@@ -60,7 +60,7 @@ def _end(place: Place) -> int:
     return place.offset + place.length
 
 
-def _read(reader: Reader, segment: int, start: int, size: int) -> bytes:
+def _read(reader: SegmentReader, segment: int, start: int, size: int) -> bytes:
     try:
         return reader.file(segment).read(start, size)
     except OSError as error:

@@ -13,7 +13,7 @@ import os
 from collections import deque
 from typing import Final
 
-from capsa.stores.writing import LARGE
+from capsa.stores.durable_files import LARGE
 
 _DIRECT: Final[int] = getattr(os, "O_DIRECT", 0)
 _ALIGNMENT: Final = 4096

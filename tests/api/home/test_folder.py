@@ -20,7 +20,7 @@ from capsa.core.keys import DeviceKey, OwnerKeys
 from capsa.core.keystore.key_file import Hardness, SealedKeystore
 from capsa.errors import CapsaError, HomeError, HomeInUseError, LockedError, RefusedError
 from capsa.stores.disk import SystemDisk
-from capsa.stores.writing import sync_file
+from capsa.stores.durable_files import sync_file
 
 NEW = HomeContents(
     NetworkId(b"n" * 32), b"s" * 32, b"e" * 32, b"d" * 32, "ann", Credentials((b"founding",), ("tcp://a:1",))

@@ -40,7 +40,7 @@ DISK: Final[tuple[Mutant, ...]] = (
         "an index that is made anew knows no releases",
         {Invariant.INDEX_REBUILT},
         Edit(
-            "stores/recovering/tails.py",
+            "stores/recovery/tails.py",
             """
                 case ((RecordKind.DISCARD | RecordKind.BIN), _) if self.late:
 """,
@@ -81,7 +81,7 @@ UPDATE items SET released = 1 WHERE owner = ?2 AND released = 0 AND ?1 IS NOT 0
         "what is damaged is never noticed",
         {Invariant.REPLICATED, Invariant.READS_BACK, Invariant.RIGHT_BYTES},
         Edit(
-            "stores/scrubbing.py",
+            "stores/scrub.py",
             """
             payload = read if _is_whole(read, one) else reader.verified(one.place, one.id)
 """,

@@ -20,7 +20,7 @@ from capsa.client.files.disk_paths import hint_on_name
 from capsa.core.files.pages import MODE_MAX
 from capsa.core.ids import Buffer
 from capsa.errors import CapsaError, NotFoundError, RefusedError, from_os_error
-from capsa.stores.writing import sync_whole, write_at
+from capsa.stores.durable_files import sync_whole, write_at
 
 SYNCS_AT_ONCE: Final = 4
 """Each is a thread, whose stack of 8 MiB counts where memory is limited; more were no faster."""

@@ -18,7 +18,7 @@ from capsa.client.files.disk_paths import hint_on_name, name_of
 from capsa.core.files.pages import MODE_MAX
 from capsa.core.files.restore_paths import RestorePath
 from capsa.errors import CapsaError, NotFoundError, RefusedError, from_os_error
-from capsa.stores.writing import sync_whole
+from capsa.stores.durable_files import sync_whole
 
 _OPEN_MAX: Final = 32
 """Folders that are kept open, for the next files in them."""

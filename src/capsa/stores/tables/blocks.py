@@ -94,7 +94,7 @@ ORDER BY number LIMIT ?3
 """
 
 
-class Blocks:
+class BlockRows:
     """The rows of blocks, as the one writer changes them."""
 
     def __init__(

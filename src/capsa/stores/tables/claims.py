@@ -19,7 +19,7 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import ClaimId, OwnerId
 from capsa.core.store.segments import RecordKind
 from capsa.stores.queries import Place
-from capsa.stores.tables.blocks import Blocks
+from capsa.stores.tables.blocks import BlockRows
 from capsa.stores.tables.candidates import Candidates
 from capsa.stores.tables.tallies import Tallies
 
@@ -53,10 +53,12 @@ _LOST_AND_SPENT: Final = """
 """
 
 
-class Claims:
+class ClaimRows:
     """The rows of claim parts and releases, as the one writer changes them."""
 
-    def __init__(self, connection: apsw.Connection, blocks: Blocks, tallies: Tallies, candidates: Candidates) -> None:
+    def __init__(
+        self, connection: apsw.Connection, blocks: BlockRows, tallies: Tallies, candidates: Candidates
+    ) -> None:
         self._db = connection
         self._blocks = blocks
         self._tallies = tallies

@@ -39,7 +39,7 @@ class PartSum(Struct, frozen=True):
     sum: int
 
 
-class Sums:
+class SumRows:
     """The sums of claim parts, over any connection."""
 
     def __init__(self, connection: apsw.Connection) -> None:

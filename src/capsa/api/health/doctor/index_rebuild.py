@@ -11,7 +11,7 @@ from typing import TypeAlias
 from capsa.api.home.folder import Home
 from capsa.api.runtime import SystemEntropy
 from capsa.stores.disk import SystemDisk
-from capsa.stores.recovering.rebuilding import Rebuilt, rebuild, segments_size
+from capsa.stores.recovery.rebuild import Rebuilt, rebuild, segments_size
 
 Rebuild: TypeAlias = Callable[[Callable[[int], None]], Rebuilt]
 """Makes the index anew; it is given a function that hears of bytes which are read."""

@@ -17,7 +17,7 @@ from capsa.stores.disk import DiskFile
 from capsa.stores.index import Applied, Index, SegmentState, value_of
 from capsa.stores.log import OpenSegment
 from capsa.stores.queries import Place
-from capsa.stores.recovering.discards import Discards
+from capsa.stores.recovery.discards import Discards
 from capsa.stores.scan import FoundRecord, Unreadable, scan
 
 _log = logging.getLogger(__name__)

@@ -7,7 +7,7 @@ from msgspec import Struct
 from capsa.runtime import Entropy
 from capsa.stores.disk import Disk
 from capsa.stores.log import SEGMENT_SIZE, SegmentLog, segment_name, segment_numbers
-from capsa.stores.recovering.recovery import Told, not_opened, open_index, open_store, remove_index
+from capsa.stores.recovery.startup import Told, not_opened, open_index, open_store, remove_index
 from capsa.stores.tables.schema import ERRORS
 
 

@@ -64,8 +64,8 @@ from capsa.stores.disk import Disk, DiskFile, hint_of
 from capsa.stores.index import Index, SegmentState
 from capsa.stores.log import OpenSegment, SegmentLog, segment_name, segment_numbers
 from capsa.stores.preallocation import FULL_ERRORS
-from capsa.stores.recovering.discards import Discards
-from capsa.stores.recovering.tails import Batch, Tail, applied_of
+from capsa.stores.recovery.discards import Discards
+from capsa.stores.recovery.tails import Batch, Tail, applied_of
 from capsa.stores.scan import Unreadable, headers, scan
 from capsa.stores.tables.schema import DAMAGES, ERRORS
 

@@ -13,7 +13,7 @@ from capsa.stores.commit import AbandonBlocks, DropBlocks, Request
 _BATCH_SIZE: Final = 32 * 1024 * 1024
 
 
-class Waiting:
+class QueuedRequest:
     """A request and the caller who waits for it."""
 
     def __init__(self, request: Request, done: asyncio.Future[None]) -> None:
@@ -30,7 +30,7 @@ class Waiting:
             self.done.exception()  # marks it as retrieved, also if the caller was cancelled
 
 
-def take_batch(queue: deque[Waiting]) -> list[Waiting]:
+def take_batch(queue: deque[QueuedRequest]) -> list[QueuedRequest]:
     """Take from a queue what is committed together next: at least one request, and a batch's size at most."""
     batch = [queue.popleft()]
     size = batch[0].request.size
@@ -40,7 +40,7 @@ def take_batch(queue: deque[Waiting]) -> list[Waiting]:
     return batch
 
 
-def _joins(batch: Sequence[Waiting], candidate: Waiting) -> bool:
+def _joins(batch: Sequence[QueuedRequest], candidate: QueuedRequest) -> bool:
     """What is dropped is judged by what is committed, so it never shares a batch."""
     alone = (DropBlocks, AbandonBlocks)
     return not isinstance(batch[0].request, alone) and not isinstance(candidate.request, alone)

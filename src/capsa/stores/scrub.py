@@ -24,9 +24,9 @@ from capsa.core.store.segments import (
 from capsa.errors import IntegrityError, NoSpaceError
 from capsa.runtime import Clock, Lane, Workers
 from capsa.stores.base import Scrubbed
-from capsa.stores.carrying import Carrier, IntactRecord
 from capsa.stores.queries import Listed
-from capsa.stores.reader import Reader
+from capsa.stores.reader import SegmentReader
+from capsa.stores.relocation import Carrier, IntactRecord
 from capsa.stores.stretches import read_records
 
 _STEP_SIZE: Final = 8 * 1024 * 1024
@@ -47,10 +47,10 @@ class _Look(Struct):
     headless: list[tuple[Listed, bytes]] = field(default_factory=list)
 
 
-class Scrubbing:
+class Scrub:
     """Looks at everything that the index points to."""
 
-    def __init__(self, reader: Reader, carrier: Carrier, workers: Workers, clock: Clock) -> None:
+    def __init__(self, reader: SegmentReader, carrier: Carrier, workers: Workers, clock: Clock) -> None:
         self._reader = reader
         self._carrier = carrier
         self._workers = workers
@@ -97,7 +97,7 @@ class Scrubbing:
                 _log.warning("damaged headers in segment %d could not be rewritten: %s", segment, error)
 
 
-def _look(reader: Reader, position: int, size: int) -> _Look:
+def _look(reader: SegmentReader, position: int, size: int) -> _Look:
     """Read about `size` bytes of what is listed behind `position`. Runs on the care lane."""
     look = _Look(position)
     listed = reader.index.listed(position, _STEP_RECORDS)
@@ -130,7 +130,7 @@ def _up_to(listed: Sequence[Listed], size: int) -> Iterator[Listed]:
             return
 
 
-def _prepare(reader: Reader, segment: int, batch: Sequence[Listed]) -> SegmentHeader | None:
+def _prepare(reader: SegmentReader, segment: int, batch: Sequence[Listed]) -> SegmentHeader | None:
     """Have the disk itself asked for what is about to be read; the segment's header, None if it is damaged."""
     start = min(one.place.offset for one in batch) - RECORD_HEADER_SIZE
     stop = max(one.place.offset + one.place.length for one in batch)
@@ -142,7 +142,7 @@ def _prepare(reader: Reader, segment: int, batch: Sequence[Listed]) -> SegmentHe
         return None
 
 
-def _is_out(reader: Reader, segment: int) -> bool:
+def _is_out(reader: SegmentReader, segment: int) -> bool:
     """Whether a segment is there and cannot be opened, perhaps only for now. What is signed in it may be the only copy,
     and nothing is won by giving it up: the index knows what it says."""
     try:
@@ -164,7 +164,7 @@ def _is_its(segment: SegmentHeader, read: bytes, one: Listed) -> bool:
     return header is not None and (header.kind, header.id, header.length) == (one.kind, one.id, one.place.length)
 
 
-def _is_found(reader: Reader, segment: SegmentHeader, one: Listed) -> bool:
+def _is_found(reader: SegmentReader, segment: SegmentHeader, one: Listed) -> bool:
     """Whether an index that is rebuilt would find this record; its header is read by itself."""
     file = reader.file(one.place.segment)
     try:

@@ -41,7 +41,7 @@ SELECT DISTINCT claim FROM items WHERE owner = (SELECT owner FROM owners WHERE i
 _RELEASED: Final = "SELECT 1 FROM releases WHERE owner = (SELECT owner FROM owners WHERE id = ?) AND claim = ? LIMIT 1"
 
 
-class Keeping:
+class Coverage:
     """The claims on blocks, over any connection."""
 
     def __init__(self, connection: apsw.Connection, ids: IdMap) -> None:
