@@ -11,7 +11,7 @@ HANDSHAKES_A_HOST_MAX: Final = 16
 _LOOPBACK: Final = ("127.", "::1")
 
 
-class Unfinished(Protocol):
+class PendingHandshake(Protocol):
     """A connection whose handshake is not finished: a session, or TLS below it."""
 
     @property
@@ -22,7 +22,7 @@ class Unfinished(Protocol):
     def abort(self) -> None: ...
 
 
-def _host(connection: Unfinished) -> str:
+def _host(connection: PendingHandshake) -> str:
     """Return the other side's host; empty if that is this computer, or unknown."""
     host = urlsplit(connection.remote).hostname or ""
     return "" if host.startswith(_LOOPBACK) else host
@@ -35,12 +35,12 @@ class AcceptLimiter:
     """
 
     def __init__(self) -> None:
-        self._waiting: list[Unfinished] = []
+        self._waiting: list[PendingHandshake] = []
 
     def __len__(self) -> int:
         return len(self._waiting)
 
-    def enter(self, connection: Unfinished) -> None:
+    def enter(self, connection: PendingHandshake) -> None:
         """Count a connection whose handshake begins. Its host is known from the next call on."""
         hosts = Counter(host for host in map(_host, self._waiting) if host)
         crowded = next((host for host, count in hosts.items() if count > HANDSHAKES_A_HOST_MAX), None)
@@ -50,11 +50,11 @@ class AcceptLimiter:
             self._drop(self._waiting[0])
         self._waiting.append(connection)
 
-    def leave(self, connection: Unfinished) -> None:
+    def leave(self, connection: PendingHandshake) -> None:
         """Stop counting a connection whose handshake ended or failed; a repeat does nothing."""
         if connection in self._waiting:
             self._waiting.remove(connection)
 
-    def _drop(self, connection: Unfinished) -> None:
+    def _drop(self, connection: PendingHandshake) -> None:
         self._waiting.remove(connection)
         connection.abort()

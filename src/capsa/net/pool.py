@@ -32,11 +32,11 @@ from capsa.net.accept_limiter import AcceptLimiter
 from capsa.net.addresses import AddressMemory, OtherNodeError, OwnAddressError
 from capsa.net.base import Listener, Server, Transport
 from capsa.net.channel import Channel, ChannelOwner
-from capsa.net.dialling import fail, order_addresses, race, resolve
+from capsa.net.dialler import fail, order_addresses, race, resolve
 from capsa.net.identity import Authenticator, Role
 from capsa.net.memory import BulkMemory
-from capsa.net.rekeying import Rekeying
 from capsa.net.rpc import Answer
+from capsa.net.secret_choice import SecretChooser
 from capsa.net.secure import SecureChannel
 from capsa.net.session import Handler, Session
 from capsa.net.transports.table import cost_of
@@ -115,7 +115,7 @@ class Pool(Server):
         self._meeting: defaultdict[NodeId, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._accept_limiter = AcceptLimiter()
         self._joiners = AcceptLimiter()
-        self._rekeying = Rekeying(authenticator, lambda secret: self._session(Role.INITIATOR, secret))
+        self._rekeying = SecretChooser(authenticator, lambda secret: self._session(Role.INITIATOR, secret))
         self._memory = BulkMemory()
         self.sessions: Mapping[NodeId, Session] = MappingProxyType(self._sessions)
         """The session with each admitted peer."""

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from capsa.core.control import status as q
-from capsa.net import dialling
+from capsa.net import dialler
 from tests.node.network import PATIENCE_SECONDS, live, noise, until, write
 from tests.variants import few
 
@@ -55,7 +55,7 @@ async def test_a_road_that_a_node_does_not_know_is_passed_over(tmp_path: Path) -
 
 @pytest.mark.gate
 async def test_a_newcomer_comes_to_use_the_cheapest_road(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dialling, "STAGGER_SECONDS", PATIENCE_SECONDS)  # however busy the machine is
+    monkeypatch.setattr(dialler, "STAGGER_SECONDS", PATIENCE_SECONDS)  # however busy the machine is
     async with live(tmp_path, "ann") as network:
         await network.down("ann")
         await network.up("ann", listen=(WEB, "tcp://127.0.0.1:0"))

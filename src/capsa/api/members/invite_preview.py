@@ -17,8 +17,8 @@ from capsa.api.results import moment_if
 from capsa.core.members.cards import parse_invite
 from capsa.core.peers.relays import is_relayed
 from capsa.errors import CapsaError, UnreachableError
-from capsa.net.dialling import connect, race
-from capsa.net.refusing import Refuser
+from capsa.net.connection_test import Refuser
+from capsa.net.dialler import connect, race
 from capsa.net.tls import TlsFiles
 from capsa.net.transports.table import make_transports, parse_url
 

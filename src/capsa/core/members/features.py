@@ -42,7 +42,7 @@ RELAY: Final = "relay"
 """The node passes on connections between others. Its operator decides that, so it is not among `ABILITIES`."""
 
 DIAL_BACK: Final = "dial-back"
-"""The node tells others whether they can be dialled (`capsa.net.dialling_back`)."""
+"""The node tells others whether they can be dialled (`capsa.net.dial_back`)."""
 
 PROBES: Final = "probes"
 """The node takes part in probing (`capsa.core.peers.rumours`)."""

@@ -21,7 +21,7 @@ _TRIES: Final = 3
 Connect = Callable[[Receiver], Awaitable[Connection]]
 
 
-class Owner(Protocol):
+class RowOwner(Protocol):
     """The connection that consists of two rows."""
 
     connect: Connect
@@ -55,7 +55,7 @@ class _Row(ABC):
     _expected: frozenset[str]
     """The status of a node's answers."""
 
-    def __init__(self, end: Owner) -> None:
+    def __init__(self, end: RowOwner) -> None:
         self._end = end
         self._unanswered: deque[bytes] = deque()
         self._stream: _Stream | None = None
@@ -175,7 +175,7 @@ class Asks(_Row):
 
     _expected = frozenset({"200", "410"})
 
-    def __init__(self, end: Owner) -> None:
+    def __init__(self, end: RowOwner) -> None:
         super().__init__(end)
         self._order = "receive"
         self._first: _Stream | None = None  # that of a request which was given up
@@ -254,7 +254,7 @@ class Sends(_Row):
 
     _expected = frozenset({"204"})
 
-    def __init__(self, end: Owner) -> None:
+    def __init__(self, end: RowOwner) -> None:
         super().__init__(end)
         self._last = False
 

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from capsa.core.peers.relays import is_relayed
 from capsa.errors import UsageError
 from capsa.net.base import Transport
-from capsa.net.refusing import Refuser
+from capsa.net.connection_test import Refuser
 from capsa.net.tls import TlsFiles
 from capsa.net.transports import grpc, http, iroh, tcp, ws
 from capsa.net.transports.urls import Url, parse_web_address

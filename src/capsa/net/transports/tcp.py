@@ -18,7 +18,7 @@ from capsa.errors import RefusedError, UnreachableError, UsageError
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory
 from capsa.net.tls import HANDSHAKE_SECONDS, explain
 from capsa.net.transports.stream import ACCEPTS_AT_ONCE, Describe, StreamConnection, StreamListener
-from capsa.net.transports.tls_accepting import TlsAcceptor
+from capsa.net.transports.tls_listener import TlsAcceptor
 from capsa.net.transports.urls import Url
 
 _BACKLOG: Final = 512

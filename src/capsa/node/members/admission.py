@@ -13,10 +13,10 @@ from capsa.core.members.statements import Certificate, admit, read_statement
 from capsa.core.messages import Admit, Admitted, Sync
 from capsa.core.signatures import decode_signed, encode_signed
 from capsa.errors import CapsaError, LostConnectionError, NotMemberError, ProtocolError, RefusedError
-from capsa.net.dialling import order_addresses, race
+from capsa.net.dialler import order_addresses, race
 from capsa.net.identity import Peer
 from capsa.net.pool import Pool
-from capsa.net.rekeying import UnprovenError
+from capsa.net.secret_choice import UnprovenError
 from capsa.net.session import Session
 from capsa.node.members.membership import Members
 from capsa.node.settings import NodeConfig

@@ -11,7 +11,7 @@ from capsa.core.members.features import DIAL_BACK
 from capsa.core.messages import DialBack, DialledBack
 from capsa.core.peers.relays import is_relayed
 from capsa.errors import CapsaError
-from capsa.net.dialling_back import addresses_back, is_outside, is_telling
+from capsa.net.dial_back import addresses_back, is_outside, is_telling
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.net.dialling_back import addresses_back, is_outside
+from capsa.net.dial_back import addresses_back, is_outside
 
 HOME = "tcp://203.0.113.7:50123"
 

@@ -14,8 +14,8 @@ from capsa.net.base import Transport
 from capsa.net.identity import Peer, SharedSecret, Standing
 from capsa.net.noise import Handshake, secret_of
 from capsa.net.pool import Pool
-from capsa.net.rekeying import SECRETS_TRIED, Rekeying, UnprovenError
 from capsa.net.rpc import Answer
+from capsa.net.secret_choice import SECRETS_TRIED, SecretChooser, UnprovenError
 from capsa.net.session import Session
 from capsa.net.transports.grpc import GrpcTransport
 from capsa.net.transports.http import HttpTransport
@@ -160,7 +160,7 @@ def test_an_old_secret_opens_a_session_that_serves_for_the_newest_alone() -> Non
             assert list(far.sessions) == [device("near").node]
 
     old, new = Renewing(device("near"), SECRETS[1:2]), Renewing(device("far"), SECRETS[:2])
-    rekeying = Rekeying(new, lambda secret: pytest.fail("dials nobody"))
+    rekeying = SecretChooser(new, lambda secret: pytest.fail("dials nobody"))
     run(test())
 
 

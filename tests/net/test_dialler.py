@@ -8,7 +8,7 @@ import pytest
 
 from capsa.errors import LostConnectionError, UnreachableError
 from capsa.net.base import Connection, Receiver
-from capsa.net.dialling import AT_ONCE_MAX, RELAY_SECONDS, STAGGER_SECONDS, order_addresses
+from capsa.net.dialler import AT_ONCE_MAX, RELAY_SECONDS, STAGGER_SECONDS, order_addresses
 from capsa.net.identity import SharedSecret
 from capsa.net.pool import HANDSHAKE_TIMEOUT_SECONDS, Pool
 from capsa.net.session import Session

@@ -16,7 +16,7 @@ from capsa.core.members.secrets import HAS_NEWER, GetSecrets, Secrets, TakeSecre
 from capsa.core.messages import Hello, Message
 from capsa.errors import LostConnectionError, NotMemberError, ProtocolError
 from capsa.net.base import Transport
-from capsa.net.dialling import connect
+from capsa.net.dialler import connect
 from capsa.net.identity import Authenticator, Standing
 from capsa.net.session import Session
 
@@ -29,7 +29,7 @@ class UnprovenError(LostConnectionError):
     """What answered at an address hung up before it proved to be a node of this network."""
 
 
-class Rekeying:
+class SecretChooser:
     """Chooses secrets, and hands over new ones. `make` returns a session that begins with a secret."""
 
     def __init__(self, authenticator: Authenticator, make: Callable[[bytes], Session]) -> None:
