@@ -9,13 +9,13 @@ import os
 import sys
 from collections.abc import Coroutine, Sequence
 
-from capsa.faces.cli.concealing import conceal
 from capsa.faces.cli.exits import Exit, as_capsa_error, exit_of
-from capsa.faces.cli.given import check_stdin, read_keys_as_utf8
-from capsa.faces.cli.loading import load
+from capsa.faces.cli.inputs import check_stdin, read_keys_as_utf8
+from capsa.faces.cli.loader import load
 from capsa.faces.cli.options import VersionAsked
 from capsa.faces.cli.output import OutputClosedError, Screen, forget
 from capsa.faces.cli.parser import parse
+from capsa.faces.cli.redaction import conceal
 from capsa.faces.cli.streams import escape_the_unknown, fill_gaps
 
 
@@ -50,7 +50,7 @@ def _run(words: Sequence[str], screen: Screen) -> int:
     code = load(options.command).main(options, screen)
     if isinstance(code, Coroutine):
         from capsa.faces.cli.gaps import heeding_gaps
-        from capsa.faces.cli.running import run  # here, since help needs no event loop
+        from capsa.faces.cli.runner import run  # here, since help needs no event loop
 
         code = run(heeding_gaps(code, options, screen))
     return code or Exit.DONE

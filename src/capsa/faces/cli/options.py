@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from capsa.core.text.typed_paths import with_tilde
 from capsa.errors import UsageError
-from capsa.faces.cli.arranging import SHIELD
+from capsa.faces.cli.argument_order import SHIELD
 
 _VERSIONED: Final = ("capsa get", "capsa cp", "capsa rm", "capsa bin restore")
 """The commands whose `--version` may name one of a file's versions."""

@@ -11,7 +11,7 @@ from typing import Final, TextIO, TypeAlias
 
 from capsa.core.files.filenames import show_spelt
 from capsa.errors import CapsaError
-from capsa.faces.cli.concealing import conceal
+from capsa.faces.cli.redaction import conceal
 
 Json: TypeAlias = Mapping[str, object]
 
@@ -32,7 +32,7 @@ class Screen:
         self.json = json
         self.quiet = quiet
         self.gathers = False
-        """Whether lines may wait for others: see `capsa.faces.cli.gathering`."""
+        """Whether lines may wait for others: see `capsa.faces.cli.line_buffer`."""
 
     def document(self, value: Json) -> None:
         """Print one JSON document on a line of its own, at once; nothing without `--json`."""

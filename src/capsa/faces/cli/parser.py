@@ -12,9 +12,9 @@ from collections.abc import Container, Iterable, Sequence
 from typing import Final, NoReturn
 
 from capsa.errors import UsageError
-from capsa.faces.cli.arranging import arranged, known_options
+from capsa.faces.cli.argument_order import arranged, known_options
 from capsa.faces.cli.commands import SUMMARIES
-from capsa.faces.cli.loading import load
+from capsa.faces.cli.loader import load
 from capsa.faces.cli.options import add_common
 
 _UNKNOWN_COMMAND: Final = re.compile(r"argument COMMAND: invalid choice: ('[^']*'|\"[^\"]*\")")

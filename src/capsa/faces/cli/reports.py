@@ -13,7 +13,7 @@ from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, RefusedError
 from capsa.faces.cli.exits import Exit, exit_of
 from capsa.faces.cli.output import Json, Screen, about, describe, is_terminal, one_line
-from capsa.faces.cli.showing import copies_as_json, show_copies
+from capsa.faces.cli.versions import copies_as_json, show_copies
 
 if TYPE_CHECKING:
     from capsa.api.health.node_status import AwayLine

@@ -17,7 +17,7 @@ from capsa.faces.cli.complaints import Complaints
 from capsa.faces.cli.deadline import EndDeadline
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.keys.passphrases import unlock_of
-from capsa.faces.cli.running import signals_of_end
+from capsa.faces.cli.runner import signals_of_end
 
 if TYPE_CHECKING:
     from capsa.api.home.node_runner import Beside, Ready

@@ -20,13 +20,13 @@ from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.web.endpoint import new_code
 from capsa.core.members.cards import parse_invite
 from capsa.errors import UsageError
-from capsa.faces.http import entering
+from capsa.faces.http import login_links
 from capsa.faces.http.access import Access
 from capsa.faces.http.app import cookie_of, logins_of, make_site
-from capsa.faces.http.entering import keep_logged_in
+from capsa.faces.http.login_links import keep_logged_in
 from capsa.faces.http.logins import Logins
 from capsa.faces.http.operations import Call, Operation, as_json
-from capsa.faces.http.serving import answer
+from capsa.faces.http.runner import answer
 
 _COOKIE: Final = "capsa-first-steps"
 HOMES_MAX: Final = 100
@@ -138,7 +138,7 @@ def _make_app(steps: FirstSteps, root: Path, code: str) -> Access:
     logins = Logins(lambda: token, SystemClock(), entropy)
     logins.admit(code)
 
-    operations = (*steps.operations(), *entering.OPERATIONS)
+    operations = (*steps.operations(), *login_links.OPERATIONS)
     return make_site(operations, AsyncClient(root), logins, _COOKIE, "first.html")
 
 

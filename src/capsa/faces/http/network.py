@@ -12,7 +12,7 @@ from starlette.responses import Response
 from capsa.api.health.own_status import Status
 from capsa.api.health.verdict import Health
 from capsa.api.results import Balance, Invitation, Loss, Peer
-from capsa.faces.http.following import follow
+from capsa.faces.http.event_stream import follow
 from capsa.faces.http.operations import Call, Operation
 
 

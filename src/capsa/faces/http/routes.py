@@ -7,20 +7,20 @@ from typing import Final
 from starlette.responses import Response
 
 from capsa.faces.http import (
-    beginning,
+    batch_upload,
     catalog,
-    entering,
     files,
     folders,
     keys,
+    login_links,
     members,
     monitoring,
     moves,
     network,
+    new_home,
     phones,
     shared,
     snapshots,
-    together,
     uploads,
 )
 from capsa.faces.http.openapi import describe_api
@@ -36,7 +36,7 @@ OPERATIONS: Final = (
     *files.OPERATIONS,
     *folders.OPERATIONS,
     *uploads.OPERATIONS,
-    *together.OPERATIONS,
+    *batch_upload.OPERATIONS,
     *catalog.OPERATIONS,
     *moves.OPERATIONS,
     *shared.OPERATIONS,
@@ -44,9 +44,9 @@ OPERATIONS: Final = (
     *network.OPERATIONS,
     *members.OPERATIONS,
     *keys.OPERATIONS,
-    *entering.OPERATIONS,
+    *login_links.OPERATIONS,
     *monitoring.OPERATIONS,
-    *beginning.OPERATIONS,
+    *new_home.OPERATIONS,
     *phones.OPERATIONS,
     Operation("GET", "/api/v1/openapi.json", "Describe this API as OpenAPI 3.1.", get_description, open=True),
 )

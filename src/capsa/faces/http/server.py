@@ -128,6 +128,6 @@ def trust_own(root: Path, url: str) -> ssl.SSLContext | None:
 
 
 def _load() -> Callable[..., Coroutine[None, None, None]]:
-    from capsa.faces.http.serving import serve
+    from capsa.faces.http.runner import serve
 
     return serve

@@ -23,7 +23,7 @@ _COMMAND_SECONDS: Final = 120.0
 """systemd waits up to 90 seconds for a service to end."""
 
 
-class State(Struct, frozen=True):
+class ServiceState(Struct, frozen=True):
     """Whether a service runs, and since when (Unix time, None if that is unknown)."""
 
     running: bool
@@ -52,7 +52,7 @@ class Manager(Protocol):
     def start(self) -> None:
         """Start the service, anew if it runs. Raises `CapsaError` if its node is known to have failed."""
 
-    def state(self) -> State:
+    def state(self) -> ServiceState:
         """Ask the manager how the service is."""
 
     def remove(self) -> str:
@@ -95,11 +95,11 @@ class Systemd:
         except RefusedError:
             raise CapsaError("The service is installed, but its node does not start.", f"See {self.log}.") from None
 
-    def state(self) -> State:
+    def state(self) -> ServiceState:
         said = self._systemctl("show", self._unit, "--property=ActiveState,ActiveEnterTimestamp")
         facts = dict(line.partition("=")[::2] for line in said.splitlines())
         running = facts.get("ActiveState") == "active"
-        return State(running, _parse_time(facts.get("ActiveEnterTimestamp", "")) if running else None)
+        return ServiceState(running, _parse_time(facts.get("ActiveEnterTimestamp", "")) if running else None)
 
     def remove(self) -> str:
         _check_ours(self.file)
@@ -182,12 +182,12 @@ class Launchd:
         else:
             _run("launchctl", "bootstrap", self._domain, str(self.file))
 
-    def state(self) -> State:
+    def state(self) -> ServiceState:
         try:
             said = _run("launchctl", "print", self._target)
         except CapsaError:
-            return State(running=False)
-        return State(running="state = running" in said)
+            return ServiceState(running=False)
+        return ServiceState(running="state = running" in said)
 
     def remove(self) -> str:
         _check_ours(self.file)

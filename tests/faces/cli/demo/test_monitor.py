@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.faces.cli.demo.monitor import NodeState, node_lines
+from capsa.faces.cli.demo.monitor import NodeRow, node_lines
 from capsa.faces.cli.drawing.cells import cells
 from capsa.faces.cli.drawing.style import Style, plain
 
 NODES = {
-    "Ann": NodeState(stored=256_000_000, sending=259e6),
-    "Ben": NodeState(alive=False, stored=128_000_000),
-    "Cleo": NodeState(stored=128_000_000, receiving=85e6),
-    "Eve": NodeState(fetched=64_000_000, receiving=70e6),
+    "Ann": NodeRow(stored=256_000_000, sending=259e6),
+    "Ben": NodeRow(alive=False, stored=128_000_000),
+    "Cleo": NodeRow(stored=128_000_000, receiving=85e6),
+    "Eve": NodeRow(fetched=64_000_000, receiving=70e6),
 }
 AT_80 = """\
  Ann  ━━━━━━━━━━━━━━━━━━━━━━━━━━━    256 MB stored                 out 259 MB/s

@@ -8,11 +8,11 @@ from capsa.core.control.status import PeerLine, ShortLine, StatusReply
 from capsa.core.ids import NodeId
 from capsa.faces.cli.drawing.cells import cells
 from capsa.faces.cli.drawing.dashboard import Window, dashboard
-from capsa.faces.cli.drawing.snapshots import Snapshot, Traffic, snapshot_as_json
+from capsa.faces.cli.drawing.samples import Sample, Traffic, snapshot_as_json
 from capsa.faces.cli.drawing.style import Style, plain
 
 ANN, BEN, CLEO = (NodeId(bytes([number]) * 32) for number in (1, 2, 3))
-SNAPSHOT = Snapshot(
+SNAPSHOT = Sample(
     at=1_700_000_000.0,
     node=ANN,
     peers=(

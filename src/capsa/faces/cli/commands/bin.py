@@ -14,12 +14,12 @@ from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError
 from capsa.faces.cli.commands.bin_restore import restore
 from capsa.faces.cli.exits import Exit
-from capsa.faces.cli.gathering import gathering
-from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there
+from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
+from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import add_common, add_keys
 from capsa.faces.cli.output import Json, Screen
-from capsa.faces.cli.showing import ID_SHOWN, show_size_of
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.versions import ID_SHOWN, show_size_of
 
 _UNKNOWN: Final = "-"
 _QUESTION: Final = (

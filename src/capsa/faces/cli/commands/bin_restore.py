@@ -23,7 +23,7 @@ from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, NotFoundError, UsageError
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
-from capsa.faces.cli.gathering import gathering
+from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.reports import PutReport
 from capsa.faces.cli.start import at_home

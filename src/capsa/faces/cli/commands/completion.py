@@ -16,7 +16,7 @@ from capsa.errors import CapsaError
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.keys.passphrases import unlock_of
 from capsa.faces.cli.output import Screen
-from capsa.faces.cli.running import run
+from capsa.faces.cli.runner import run
 
 _KEYS_MAX: Final = 1000
 _PATIENCE_SECONDS: Final = 2.0

@@ -12,12 +12,12 @@ from capsa.core.files.names import SEPARATOR, as_key
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import IntegrityError, NotFoundError, RefusedError, UsageError
 from capsa.faces.cli.exits import Exit
-from capsa.faces.cli.gathering import gathering
+from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.reports import Report
-from capsa.faces.cli.showing import copies_as_json, show_copies
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.versions import copies_as_json, show_copies
 
 TARGETS: Final = (
     "The last key is the new name. With a slash at its end it is the folder to go into, and '.' is the top. Nothing "

@@ -11,12 +11,12 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.names import prefix_spellings
 from capsa.core.snapshots.differences import Difference
 from capsa.core.text.quantities import show_size
-from capsa.faces.cli.gathering import gathering
-from capsa.faces.cli.looking_back import contents_then
+from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen, one_line
-from capsa.faces.cli.showing import show_mtime, show_size_of
+from capsa.faces.cli.point_in_time import contents_then
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.versions import show_mtime, show_size_of
 
 _SIGNS: Final = {"added": "+", "removed": "-", "changed": "~"}
 

@@ -21,7 +21,7 @@ from capsa.faces.cli.drawing.terminal import columns_of
 from capsa.faces.cli.exits import Exit, as_capsa_error
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.output import Screen, safe_line, wants_colour
-from capsa.faces.cli.running import run
+from capsa.faces.cli.runner import run
 
 _WIDTH_MAX: Final = 80
 _WIDTH_MIN: Final = 40

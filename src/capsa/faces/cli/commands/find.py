@@ -12,11 +12,11 @@ from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind
 from capsa.core.text.quantities import show_size
 from capsa.core.text.times import rfc3339
-from capsa.faces.cli.gathering import gathering
+from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen
-from capsa.faces.cli.showing import copies_as_json, version_as_json
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.versions import copies_as_json, version_as_json
 
 EXPLANATION: Final = (
     "PATTERN is a word of the name, or a pattern in quotes: '*.jpg' for names, 'photos/**/sea.jpg' for whole keys, as "

@@ -29,12 +29,12 @@ from capsa.core.text.ranges import ByteRange, parse_range
 from capsa.errors import NotFoundError, RefusedError, UsageError
 from capsa.faces.cli.commands.get_folder import get_folder
 from capsa.faces.cli.drawing.progress import Progress
-from capsa.faces.cli.given import STDIN, read_text
-from capsa.faces.cli.keys.pasting import read_or_paste
-from capsa.faces.cli.looking_back import add_at, contents_of
+from capsa.faces.cli.inputs import STDIN, read_text
+from capsa.faces.cli.keys.paste import read_or_paste
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.outlets import Outlet, is_stdout, open_outlet, open_stdout
 from capsa.faces.cli.output import Screen, one_line
+from capsa.faces.cli.point_in_time import add_at, contents_of
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (

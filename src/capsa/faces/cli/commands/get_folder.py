@@ -17,11 +17,11 @@ from capsa.core.text.quantities import show_size
 from capsa.errors import RefusedError
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
-from capsa.faces.cli.looking_back import contents_of
 from capsa.faces.cli.output import Screen, one_line
+from capsa.faces.cli.point_in_time import contents_of
 from capsa.faces.cli.reports import Report
-from capsa.faces.cli.showing import show_size_of
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.versions import show_size_of
 
 
 async def get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen) -> Exit:

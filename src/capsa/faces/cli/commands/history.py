@@ -15,8 +15,8 @@ from capsa.core.ids import format_id
 from capsa.core.text.quantities import show_size
 from capsa.faces.cli.options import add_key
 from capsa.faces.cli.output import Json, Screen
-from capsa.faces.cli.showing import ID_SHOWN, copies_as_json, show_mtime, show_offline, show_retention
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.versions import ID_SHOWN, copies_as_json, show_mtime, show_offline, show_retention
 
 EXPLANATION: Final = (
     "Other commands take a version by its number (1 is the oldest) or by its id, of which ten characters are "

@@ -13,10 +13,11 @@ from capsa.core.files.names import spellings
 from capsa.core.files.pages import Kind
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_size
-from capsa.faces.cli.looking_back import add_at, contents_of
 from capsa.faces.cli.options import add_key
 from capsa.faces.cli.output import Screen
-from capsa.faces.cli.showing import (
+from capsa.faces.cli.point_in_time import add_at, contents_of
+from capsa.faces.cli.start import at_home
+from capsa.faces.cli.versions import (
     copies_as_json,
     show_mtime,
     show_offline,
@@ -25,7 +26,6 @@ from capsa.faces.cli.showing import (
     show_target,
     version_as_json,
 )
-from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = "Asks every member for proof now. Members that do not answer are not counted."
 EXAMPLES: Final = (

@@ -10,8 +10,8 @@ from capsa.api.home.create import Newcomer, check_is_free, found_network
 from capsa.api.home.location import Home
 from capsa.core.ids import format_id
 from capsa.core.members.statements import check_name
-from capsa.faces.cli.given import whole_number
 from capsa.faces.cli.homes import home_root
+from capsa.faces.cli.inputs import whole_number
 from capsa.faces.cli.keys.passphrases import new_passphrase
 from capsa.faces.cli.options import PASSPHRASE, add_keys
 from capsa.faces.cli.output import Screen

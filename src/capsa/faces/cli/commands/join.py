@@ -9,11 +9,11 @@ from capsa.api.home.create import check_invite, join_network
 from capsa.core.members.cards import parse_invite
 from capsa.errors import NotFoundError, UsageError
 from capsa.faces.cli.commands.init import ask_newcomer, free_place, show_new_home
-from capsa.faces.cli.given import STDIN, read_pasted
-from capsa.faces.cli.keys.pasting import read_or_paste
+from capsa.faces.cli.inputs import STDIN, read_pasted
+from capsa.faces.cli.keys.paste import read_or_paste
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen
-from capsa.faces.cli.running import run
+from capsa.faces.cli.runner import run
 
 EXPLANATION: Final = (
     "You get keys of your own: no other member can read your files. If no member answers now, run 'capsa up', and "

@@ -10,7 +10,7 @@ from typing import Final
 from capsa.api.copies.departure import Departure, is_last_device, leave, undo_leaving
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import RefusedError, UsageError
-from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there
+from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen, is_terminal
 from capsa.faces.cli.start import at_home

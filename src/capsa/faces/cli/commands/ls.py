@@ -14,12 +14,13 @@ from capsa.core.files.names import Spellings, nothing_under, prefix_spellings
 from capsa.core.files.pages import Kind
 from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError
-from capsa.faces.cli.gathering import gathering
-from capsa.faces.cli.given import read_text
-from capsa.faces.cli.looking_back import add_at, contents_of
+from capsa.faces.cli.inputs import read_text
+from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen
-from capsa.faces.cli.showing import (
+from capsa.faces.cli.point_in_time import add_at, contents_of
+from capsa.faces.cli.start import at_home
+from capsa.faces.cli.versions import (
     copies_as_json,
     show_absent_holders,
     show_mtime,
@@ -27,7 +28,6 @@ from capsa.faces.cli.showing import (
     show_target,
     version_as_json,
 )
-from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = "PREFIX is the beginning of the keys: photos also finds photos2/sea.jpg, photos/ does not."
 EXAMPLES: Final = (

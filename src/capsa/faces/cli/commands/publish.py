@@ -10,7 +10,7 @@ from capsa.api.members.roster import ask_members
 from capsa.api.publications.folders import list_published, publish
 from capsa.core.text.quantities import count_of
 from capsa.errors import RefusedError
-from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there
+from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.published import published_as_json

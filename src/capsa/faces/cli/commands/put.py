@@ -38,9 +38,9 @@ from capsa.faces.cli.commands.put_clashes import check_apart
 from capsa.faces.cli.commands.put_streams import CommandSource, StdinSource
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
-from capsa.faces.cli.gathering import gathering
-from capsa.faces.cli.given import STDIN, whole_number
 from capsa.faces.cli.homes import home_root, usual_home
+from capsa.faces.cli.inputs import STDIN, whole_number
+from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import TakesCommand, add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.reports import PutReport

@@ -19,13 +19,13 @@ from capsa.core.text.armour import SCHEME_CARD, has_scheme
 from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError
 from capsa.faces.cli.commands.init import ids_of, show_ids
-from capsa.faces.cli.given import STDIN, read_pasted, read_text
 from capsa.faces.cli.homes import home_root
+from capsa.faces.cli.inputs import STDIN, read_pasted, read_text
 from capsa.faces.cli.keys.passphrases import new_passphrase
-from capsa.faces.cli.keys.pasting import read_or_paste
+from capsa.faces.cli.keys.paste import read_or_paste
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen
-from capsa.faces.cli.running import run
+from capsa.faces.cli.runner import run
 
 EXPLANATION: Final = (
     "This computer becomes another device of the same owner: it can list and fetch all files, and what you store "
@@ -112,7 +112,7 @@ def _phrase_text(path: str | None, screen: Screen) -> str:
     """Read the recovery words from a file, or have them typed at the terminal, which does not show it."""
     if path is not None:
         return read_text(path)
-    from capsa.faces.cli.keys.asking import ask_hidden_lines, somebody_is_there
+    from capsa.faces.cli.keys.prompts import ask_hidden_lines, somebody_is_there
 
     if not somebody_is_there():
         raise UsageError(

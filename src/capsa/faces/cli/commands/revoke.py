@@ -15,7 +15,7 @@ from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.commands.members import device_as_json, member_as_json
 from capsa.faces.cli.commands.revoke_stolen import advise, rotation_as_json
-from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there
+from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home

@@ -21,7 +21,7 @@ from capsa.core.snapshots.record import SHARED
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError, UsageError
 from capsa.faces.cli.exits import Exit
-from capsa.faces.cli.gathering import gathering
+from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.reports import Report

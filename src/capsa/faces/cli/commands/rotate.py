@@ -11,7 +11,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.members.rotation import find_outdated, rotate
 from capsa.core.text.quantities import count_of
 from capsa.errors import RefusedError
-from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there
+from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, safe_line
 from capsa.faces.cli.start import at_home

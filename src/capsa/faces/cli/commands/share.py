@@ -11,9 +11,9 @@ from capsa.core.files.caps import format_cap
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import RefusedError, UsageError
-from capsa.faces.cli.looking_back import add_at, contents_then
 from capsa.faces.cli.options import add_key
 from capsa.faces.cli.output import Screen
+from capsa.faces.cli.point_in_time import add_at, contents_then
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (

@@ -18,8 +18,8 @@ from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import rfc3339
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen, one_line
-from capsa.faces.cli.showing import ID_SHOWN
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.versions import ID_SHOWN
 
 EXPLANATION: Final = (
     "Other commands find one by its time or its name: --at WHEN. In an incomplete one, some files had too few copies "

@@ -36,8 +36,8 @@ from capsa.errors import HomeError, LockedError
 from capsa.faces.cli.commands.peers import NO_NODE, and_more
 from capsa.faces.cli.drawing.terminal import columns_of
 from capsa.faces.cli.output import Screen, safe_line
-from capsa.faces.cli.showing import away_as_json, show_away
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.versions import away_as_json, show_away
 
 _NODES_SHOWN: Final = 3
 

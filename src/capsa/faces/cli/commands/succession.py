@@ -10,7 +10,7 @@ from typing import Final
 from capsa.api.members.succession import Successors, ask_successors, name_successor, succeed
 from capsa.core.ids import format_id
 from capsa.errors import RefusedError, UsageError
-from capsa.faces.cli.keys.asking import ask_whether, somebody_is_there
+from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen, safe_line
 from capsa.faces.cli.start import at_home

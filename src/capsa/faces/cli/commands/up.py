@@ -27,7 +27,7 @@ from capsa.errors import CapsaError
 from capsa.faces.cli.deadline import EndDeadline
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.homes import home_root
-from capsa.faces.cli.logs.starting import end_logging, level_of_environment, start_logging
+from capsa.faces.cli.logs.setup import end_logging, level_of_environment, start_logging
 from capsa.faces.cli.options import expanded
 from capsa.faces.cli.output import OutputClosedError, Screen, forget
 from capsa.faces.cli.start import run_node

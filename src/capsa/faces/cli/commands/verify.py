@@ -12,8 +12,8 @@ from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
-from capsa.faces.cli.showing import show_absent_holders, show_copies, show_unreadable
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.versions import show_absent_holders, show_copies, show_unreadable
 
 if TYPE_CHECKING:
     from capsa.client.copies.verification import VerifiedVersion

@@ -16,8 +16,8 @@ from capsa.core.text.quantities import count_of, parse_duration
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen
-from capsa.faces.cli.showing import copies_as_json, show_offline, show_unreadable
 from capsa.faces.cli.start import at_home
+from capsa.faces.cli.versions import copies_as_json, show_offline, show_unreadable
 
 EXPLANATION: Final = (
     "Exit code 0: all copies exist. Exit code 4: some were missing when the time was up. Without a running node, "

@@ -15,8 +15,8 @@ from capsa.core.text.times import rfc3339
 from capsa.faces.cli.drawing.codes import code_rows, lit
 from capsa.faces.cli.output import Screen, wants_colour
 from capsa.faces.http.phones import check_time, open_door
+from capsa.faces.http.runner import serve
 from capsa.faces.http.server import END_SECONDS
-from capsa.faces.http.serving import serve
 from capsa.faces.kit_page import text_code
 
 

@@ -26,7 +26,7 @@ from capsa.faces.cli.demo.sample_file import bytes_of_store, digest_of, is_found
 from capsa.faces.cli.drawing.terminal import Terminal
 from capsa.faces.cli.exits import Exit, InterruptError
 from capsa.faces.cli.output import Screen, is_terminal
-from capsa.faces.cli.running import signals_of_end
+from capsa.faces.cli.runner import signals_of_end
 
 _NAMES: Final = ("ann", "ben", "cleo", "dan", "eve")
 _DISK_FACTOR: Final = 8

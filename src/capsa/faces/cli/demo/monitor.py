@@ -31,7 +31,7 @@ _PATIENCE_SECONDS: Final = 1.0
 _WINDOW_SECONDS: Final = 1.0
 
 
-class NodeState(Struct, frozen=True):
+class NodeRow(Struct, frozen=True):
     """One node as it is drawn; sizes are bytes, rates bytes a second."""
 
     alive: bool = True
@@ -43,7 +43,7 @@ class NodeState(Struct, frozen=True):
     sending: float = 0.0
 
 
-def node_lines(nodes: Mapping[str, NodeState], size: int, width: int, style: Style) -> list[str]:
+def node_lines(nodes: Mapping[str, NodeRow], size: int, width: int, style: Style) -> list[str]:
     """Return a line for each node; its bar is full when the node has as much as the file's `size` bytes."""
     states = nodes.values()
     bars = [
@@ -61,7 +61,7 @@ def node_lines(nodes: Mapping[str, NodeState], size: int, width: int, style: Sty
     ]
 
 
-def _amount(node: NodeState) -> str:
+def _amount(node: NodeRow) -> str:
     if node.fetched > node.stored:
         return f"{show_size(node.fetched)} fetched"
     return f"{show_size(node.stored)} stored" if node.stored else ""
@@ -78,7 +78,7 @@ class Monitor:
         """Without a terminal, nothing is drawn; `size` is the file's."""
         self._region = Region(terminal) if terminal is not None else None
         self._size = size
-        self._nodes: dict[str, NodeState] = {}
+        self._nodes: dict[str, NodeRow] = {}
         self._lock = threading.Lock()
         self._over = threading.Event()
         self._pool = ThreadPoolExecutor(_NODES_MAX)
@@ -136,7 +136,7 @@ class Monitor:
 
     def _note(self, name: str, **changes: float) -> None:
         with self._lock:
-            self._nodes[name] = replace(self._nodes.get(name, NodeState()), **changes)
+            self._nodes[name] = replace(self._nodes.get(name, NodeRow()), **changes)
             self._draw()
 
     def _draw(self) -> None:

@@ -12,10 +12,10 @@ from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_age, show_size
 from capsa.faces.cli.drawing.bars import show_rate
 from capsa.faces.cli.drawing.cells import cells, cut, left
-from capsa.faces.cli.drawing.snapshots import Snapshot, Traffic
+from capsa.faces.cli.drawing.samples import Sample, Traffic
 from capsa.faces.cli.drawing.style import Column, Paint, Style, beside, ends, fitting, width_of
 from capsa.faces.cli.output import safe_line
-from capsa.faces.cli.showing import show_away
+from capsa.faces.cli.versions import show_away
 
 _NAME_MAX: Final = 24
 _NAME_MIN: Final = 12
@@ -33,7 +33,7 @@ class Window(Struct, frozen=True):
     """Whether to name the keys."""
 
 
-def dashboard(snapshot: Snapshot, window: Window, style: Style, *, lost: bool = False) -> list[str]:
+def dashboard(snapshot: Sample, window: Window, style: Style, *, lost: bool = False) -> list[str]:
     """Return the lines; `lost` says that the node does not answer, and that this is its last snapshot."""
     head = _head(snapshot, window.width, style, lost=lost)
     foot = _foot(snapshot, window, style)
@@ -54,7 +54,7 @@ def _rank(traffic: Traffic) -> tuple[float, int]:
     return -((traffic.receiving or 0.0) + (traffic.sending or 0.0)), -(traffic.received + traffic.sent)
 
 
-def _head(snapshot: Snapshot, width: int, style: Style, *, lost: bool) -> list[str]:
+def _head(snapshot: Sample, width: int, style: Style, *, lost: bool) -> list[str]:
     health, reasons = snapshot.health
     mine = next((line.name for line in snapshot.peers if line.node == snapshot.node), "")
     title, node = ends(f"capsa top  {safe_line(mine)}".rstrip(), [f"node {format_id(snapshot.node)[:12]}"], width)
@@ -87,7 +87,7 @@ def _flowing(facts: Sequence[str], width: int) -> list[str]:
     return lines
 
 
-def _table(snapshot: Snapshot, nodes: Sequence[PeerLine], width: int, style: Style) -> list[str]:
+def _table(snapshot: Sample, nodes: Sequence[PeerLine], width: int, style: Style) -> list[str]:
     names = ["NODE", *(_name(snapshot, line) for line in nodes)]
     name_width = min(max(map(cells, names)), _NAME_MAX)
     traffic = [snapshot.of(line.node) for line in nodes]
@@ -115,11 +115,11 @@ def _table(snapshot: Snapshot, nodes: Sequence[PeerLine], width: int, style: Sty
     return lines
 
 
-def _name(snapshot: Snapshot, line: PeerLine) -> str:
+def _name(snapshot: Sample, line: PeerLine) -> str:
     return safe_line(line.name or format_id(line.node)[:12]) + (" (here)" if line.node == snapshot.node else "")
 
 
-def _foot(snapshot: Snapshot, window: Window, style: Style) -> list[str]:
+def _foot(snapshot: Sample, window: Window, style: Style) -> list[str]:
     lines = [
         f"{count_of(line.claims, 'group')} of blocks with {line.durable} of {line.wanted} copies so far"
         for line in snapshot.short[:4]

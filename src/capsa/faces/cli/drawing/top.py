@@ -18,14 +18,14 @@ from capsa.core.text.times import rfc3339
 from capsa.errors import UnreachableError, UsageError
 from capsa.faces.cli.drawing.dashboard import Window, dashboard
 from capsa.faces.cli.drawing.keyboard import keys
-from capsa.faces.cli.drawing.snapshots import Snapshot, SnapshotSource, snapshot_as_json
+from capsa.faces.cli.drawing.samples import Sample, SnapshotSource, snapshot_as_json
 from capsa.faces.cli.drawing.style import Style
 from capsa.faces.cli.drawing.terminal import Region, Terminal
 from capsa.faces.cli.exits import Exit
-from capsa.faces.cli.given import whole_number
 from capsa.faces.cli.homes import home_root
+from capsa.faces.cli.inputs import whole_number
 from capsa.faces.cli.output import OutputClosedError, Screen
-from capsa.faces.cli.running import run
+from capsa.faces.cli.runner import run
 from capsa.faces.cli.start import beside_node
 
 _QUIT: Final = b"qQ\x03\x1b"
@@ -60,7 +60,7 @@ async def _top(root: Path, interval: int, count: int | None, screen: Screen) -> 
 
 async def _show_each(
     source: SnapshotSource,
-    show: Callable[[Snapshot | None], None],
+    show: Callable[[Sample | None], None],
     over: asyncio.Event,
     interval: float,
     left: int | None,
@@ -82,7 +82,7 @@ async def _show_each(
                 await over.wait()
 
 
-def _print(screen: Screen, snapshot: Snapshot | None) -> None:
+def _print(screen: Screen, snapshot: Sample | None) -> None:
     """Print a snapshot, for scripts and files."""
     if snapshot is None:
         screen.document({"as_of": rfc3339(time.time()), "running": False})
@@ -113,11 +113,11 @@ class _LiveDashboard:
         self._terminal = terminal
         self._region = Region(terminal)
         self._over = over
-        self._snapshot: Snapshot | None = None
+        self._snapshot: Sample | None = None
         self._lost = False
         self._by_traffic = False
 
-    def show(self, snapshot: Snapshot | None) -> None:
+    def show(self, snapshot: Sample | None) -> None:
         """Draw a snapshot, or the last one again if the node does not answer."""
         self._lost = snapshot is None
         self._snapshot = snapshot or self._snapshot

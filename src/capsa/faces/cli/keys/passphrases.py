@@ -110,7 +110,7 @@ def new_passphrase(options: Namespace, screen: Screen) -> str | None:
     environment say, else asked for twice at the terminal. Call it before the event loop runs, and before anything is
     written. Raises `UsageError` if there is none, or it is unfit, and what reading its file raises.
     """
-    from capsa.faces.cli.running import run
+    from capsa.faces.cli.runner import run
 
     given = _Given.by(options)
     if given.source is _Source.NOWHERE:
@@ -129,7 +129,7 @@ _WAYS_OF_MAKING: Final = f"{_WAYS}, or --no-passphrase to store the keys unencry
 
 async def ask_new(screen: Screen, workers: Workers, ways: str) -> str:
     """Have a new passphrase typed twice; without a terminal raise `UsageError`, with the other `ways` to give one."""
-    from capsa.faces.cli.keys.asking import ask_hidden, somebody_is_there
+    from capsa.faces.cli.keys.prompts import ask_hidden, somebody_is_there
 
     if not somebody_is_there():
         raise UsageError("No passphrase was given, and there is no terminal to ask for it.", ways)
@@ -148,7 +148,7 @@ def fit(passphrase: str) -> str:
 
 async def _asked(given: _Given, home: Home, keystore: SealedKeystore, screen: Screen, workers: Workers) -> bytes:
     """Open the keystore with what a person types; `LockedError` if there is no terminal, or it is wrong each time."""
-    from capsa.faces.cli.keys.asking import ask_hidden, somebody_is_there
+    from capsa.faces.cli.keys.prompts import ask_hidden, somebody_is_there
 
     if given.source is not _Source.TERMINAL or not somebody_is_there():
         raise LockedError("The keys of this home are locked.", f"{_WAYS}, or run 'capsa unlock' while a node runs.")

@@ -14,7 +14,7 @@ from capsa.core.keystore.passphrases import passphrases_in
 from capsa.core.text.charsets import decode_text
 from capsa.errors import NotFoundError, UsageError, from_os_error
 from capsa.faces.cli.descriptors import Wakeable
-from capsa.faces.cli.given import STDIN
+from capsa.faces.cli.inputs import STDIN
 from capsa.faces.cli.output import Screen
 from capsa.runtime import Lane, Workers
 

@@ -8,8 +8,8 @@ import traceback
 from datetime import UTC, datetime
 from typing import Final
 
-from capsa.faces.cli.concealing import conceal
 from capsa.faces.cli.output import printable, safe_line
+from capsa.faces.cli.redaction import conceal
 
 _PRIORITIES: Final = ((logging.ERROR, 3), (logging.WARNING, 4), (logging.INFO, 6))
 """Levels, and what syslog(3) calls them."""

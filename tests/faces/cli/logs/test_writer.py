@@ -7,7 +7,7 @@ from threading import Event
 
 import pytest
 
-from capsa.faces.cli.logs.writing import LogWriter
+from capsa.faces.cli.logs.writer import LogWriter
 
 
 class Clogged(logging.Handler):

@@ -27,7 +27,7 @@ from capsa.core.meters import Meter
 from capsa.core.text.times import rfc3339
 from capsa.errors import DeadlineError
 from capsa.faces.cli.output import Json
-from capsa.faces.cli.showing import away_as_json
+from capsa.faces.cli.versions import away_as_json
 
 _PATIENCE_SECONDS: Final = 5.0
 """A node that takes longer counts as one that does not answer."""
@@ -48,7 +48,7 @@ class Traffic(Struct, frozen=True):
     under_way: int = 0
 
 
-class Snapshot(Struct, frozen=True):
+class Sample(Struct, frozen=True):
     """This node and its network at one moment."""
 
     at: float
@@ -85,7 +85,7 @@ class SnapshotSource:
         self._meters: dict[NodeId, tuple[Meter, Meter]] = {}
         self._asked = False
 
-    async def take(self) -> Snapshot:
+    async def take(self) -> Sample:
         """Ask the node; raises `UnreachableError` if it does not answer in time."""
         try:
             async with asyncio.timeout(_PATIENCE_SECONDS):
@@ -100,7 +100,7 @@ class SnapshotSource:
         traffic = {NodeId(line.node): self._traffic(now, known.get(line.node) or _nothing(line.node)) for line in peers}
         self._asked = True
         disk = os.statvfs(self._root)
-        return Snapshot(
+        return Sample(
             at=self._clock(),
             node=self._node,
             peers=tuple(peers),
@@ -138,7 +138,7 @@ def _nothing(node: bytes) -> NodeTransfers:
     return NodeTransfers(node, 0, 0, 0, 0, 0, 0, 0, 0)
 
 
-def snapshot_as_json(snapshot: Snapshot) -> Json:
+def snapshot_as_json(snapshot: Sample) -> Json:
     """Return a snapshot as `top --json` prints it."""
     health, reasons = snapshot.health
     status = snapshot.status
@@ -159,7 +159,7 @@ def snapshot_as_json(snapshot: Snapshot) -> Json:
     }
 
 
-def _node_as_json(snapshot: Snapshot, line: PeerLine) -> Json:
+def _node_as_json(snapshot: Sample, line: PeerLine) -> Json:
     traffic = snapshot.of(line.node)
     return {
         "node": format_id(line.node),

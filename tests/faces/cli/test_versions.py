@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from capsa.core.control.status import AwayLine
-from capsa.faces.cli.showing import show_copies
+from capsa.faces.cli.versions import show_copies
 
 HOUR = 3600.0
 

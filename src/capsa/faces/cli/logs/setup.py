@@ -11,7 +11,7 @@ from typing import Final, TextIO
 from capsa.api.home.settings import HomeSettings
 from capsa.errors import UsageError, from_os_error
 from capsa.faces.cli.logs.formats import JournalFormat, JsonFormat, TextFormat
-from capsa.faces.cli.logs.writing import FileOutlet, LogWriter, StreamOutlet
+from capsa.faces.cli.logs.writer import FileOutlet, LogWriter, StreamOutlet
 
 LEVELS: Final = ("debug", "info", "warning", "error")
 FILE_SIZE: Final = 10_000_000

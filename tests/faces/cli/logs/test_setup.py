@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from capsa.api.home.settings import HomeSettings
-from capsa.faces.cli.logs.starting import end_logging, start_logging
+from capsa.faces.cli.logs.setup import end_logging, start_logging
 
 
 @pytest.mark.gate

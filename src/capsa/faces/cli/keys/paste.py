@@ -10,10 +10,10 @@ from capsa.api.runtime import ThreadWorkers
 from capsa.core.members.cards import INVITE_SIZE_MAX
 from capsa.core.text.armour import SCHEMES, find_armoured
 from capsa.errors import UsageError
-from capsa.faces.cli.given import STDIN, read_text
-from capsa.faces.cli.keys.asking import ask_pasted, somebody_is_there
+from capsa.faces.cli.inputs import STDIN, read_text
+from capsa.faces.cli.keys.prompts import ask_pasted, somebody_is_there
 from capsa.faces.cli.output import is_terminal
-from capsa.faces.cli.running import run
+from capsa.faces.cli.runner import run
 
 _MORE: Final = "This is not complete yet. Paste the rest, or press Enter to give up: "
 

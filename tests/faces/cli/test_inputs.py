@@ -9,7 +9,7 @@ import pytest
 
 from capsa.core.members.cards import format_card
 from capsa.errors import CapsaError, NotFoundError, UsageError
-from capsa.faces.cli.given import read_pasted, read_text
+from capsa.faces.cli.inputs import read_pasted, read_text
 from tests.core.genuine import CARD
 
 
