@@ -117,19 +117,19 @@ __all__ = [
 
 _PLACES: Final = (
     "async_client",
-    "blocking",
-    "making",
-    "reading",
-    "nodes",
+    "blocking_client",
+    "home.create",
+    "files.open_file",
+    "home.node_runner",
     "results",
-    "rotating",
-    "own_status",
-    "storing",
-    "members",
-    "looking_back",
-    "snapshots",
-    "searching",
-    "usage",
+    "members.rotation",
+    "health.own_status",
+    "files.put",
+    "members.roster",
+    "snapshots.point_in_time",
+    "snapshots.operations",
+    "search.find",
+    "search.usage",
 )
 
 

@@ -313,7 +313,7 @@ class AsyncClient(OpenHome):
         return await operations.make_snapshot(await self._unlocked(), prefix, name)
 
     @may_be_incomplete
-    async def operations(self) -> list[Snapshot]:
+    async def snapshots(self) -> list[Snapshot]:
         """Return the snapshots that all of the owner's devices made, the oldest first."""
         return [Snapshot.of(one) for one in await operations.find_snapshots(await self._unlocked())]
 

@@ -134,7 +134,7 @@ class Admitted(Message, frozen=True, array_like=True):
 class Duplicate(Message, frozen=True, array_like=True):
     """Tell a process that another one with its device key, and this boot id, is connected and answers.
 
-    `proof` is the other one's proof of presence (`capsa.core.peers.presence`), once there is one. The reply is `Present`.
+    `proof` is the other one's proof of presence (`capsa.core.peers.presence`), if any. The reply is `Present`.
     """
 
     code = 18
@@ -351,7 +351,7 @@ class RepairCopies(Message, frozen=True, array_like=True):
 
 
 class GetSums(Message, frozen=True, array_like=True):
-    """Ask for the sums of what a node holds for an owner (`capsa.core.copies.inventories`), unless they have this root."""
+    """Ask for the sums of an owner's blocks on a node (`capsa.core.copies.inventories`), unless they have this root."""
 
     code = 60
     owner: Id

@@ -1,4 +1,4 @@
-"""Remember the addresses at which nodes answered while sessions are dialled (`capsa.core.peers.addresses` has the rules)."""
+"""Remember the addresses at which nodes answered while sessions are dialled (`capsa.core.peers.addresses`)."""
 
 from __future__ import annotations
 

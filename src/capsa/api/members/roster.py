@@ -147,7 +147,7 @@ async def revoke(
 
 
 async def _find_chains(connection: HomeConnection, roster: Roster, word: str) -> list[bytes]:
-    """Return the ids that a word names under which other copied homes of this owner write (`capsa.core.catalog.chains`).
+    """Return the ids that a word names under which other copied homes of this owner write.
 
     They run no node and are in no list, but a message names one whose catalog cannot be read.
     """

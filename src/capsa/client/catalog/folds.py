@@ -1,4 +1,4 @@
-"""Merge the catalogs of silent devices into this one, a part with each head that is signed (`capsa.core.catalog.folds`)."""
+"""Merge the catalogs of silent devices into this one, a part with each signed head (`capsa.core.catalog.folds`)."""
 
 from __future__ import annotations
 

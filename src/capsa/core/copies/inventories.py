@@ -1,7 +1,8 @@
 """Compare what two nodes hold of an owner's claims, by sums of block ids.
 
 A claim part has the sum of those of its blocks that a node holds, and an owner 256 sums, by the first byte of the
-parts' digests. A sum shows what an honest node lost; what a liar holds shows only by proof (`capsa.core.copies.proofs`).
+parts' digests. A sum shows what an honest node lost; what a liar holds shows only by proof
+(`capsa.core.copies.proofs`).
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Decide which copies of a claim's blocks count, and how many copies the claim has.
 
 Facts go in (who gave a receipt or a proof for which blocks, and how long each holder has been silent), copies come
-out. `capsa.node.state.copies` keeps the facts, `capsa.node.copies.audit` renews them, and `capsa.node.copies.replicator` makes
-the missing copies.
+out. `capsa.node.state.copies` keeps the facts, `capsa.node.copies.audit` renews them, and
+`capsa.node.copies.replicator` makes the missing copies.
 """
 
 from __future__ import annotations

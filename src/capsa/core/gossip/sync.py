@@ -4,8 +4,8 @@ Each node has three sets that only grow (except that a newer record replaces an 
 heads). Sums over the sets tell at little cost whether two nodes have the same. If not, two messages each way make
 their sets equal, as long as they fit into a message; of larger ones, the shards that differ are compared one by one.
 Everything is verified before it is kept, and a peer that sends invalid data is reported. Valid data that is not
-understood is kept within bounds, and passed on unchanged (`capsa.core.gossip.values`). Records and heads of unknown members
-are ignored without blame: the peer may know statements that we lack.
+understood is kept within bounds, and passed on unchanged (`capsa.core.gossip.values`). Records and heads of unknown
+members are ignored without blame: the peer may know statements that we lack.
 """
 
 from __future__ import annotations

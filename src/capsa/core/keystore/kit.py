@@ -1,6 +1,7 @@
 """The recovery kit: a page of text with an owner's recovery words and a contact card.
 
-`capsa.core.keystore.recovery_phrase` finds the words in it, and `capsa.core.members.cards` the card, as in any other text.
+`capsa.core.keystore.recovery_phrase` finds the words in it, and `capsa.core.members.cards` the card, as in any other
+text.
 """
 
 from __future__ import annotations

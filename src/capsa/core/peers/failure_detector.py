@@ -2,13 +2,13 @@
 
 A table without I/O: it takes the monotonic time `now` (seconds) and what was heard, and returns whom to ping and what
 changed. In small networks, it has every quiet node pinged, and judges by silence. In networks of more than
-`Settings.direct_max` other nodes, it leaves those that take part to `capsa.core.peers.probes`: one is probed each second,
-and rumours tell who does not answer.
+`Settings.direct_max` other nodes, it leaves those that take part to `capsa.core.peers.probes`: one is probed each
+second, and rumours tell who does not answer.
 
-To run many of these against each other, as the node does: call `tick` every half second, and carry out its `TickResult`.
-A ping takes `rumours(target)` along, and its answer `rumours(asker)`; the receiver gives each to `take`. Whatever comes
-from a node is also told to `heard`; a ping without an answer to `missed`. A node that is asked for help pings the
-target in the same way, and says whether it was reached, which the asker tells `helped`.
+To run many of these against each other, as the node does: call `tick` every half second, and carry out its
+`TickResult`. A ping takes `rumours(target)` along, and its answer `rumours(asker)`; the receiver gives each to `take`.
+Whatever comes from a node is also told to `heard`; a ping without an answer to `missed`. A node that is asked for help
+pings the target in the same way, and says whether it was reached, which the asker tells `helped`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Watch the holders of this home's copies: find those that are away too long, or came back without the blocks.
 
-What a holder gave a receipt for counts until then. The facts are in `capsa.node.state.copies`, `capsa.core.copies.repair`
-decides what they mean, and `capsa.node.copies.replicator` makes the missing copies.
+What a holder gave a receipt for counts until then. The facts are in `capsa.node.state.copies`,
+`capsa.core.copies.repair` decides what they mean, and `capsa.node.copies.replicator` makes the missing copies.
 """
 
 from __future__ import annotations

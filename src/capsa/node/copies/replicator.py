@@ -1,7 +1,7 @@
 """Copy blocks to other nodes: collect receipts, and make missing copies later.
 
-Most blocks have arrived ahead of their claim part (`capsa.node.blocks.arrivals`). `replicate` collects receipts for a part,
-and sends what a holder lacks, nothing else; `run` returns to the parts that are under-replicated.
+Most blocks have arrived ahead of their claim part (`capsa.node.blocks.arrivals`). `replicate` collects receipts for a
+part, and sends what a holder lacks, nothing else; `run` returns to the parts that are under-replicated.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ _log = logging.getLogger(__name__)
 
 
 class TakeoverWitness:
-    """Signs a takeover (`capsa.core.members.succession`) if this node's owner is a witness and there is no objection."""
+    """Signs a takeover (`capsa.core.members.succession`) if this node's owner is a witness and nothing objects."""
 
     def __init__(self, config: NodeConfig, *, members: Members, features: NodeFeatures, gossiper: Gossiper) -> None:
         self._config = config

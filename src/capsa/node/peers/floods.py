@@ -1,4 +1,4 @@
-"""Slow down members who ask too much of this node, and remember who they are (`capsa.core.peers.floods` has the rates)."""
+"""Slow down members who ask too much of this node, and remember who they are (`capsa.core.peers.floods`)."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """Record in `state.db` which nodes confirmed copies of this home's claims, and when.
 
-`capsa.core.copies.repair` decides how many copies that makes, by which nodes are present at that moment. Every part that this
-home signed stays known here, with its holders, until all its claims are released. Those under-replicated when last
-counted are listed besides (`short`): the node's work, and what `status` counts.
+`capsa.core.copies.repair` decides how many copies that makes, by which nodes are present at that moment. Every part
+that this home signed stays known here, with its holders, until all its claims are released. Those under-replicated when
+last counted are listed besides (`short`): the node's work, and what `status` counts.
 """
 
 from __future__ import annotations

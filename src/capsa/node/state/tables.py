@@ -189,7 +189,8 @@ class State:
         """Keep this home's next head, and close the puts of the claims that it records, in one transaction.
 
         With it the `floors` that it raises, the releases that are `withheld` until it has left the home, and how it
-        changed the pages of the catalog; and single `values`, as `set_value` keeps them. Raises as `ClaimRecords.publish`.
+        changed the pages of the catalog; and single `values`, as `set_value` keeps them. Raises as
+        `ClaimRecords.publish`.
         """
         self.claims.publish(digest, claims, withheld, change)
         self.database.rows("INSERT OR IGNORE INTO heads VALUES(?,?)", digest, signed)

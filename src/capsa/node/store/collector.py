@@ -1,7 +1,7 @@
 """Garbage collection: bin unclaimed blocks, delete them when their days there are over, and compact the store.
 
-When this is allowed is decided in `capsa.core.store.collection`; that nothing which is kept is touched, the store itself
-sees to, at the moment of each step.
+When this is allowed is decided in `capsa.core.store.collection`; that nothing which is kept is touched, the store
+itself sees to, at the moment of each step.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""End the claims of owners who are no longer members, by `capsa.core.store.former_members`; refuse new blocks for them."""
+"""End the claims of former members, by `capsa.core.store.former_members`; refuse new blocks for them."""
 
 from __future__ import annotations
 

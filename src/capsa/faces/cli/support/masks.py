@@ -27,7 +27,7 @@ _NUMBER: Final = re.compile(r"[\d.,:;+%/()TZ-]{1,32}", re.ASCII)
 _VERSION: Final = re.compile(r"\d{1,3}\.\d{1,3}\.\d{1,3}\.dev\d{1,3}", re.ASCII)
 _STAND_IN: Final = re.compile(r"(?:name|host)-\d+")
 _NAMED: Final = re.compile(r"(?:^|(?<=[:,] ))[^:,]+?(?= \([a-z2-7]{12}\))|(?<=Missing copies for ).+?(?= were made)")
-"""Names where the log has them (`capsa.core.health.event_log`): of a member who is not known now, they may be common words."""
+"""Names where the log has them (`capsa.core.health.event_log`): an unknown member's may be common words."""
 _COMMIT: Final = re.compile(r"[0-9a-f]{10}\W*")
 _FILE: Final = re.compile(r"\.[a-z][a-z0-9]{1,4}$")
 _OWN_FILES: Final = frozenset({"capsa.toml", "home.json", "state.db", "store/index.db", "index.db", "control.sock"})
