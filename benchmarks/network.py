@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.processes import HERE, Cpu, FailedError, Finished, Home, Node, Place, node, run
-from capsa.api.health.node_status import ask_status
 from capsa.api.home.connection import watch_node
+from capsa.api.home.node_status import ask_status
 
 HOLDERS = 3
 """On how many nodes beside its home a file is durable, and how many there are unless somebody asks for more."""

@@ -12,10 +12,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from capsa.version import __version__
+
 if TYPE_CHECKING:
     from capsa.api import AsyncClient, Client, create_home, join, recover, run_node
 
-__version__ = "0.3.0.dev0"
 __all__ = ["AsyncClient", "Client", "__version__", "create_home", "join", "recover", "run_node"]
 
 

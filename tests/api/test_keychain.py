@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.api.keystore.keychain import Keychain, forget_keys, recall_keys, remember_keys, system_keychain
 from capsa.core.keystore.key_file import SealedKeystore
 from capsa.errors import RefusedError

@@ -9,7 +9,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 import capsa
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from tests.browser.conftest import check_accessible
 from tests.faces.http.websites import website
 

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from capsa.api.health.node_status import find_troubles
+from capsa.api.home.node_status import find_troubles
 from capsa.core.control.status import Status, StatusReply
 from capsa.errors import DiskError
 from capsa.testing.world.members import Circle

@@ -31,9 +31,9 @@ if TYPE_CHECKING:
     from capsa.api.files.put import NewFile, PutArguments
     from capsa.api.health.own_status import Status
     from capsa.api.home.create import create_home, join, recover
-    from capsa.api.home.node_runner import run_node
     from capsa.api.members.roster import Member, MemberDevice, Revocation
     from capsa.api.members.rotation import Rotation
+    from capsa.api.node_runner import run_node
     from capsa.api.results import (
         Balance,
         CopiedFile,
@@ -120,7 +120,7 @@ _PLACES: Final = (
     "blocking_client",
     "home.create",
     "files.open_file",
-    "home.node_runner",
+    "node_runner",
     "results",
     "members.rotation",
     "health.own_status",

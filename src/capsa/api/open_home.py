@@ -19,7 +19,7 @@ from capsa.api.health.own_status import ask_status as ask_own_status
 from capsa.api.health.traffic import Flow, watch_traffic
 from capsa.api.health.verdict import FileCounter, Health, ask_health
 from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home
-from capsa.api.home.location import home_folder
+from capsa.api.home.folder import home_folder
 from capsa.api.keystore.keyring import look_at_keys, unlock_home
 from capsa.api.keystore.kit import make_kit
 from capsa.api.keystore.unlock import Passphrase, are_lent, reveal_with, stop_keeping, unlock_with
@@ -28,6 +28,7 @@ from capsa.api.members.absence import Absence, announce
 from capsa.api.members.revoke import RevokeArguments, revoke
 from capsa.api.members.roster import Member, Revocation, ask_members
 from capsa.api.members.rotation import Rotation, rotate
+from capsa.api.publications.renewal import renewing
 from capsa.api.results import (
     Balance,
     Event,
@@ -73,6 +74,7 @@ class OpenHome:
     async def __aenter__(self) -> Self:
         connecting = connect_home(self._root, settle=SETTLE_SECONDS)
         self._connection = await self._stack.enter_async_context(connecting)
+        await self._stack.enter_async_context(renewing(self._connection))
         return self
 
     async def __aexit__(

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from capsa.api.health import event_log
-from capsa.api.home.node_runner import run_home
 from capsa.api.home.settings import HomeSettings
+from capsa.api.node_runner import run_home
 from tests.node.network import live, until
 
 

@@ -8,8 +8,7 @@ from pathlib import Path
 import pytest
 from mnemonic import Mnemonic
 
-from capsa.api.home.folder import Home
-from capsa.api.home.location import home_folder
+from capsa.api.home.folder import Home, home_folder
 from capsa.core.keys import Ed25519Key, OwnerKeys
 from capsa.core.members.cards import Invite, format_card, format_invite, make_card
 from capsa.core.members.statements import found, invite, network_id

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from tests.faces.http.websites import website
 
 STEPS = "/api/v1/first-steps"

@@ -9,7 +9,7 @@ import apsw
 import pytest
 from msgspec.structs import replace
 
-from capsa.api.health.node_status import judge_health
+from capsa.api.home.node_status import judge_health
 from capsa.api.runtime import ThreadWorkers
 from capsa.core.catalog.heads import make_head
 from capsa.core.members import statements as st

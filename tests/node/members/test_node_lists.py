@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from capsa.api.health.node_status import ask_peers
+from capsa.api.home.node_status import ask_peers
 from capsa.core.control.status import PeerLine, Peers, PeersReply
 from capsa.core.messages import BODY_SIZE_MAX
 from capsa.node.members.node_lists import page_of

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
-from capsa.api.catalog.lookup import find_version, find_view, is_folder
+from capsa.api.catalog.lookup import find_version, find_view
 from capsa.api.copies.verification import verify_copies
-from capsa.api.health.node_status import ask_status, looks
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_status, looks
 from capsa.api.results import (
     File,
     RemovedFile,
@@ -74,7 +74,7 @@ async def share(connection: HomeConnection, key: str) -> str:
     """Return the cap of a file's current version."""
     contents = await connection.shown()
     found = await contents.spelling(spellings(key))
-    if await is_folder(contents, found):
+    if await contents.is_folder(found):
         raise _only_files(f"{found} is a folder")
     version = (await find_view(contents, (found,))).versions[0]
     if version.kind is not Kind.FILE:

@@ -8,24 +8,31 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
 from contextlib import aclosing, suppress
 from dataclasses import replace
 from functools import wraps
-from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeAlias, TypeVar, cast
+from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeAlias, TypeVar, cast
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.unlock import only_unlocked, unlock_with
 from capsa.client.catalog.current import find_missing_roots
+from capsa.client.catalog.gaps import GapLog
 from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.errors import CapsaError, IncompleteError, IncompleteWarning, NotFoundError
 
-if TYPE_CHECKING:
-    from capsa.api.open_home import OpenHome
-
-H = TypeVar("H", bound="OpenHome")
+H = TypeVar("H", bound="GapReporter")
 P = ParamSpec("P")
 T = TypeVar("T")
 OnIncomplete: TypeAlias = Callable[[IncompleteError], None] | None
 """Called for a result that may be incomplete; it may raise the error."""
 
 _PATIENCE_SECONDS: Final = 7.0
+
+
+class GapReporter(Protocol):
+    """A client that logs the gaps it meets, and knows whom to tell."""
+
+    on_incomplete: OnIncomplete
+
+    @property
+    def gaps(self) -> GapLog: ...
 
 
 async def find_gaps(connection: HomeConnection) -> list[Gap]:

@@ -10,7 +10,7 @@ from capsa.client.catalog.versions import pick
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.caps import looks_like_cap
-from capsa.core.files.names import SEPARATOR, Spellings, nothing_under, usual
+from capsa.core.files.names import Spellings, nothing_under, usual
 from capsa.errors import NotFoundError, UsageError
 
 
@@ -54,15 +54,10 @@ async def find_view(contents: Contents, spellings: Spellings) -> KeyView:
     key = await contents.spelling(spellings)
     view = await contents.look_up(key)
     if not view.versions:
-        if await is_folder(contents, key):
+        if await contents.is_folder(key):
             hint = f"Fetch it with 'capsa get -r {key}'; 'capsa ls {key}/' lists it."
             raise NotFoundError(f"{key} is a folder, not a file.", hint)
         if looks_like_cap(key):
             raise UsageError("This is a cap, but a key is needed.", "Use caps with 'capsa get'.")
         raise nothing_under(key)
     return view
-
-
-async def is_folder(contents: Contents, key: str) -> bool:
-    """Whether anything is stored under a key and a slash."""
-    return await anext(aiter(contents.scan(key + SEPARATOR)), None) is not None

@@ -7,8 +7,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.health.node_status import looks
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import looks
 from capsa.client.members import read_roster
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
 from capsa.core.members.revocation import time_after

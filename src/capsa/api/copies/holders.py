@@ -7,8 +7,8 @@ from datetime import datetime
 from msgspec import Struct
 
 from capsa.api.catalog.lookup import find_version
-from capsa.api.health.node_status import ask_peers
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_peers
 from capsa.api.results import moment, moment_if
 from capsa.client.copies.counts import ask_copies
 from capsa.client.copies.proofs import find_holdings

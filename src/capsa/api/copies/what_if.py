@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from capsa.api.health.node_status import ask_peers
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_peers
 from capsa.api.members.node_names import find_nodes
 from capsa.api.results import Loss, peer_of
 from capsa.client.copies.counts import VersionCopies, each_copies

@@ -7,7 +7,7 @@ import io
 from types import TracebackType
 from typing import Final, Self
 
-from capsa.api.files.read_ahead import ReadAheadBudget
+from capsa.api.home.read_ahead import ReadAheadBudget
 from capsa.client.gets.reader import FileReader
 from capsa.core.files.pages import Kind, Root
 from capsa.errors import RefusedError

@@ -6,7 +6,7 @@ import os
 
 from msgspec import Struct
 
-from capsa.api.health import node_status
+from capsa.api.home import node_status
 from capsa.api.home.connection import HomeConnection
 from capsa.core.control.status import Examine, Examined
 from capsa.core.ids import format_id

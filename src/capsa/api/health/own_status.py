@@ -8,7 +8,7 @@ from datetime import datetime
 from msgspec import Struct
 
 from capsa.api.catalog.gaps import find_gaps
-from capsa.api.health import node_status
+from capsa.api.home import node_status
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import KeptFolder, NodeOffline, WatchedFolder, moment, offline_of
 from capsa.api.schedule.status import kept_folders, with_overdue

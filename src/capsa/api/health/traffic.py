@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator
 
 from msgspec import Struct
 
-from capsa.api.health.node_status import ask_transfers
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_transfers
 from capsa.core.ids import NodeId, format_id
 from capsa.core.meters import Meter
 

@@ -11,7 +11,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.catalog.gaps import find_gaps
-from capsa.api.health.node_status import (
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import (
     NodeStatus,
     PeerLine,
     UnfinishedWork,
@@ -20,7 +21,6 @@ from capsa.api.health.node_status import (
     ask_unfinished,
     find_troubles,
 )
-from capsa.api.home.connection import HomeConnection
 from capsa.api.results import moment
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.counts import ask_copies, each_copies

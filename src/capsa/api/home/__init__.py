@@ -1,1 +1,1 @@
-"""A home: its `folder` and `settings`; `create` one, open a `connection` to its node, or run that."""
+"""A home: its `folder` and `settings`. `create` one, open a `connection` to its node, or see `node_factory`."""

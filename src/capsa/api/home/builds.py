@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa import __version__
+from capsa.version import __version__
 
 COMMIT_FILE: Final = "commit.txt"
 """Within the package: what `hatch_build.py` writes into wheels, as `git describe` says it."""

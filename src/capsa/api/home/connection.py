@@ -10,10 +10,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from capsa.api.files.read_ahead import ReadAheadBudget
 from capsa.api.home.folder import Home
+from capsa.api.home.read_ahead import ReadAheadBudget
 from capsa.api.home.running_node import RETRY_SECONDS, START_SECONDS, join_node, link_to_node
-from capsa.api.publications.renewal import Renewals
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents, Owner, read_contents
@@ -26,7 +25,6 @@ from capsa.errors import HomeInUseError, RefusedError, leading
 from capsa.net.session import Session
 
 if TYPE_CHECKING:
-    from capsa.client.catalog.recorder import Recorder
     from capsa.client.gets.reader import FileReader
     from capsa.client.puts.file_writer import Files
     from capsa.client.snapshots.lookup import StoredSnapshot
@@ -111,6 +109,7 @@ async def connect_home(
     of them is the node.
 
     A home whose disk cannot be written can be read, as far as its files lie there: see `capsa.api.home.read_only`.
+    A program that changes the catalog also enters `capsa.api.publications.renewal.renewing`.
     """
     home = Home.open(root)
     with ExitStack() as copied, closing(ThreadWorkers()) as workers:
@@ -132,34 +131,12 @@ async def connect_home(
                     keys = None if unlock is None else await unlock(home, link)
                     facts = facts if lasting else await _settled(link, facts, settle)
                     with closing(ThreadWorkers()) as file_workers:
-                        connection = HomeConnection(home, link, facts, workers, keys, file_workers=file_workers)
-                        async with renewing(connection):
-                            yield connection
+                        yield HomeConnection(home, link, facts, workers, keys, file_workers=file_workers)
                 finally:
                     link.close()
                     done.set()
         except BaseExceptionGroup as errors:
             raise leading(errors) from None
-
-
-@asynccontextmanager
-async def renewing(connection: HomeConnection) -> AsyncIterator[None]:
-    """Let others see what changes meanwhile in the folders that the owner publishes."""
-
-    async def renew(recorder: Recorder) -> None:
-        from capsa.api.publications.folders import renew_publications  # here, since most commands only read
-
-        await renew_publications(connection, recorder)
-
-    renewals = Renewals(renew)
-    connection.link.on_recorded = renewals.recorded
-    running = asyncio.create_task(renewals.run())
-    try:
-        yield
-        await renewals.finish()
-    finally:
-        running.cancel()
-        await asyncio.wait([running])
 
 
 def is_read_only(home: Home) -> bool:
@@ -182,9 +159,7 @@ async def watch_node(
             joined[0].close()
         raise RefusedError("No node runs in this home.", "Start it with 'capsa up'.")
     with closing(link_to_node(home, joined[0])) as link, closing(ThreadWorkers()) as workers:
-        connection = HomeConnection(home, link, joined[1], workers)
-        async with renewing(connection):
-            yield connection
+        yield HomeConnection(home, link, joined[1], workers)
 
 
 async def _join_patiently(home: Home) -> tuple[Session, Greeted]:
@@ -217,7 +192,7 @@ async def _serve_until(home: Home, workers: ThreadWorkers, done: asyncio.Event, 
     while not done.is_set():
         try:
             with nullcontext() if read_only else home.locked():  # no other process has the copy
-                from capsa.api.home.node_runner import make_temporary_node  # here, since most find a node running
+                from capsa.api.home.node_factory import make_temporary_node  # here, since most find a node running
 
                 node = make_temporary_node(home, workers, read_only=read_only)
                 async with asyncio.TaskGroup() as group:

@@ -15,8 +15,7 @@ from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from capsa.api.home.connection import connect_home
-from capsa.api.home.folder import Credentials, Home, HomeContents
-from capsa.api.home.location import home_folder
+from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder
 from capsa.api.results import NewHome, RecoveredHome
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.client.catalog.recovery import Recovered

@@ -33,6 +33,7 @@ from capsa.core.encoding import decode, encode
 from capsa.core.ids import NetworkId, NodeId, OwnerId, format_id, from_base32, parse_id, to_base32
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
 from capsa.core.keystore.key_file import KEYSTORE_SIZE_MAX, Keystore, OpenKeystore, SealedKeystore, parse_keystore
+from capsa.core.text.typed_paths import with_tilde
 from capsa.errors import (
     DiskError,
     FormatError,
@@ -269,6 +270,18 @@ class Home(Struct, frozen=True):
             yield
         finally:
             os.close(descriptor)
+
+
+def home_folder(home: str | os.PathLike[str] | None) -> Path:
+    """Return the folder given, else the one in `CAPSA_HOME`, else the platform's place for data; absolute."""
+    if home == "":  # a variable that is not set: the default home is not meant
+        raise UsageError("The name of the home is empty.", "Name a folder, or give None for the usual one.")
+    named = os.fspath(home) if home is not None else os.environ.get("CAPSA_HOME")
+    if named:
+        return Path(with_tilde(named)).expanduser().absolute()
+    import platformdirs
+
+    return platformdirs.user_data_path("capsa")
 
 
 def _check_path(root: Path) -> None:

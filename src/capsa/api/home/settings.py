@@ -16,9 +16,9 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.api.home.addresses import NOWHERE, advertised_addresses, listen_addresses, peer_addresses
+from capsa.api.home.http_address import check_hosts, check_http_setting
+from capsa.api.home.schedule_settings import parse_command, parse_folders, parse_keep_rules
 from capsa.api.home.settings_template import ABOUT, template
-from capsa.api.schedule.settings import parse_command, parse_folders, parse_keep_rules
-from capsa.api.web.address import check_hosts, check_http_setting
 from capsa.core.members.statements import check_name
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 
-from capsa.api.health import node_status
 from capsa.api.health.own_status import ask_status
+from capsa.api.home import node_status
 from capsa.api.home.connection import HomeConnection
 from capsa.api.members.rotation import newest_secret
 from capsa.api.results import Balance, Event, Invitation, OwnerBalance, Peer, moment, peer_of

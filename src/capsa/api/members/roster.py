@@ -10,8 +10,8 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.health.node_status import PeerLine, ask_peers
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.api.members.network import ask_balance
 from capsa.api.members.node_names import ID_SHOWN
 from capsa.api.members.rotation import Rotation

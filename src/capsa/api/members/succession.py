@@ -7,8 +7,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.health.node_status import ask_peers
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_peers
 from capsa.api.members.node_names import ID_SHOWN
 from capsa.api.members.roster import find_subjects
 from capsa.client.members import publish, read_roster

@@ -6,7 +6,6 @@ from datetime import datetime
 
 from msgspec import Struct
 
-from capsa.api.catalog.lookup import is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import moment
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
@@ -56,7 +55,7 @@ async def publish(connection: HomeConnection, prefix: str, name: str = "") -> Pu
     key = await contents.spelling(Selection.spellings(prefix))
     if not key:
         raise UsageError("Not everything can be published at once.", "Name a folder.")
-    if not await is_folder(contents, key):
+    if not await contents.is_folder(key):
         raise NotFoundError(f"{key} is no folder in which anything is stored.", "'capsa ls' lists all files.")
     name = check_folder_name(name or last_part(key))
     async with snapshots_turn(connection.home.root, _LOCK):

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Final
 
+from capsa.api.home.connection import HomeConnection
 from capsa.errors import CapsaError
 
 if TYPE_CHECKING:
@@ -17,6 +19,26 @@ PAUSE_SECONDS: Final = 5.0
 _END_SECONDS: Final = 60.0
 """How long a command may take for the last one: the next change makes up for what is left."""
 _log = logging.getLogger(__name__)
+
+
+@asynccontextmanager
+async def renewing(connection: HomeConnection) -> AsyncIterator[None]:
+    """Let others see what changes meanwhile in the folders that the owner publishes."""
+
+    async def renew(recorder: Recorder) -> None:
+        from capsa.api.publications.folders import renew_publications  # here, since most commands only read
+
+        await renew_publications(connection, recorder)
+
+    renewals = Renewals(renew)
+    connection.link.on_recorded = renewals.recorded
+    running = asyncio.create_task(renewals.run())
+    try:
+        yield
+        await renewals.finish()
+    finally:
+        running.cancel()
+        await asyncio.wait([running])
 
 
 class Renewals:

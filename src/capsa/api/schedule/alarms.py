@@ -14,8 +14,8 @@ from typing import Final
 
 import msgspec
 
-from capsa.api.health.node_status import NodeStatus, ask_status
 from capsa.api.home.folder import Home
+from capsa.api.home.node_status import NodeStatus, ask_status
 from capsa.api.home.running_node import link_to_node
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.runtime import SystemClock

@@ -23,6 +23,7 @@ from capsa.api.files.sources import PutSources, homes_at
 from capsa.api.home.connection import HomeConnection, watch_node
 from capsa.api.keystore.keychain import recall_keys
 from capsa.api.keystore.unlock import unlock_with
+from capsa.api.publications.renewal import renewing
 from capsa.api.schedule.run_end import finish_round
 from capsa.api.schedule.settled import SettledSources, check_folder
 from capsa.api.snapshots.forget import forget_by_rules
@@ -46,7 +47,7 @@ async def keep_once(order: RunOrder) -> Run:
     """Store what is new in a folder; a file that fails does not stop the others."""
     try:
         check_folder(order.rule.folder, order.history.files)
-        async with watch_node(Path(order.home)) as locked:
+        async with watch_node(Path(order.home)) as locked, renewing(locked):
             connection = replace(locked, opened=await _open_keys(locked))
             done = await _keep(connection, order)
             if order.forget and done.snapshot:

@@ -7,8 +7,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.health.node_status import ask_care, ask_status
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_care, ask_status
 from capsa.client.catalog.contents import Contents
 from capsa.client.search.index import NameIndex
 from capsa.client.snapshots.lookup import read_snapshots

@@ -7,7 +7,6 @@ from datetime import datetime
 
 from msgspec import Struct
 
-from capsa.api.catalog.lookup import is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import moment
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
@@ -77,7 +76,7 @@ async def make_snapshot(
     """
     contents = await connection.contents()
     key = await contents.spelling(Selection.spellings(prefix or "."))
-    if key and not maybe_empty and not ((await contents.look_up(key)).versions or await is_folder(contents, key)):
+    if key and not maybe_empty and not ((await contents.look_up(key)).versions or await contents.is_folder(key)):
         raise nothing_under(key)
     check_name(name)
     check_snapshot_name(name)

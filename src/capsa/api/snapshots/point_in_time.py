@@ -9,7 +9,6 @@ from typing import Literal, TypeAlias
 
 from msgspec import Struct
 
-from capsa.api.catalog.lookup import is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import StoredFile, moment, stored_file_of
 from capsa.api.snapshots.operations import Snapshot, contents_at
@@ -115,7 +114,7 @@ async def bring_back(connection: HomeConnection, key: str, at: When) -> list[Sto
 
 
 async def _is_in(contents: Contents, key: str) -> bool:
-    return bool((await contents.look_up(key)).versions) or await is_folder(contents, key)
+    return bool((await contents.look_up(key)).versions) or await contents.is_folder(key)
 
 
 def _change_of(found: Difference) -> Change:

@@ -14,9 +14,9 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from capsa.api.home.folder import Home
+from capsa.api.home.http_address import HTTP_PORT, HttpAddress
 from capsa.api.home.running_node import join_node
 from capsa.api.runtime import SystemEntropy
-from capsa.api.web.address import HTTP_PORT, HttpAddress
 from capsa.errors import RefusedError, from_os_error
 from capsa.runtime import Entropy
 from capsa.stores.ownership import write_file

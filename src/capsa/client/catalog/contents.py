@@ -105,6 +105,10 @@ class Contents:
                         return text
         return usual(spellings)
 
+    async def is_folder(self, key: str) -> bool:
+        """Whether anything is stored under a key and a slash."""
+        return await anext(aiter(self.scan(key + SEPARATOR)), None) is not None
+
     async def look_up(self, key: str) -> KeyView:
         """Return all that is known of one key."""
         return await self.drive(look_up(self.roots.values(), key))

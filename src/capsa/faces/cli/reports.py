@@ -16,7 +16,7 @@ from capsa.faces.cli.output import Json, Screen, about, describe, is_terminal, o
 from capsa.faces.cli.versions import copies_as_json, show_copies
 
 if TYPE_CHECKING:
-    from capsa.api.health.node_status import AwayLine
+    from capsa.api.home.node_status import AwayLine
     from capsa.api.snapshots.operations import Snapshot
     from capsa.client.catalog.removal import Removed
     from capsa.client.puts.jobs import Preview, Stored

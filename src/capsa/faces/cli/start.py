@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home, watch_node
+from capsa.api.publications.renewal import renewing
 from capsa.errors import HomeInUseError
 from capsa.faces.cli.complaints import Complaints
 from capsa.faces.cli.deadline import EndDeadline
@@ -20,8 +21,8 @@ from capsa.faces.cli.keys.passphrases import unlock_of
 from capsa.faces.cli.runner import signals_of_end
 
 if TYPE_CHECKING:
-    from capsa.api.home.node_runner import Beside, Ready
     from capsa.api.home.settings import HomeSettings
+    from capsa.api.node_runner import Beside, Ready
 
 
 @asynccontextmanager
@@ -42,7 +43,8 @@ async def at_home(options: Namespace, *, keys: bool = False, members: bool = Fal
         if context.home.root != root:
             _remark("The disk of this home is read-only: only files on it can be read, and nothing can be stored.")
         options.gaps = context.link.gaps  # for the exit code
-        yield context
+        async with renewing(context):
+            yield context
 
 
 @asynccontextmanager
@@ -83,7 +85,7 @@ async def run_node(
     Return whether it is to start again. The `deadline` begins when it is asked to end. With `until_exit`, the home
     stays locked until the process ends.
     """
-    from capsa.api.home.node_runner import run_home  # here, since a command that finds a node running needs none of it
+    from capsa.api.node_runner import run_home  # here, since a command that finds a node running needs none of it
 
     def asked(again: bool) -> None:
         if deadline is not None:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from capsa.api.health.node_status import AwayLine
+from capsa.api.home.node_status import AwayLine
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import format_cap
 from capsa.core.files.names import SEPARATOR

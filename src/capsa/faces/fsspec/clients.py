@@ -9,7 +9,7 @@ from typing import Any, ClassVar
 from weakref import WeakValueDictionary
 
 from capsa.api import Client
-from capsa.api.home.location import home_folder
+from capsa.api.home.folder import home_folder
 
 
 class SharedClient:

@@ -14,7 +14,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from capsa.api import AsyncClient
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.web.endpoint import read_token

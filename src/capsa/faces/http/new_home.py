@@ -12,7 +12,7 @@ from typing import Final
 from msgspec import Struct
 from starlette.responses import HTMLResponse, Response
 
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.kit import are_words_of, note_tried, tried_at
 from capsa.api.runtime import SystemClock

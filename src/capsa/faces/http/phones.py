@@ -13,11 +13,11 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from capsa.api.home.location import Home
-from capsa.api.home.node_runner import own_hosts
+from capsa.api.home.folder import Home
+from capsa.api.home.http_address import HttpAddress
+from capsa.api.home.node_factory import own_hosts
 from capsa.api.results import moment
 from capsa.api.runtime import SystemClock
-from capsa.api.web.address import HttpAddress
 from capsa.api.web.certificates import own_certificate
 from capsa.api.web.endpoint import link_of, listen_near
 from capsa.core.ids import format_id

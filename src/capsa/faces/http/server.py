@@ -10,9 +10,9 @@ from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from pathlib import Path
 from typing import Final
 
+from capsa.api.home.http_address import parse_http
 from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.api.runtime import SystemClock
-from capsa.api.web.address import parse_http
 from capsa.api.web.endpoint import listen_for_http, tell_address
 from capsa.errors import UsageError
 

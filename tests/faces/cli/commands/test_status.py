@@ -9,7 +9,7 @@ from typing import cast
 import pytest
 from msgspec.structs import replace
 
-from capsa.api.health.node_status import ask_peers, judge_health
+from capsa.api.home.node_status import ask_peers, judge_health
 from capsa.client.link import HomeLink
 from capsa.core.control.status import (
     MISPLACED,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.faces.cli.demo.processes import NodeProcess, command
 from tests.faces.cli.inprocess import Capsa, run, run_well
 from tests.faces.cli.networks import until

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.api.web.endpoint import read_token
 from capsa.core.ids import from_base32
 from capsa.core.keystore.key_file import OpenKeystore

@@ -12,7 +12,7 @@ from capsa.api.health.doctor import home_checks
 from capsa.api.health.doctor.network_checks import check_network, look_at_process
 from capsa.api.home.access import check_access
 from capsa.api.home.folder import FORMAT, Home
-from capsa.api.home.node_runner import default_listen
+from capsa.api.home.node_factory import default_listen
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.home import Process, check_files, check_permissions, check_process
 from capsa.core.health.diagnosis.machine import DiskFacts, check_capacity, check_clock, check_disk

@@ -13,10 +13,10 @@ from typing import Final
 
 from capsa.api.catalog.gaps import find_gaps
 from capsa.api.health.doctor.home_checks import newest_file
-from capsa.api.health.node_status import ask_peers
 from capsa.api.home.builds import this_build
 from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.home.folder import Home
+from capsa.api.home.node_status import ask_peers
 from capsa.api.home.running_node import link_to_node
 from capsa.client.link import HomeLink
 from capsa.client.members import read_roster

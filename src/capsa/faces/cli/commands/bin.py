@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import SUPPRESS, ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.health.node_status import EmptiedTrash, empty_trash
+from capsa.api.home.node_status import EmptiedTrash, empty_trash
 from capsa.client.bin.listing import BinnedVersion, BinState, list_trashed
 from capsa.client.catalog.versions import version_id
 from capsa.core.files.names import prefix_spellings

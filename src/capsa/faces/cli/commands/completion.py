@@ -7,7 +7,7 @@ from argparse import SUPPRESS, ArgumentParser, Namespace
 from contextlib import suppress
 from typing import Final
 
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.api.home.running_node import link_to_node
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
 from capsa.core.catalog.siblings import Siblings

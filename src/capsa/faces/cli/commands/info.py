@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.catalog.lookup import find_version
-from capsa.api.health.node_status import ask_peers
+from capsa.api.home.node_status import ask_peers
 from capsa.client.copies.counts import ask_copies
 from capsa.client.copies.proofs import count_holdings, find_holdings
 from capsa.core.files.names import spellings

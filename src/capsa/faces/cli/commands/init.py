@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.home.create import Newcomer, check_is_free, found_network
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.core.ids import format_id
 from capsa.core.members.statements import check_name
 from capsa.faces.cli.homes import home_root

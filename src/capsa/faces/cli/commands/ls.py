@@ -5,8 +5,8 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.health.node_status import AwayLine
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import AwayLine
 from capsa.client.catalog.contents import Contents
 from capsa.client.copies.counts import each_copies
 from capsa.core.files.caps import looks_like_cap, parse_cap

@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from contextlib import closing
 from typing import Final
 
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.api.keystore.unlock import change_passphrase
 from capsa.api.runtime import ThreadWorkers
 from capsa.errors import UsageError

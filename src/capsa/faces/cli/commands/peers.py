@@ -7,7 +7,7 @@ from argparse import Namespace
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.health.node_status import PeerLine, ask_peers
+from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import show_age, show_size
 from capsa.core.text.times import rfc3339

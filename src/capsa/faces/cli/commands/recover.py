@@ -7,7 +7,7 @@ from contextlib import closing
 from typing import Final
 
 from capsa.api.home.create import Newcomer, is_home_of, recover_home
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.catalog.recovery import ANSWERS_WANTED, Recovered
 from capsa.client.recovery_phrase import read_phrase, wordlist

@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
 from capsa.core.text.times import rfc3339
 from capsa.errors import UsageError

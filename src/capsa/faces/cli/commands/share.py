@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.catalog.lookup import find_view, is_folder
+from capsa.api.catalog.lookup import find_view
 from capsa.api.snapshots.operations import share_folder
 from capsa.core.files.caps import format_cap
 from capsa.core.files.pages import Kind
@@ -43,7 +43,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         key = await contents.spelling(asked)
         if not key:
             raise UsageError("Not everything can be shared at once.", "Name a file or a folder.")
-        folder = await is_folder(contents, key)
+        folder = await contents.is_folder(key)
         if folder:
             cap = await share_folder(context, key, options.at)
         else:

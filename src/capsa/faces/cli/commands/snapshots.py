@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
-from capsa.api.health.node_status import ask_peers
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_peers
 from capsa.api.snapshots.operations import Snapshot, find_snapshots
 from capsa.core.files.names import spellings
 from capsa.core.ids import format_id

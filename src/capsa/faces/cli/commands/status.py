@@ -8,7 +8,9 @@ from argparse import Namespace
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.health.node_status import (
+from capsa.api.health.verdict import FileCounter, ask_health
+from capsa.api.home.folder import Home
+from capsa.api.home.node_status import (
     NamedNode,
     NodeCare,
     NodeStatus,
@@ -18,8 +20,6 @@ from capsa.api.health.node_status import (
     has_misplaced_files,
     judge_health,
 )
-from capsa.api.health.verdict import FileCounter, ask_health
-from capsa.api.home.location import Home
 from capsa.api.keystore.unlock import ask_how_long
 from capsa.api.results import KeptFolder, WatchedFolder
 from capsa.api.schedule.status import kept_folders, with_overdue

@@ -9,7 +9,7 @@ from argparse import ArgumentParser, Namespace
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.api.home.new_files import check_new, write_new_file
 from capsa.core.text.quantities import show_size
 from capsa.core.text.times import rfc3339

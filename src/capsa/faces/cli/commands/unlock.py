@@ -6,7 +6,7 @@ import asyncio
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.api.keystore.keychain import remember_keys
 from capsa.api.keystore.unlock import OPEN_SECONDS_MAX, keep_open
 from capsa.core.keystore.key_file import OpenKeystore

@@ -15,10 +15,10 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.home.addresses import NOWHERE, advertised_addresses, listen_addresses, peer_addresses
-from capsa.api.home.location import Home
-from capsa.api.home.node_runner import LOCK_SECONDS, Beside, Ready, completed
+from capsa.api.home.folder import Home
+from capsa.api.home.http_address import check_http
 from capsa.api.home.settings import LOG_FORMATS, HomeSettings, check_relay, write_settings
-from capsa.api.web.address import check_http
+from capsa.api.node_runner import LOCK_SECONDS, Beside, Ready, completed
 from capsa.core.ids import format_id
 from capsa.core.members.statements import check_name
 from capsa.core.store.owner_limit import limit_in_bytes, parse_limit

@@ -11,8 +11,8 @@ from threading import Thread
 from typing import Final
 
 from capsa.api import AsyncClient
-from capsa.api.home.location import Home
-from capsa.api.home.node_runner import free_listen
+from capsa.api.home.folder import Home
+from capsa.api.home.node_factory import free_listen
 from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.api.runtime import SystemEntropy
 from capsa.api.web.endpoint import find_address, link_of, listen_for_http, new_code, read_token, tell_address

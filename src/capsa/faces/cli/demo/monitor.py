@@ -14,8 +14,8 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.health.node_status import ask_transfers
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
+from capsa.api.home.node_status import ask_transfers
 from capsa.api.home.running_node import link_to_node
 from capsa.core.meters import Meter
 from capsa.core.text.quantities import show_size

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.health.node_status import PeerLine
+from capsa.api.home.node_status import PeerLine
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_age, show_size
 from capsa.faces.cli.drawing.bars import show_rate

@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager
 from types import TracebackType
 from typing import Final, Self
 
-from capsa.api.health.node_status import NodeTransfers, PeerLine, ask_peers, ask_transfers
+from capsa.api.home.node_status import NodeTransfers, PeerLine, ask_peers, ask_transfers
 from capsa.client.link import HomeLink
 from capsa.core.ids import NodeId, format_id
 from capsa.core.meters import Meter

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.health.node_status import (
+from capsa.api.home.node_status import (
     NodeStatus,
     NodeTransfers,
     PeerLine,

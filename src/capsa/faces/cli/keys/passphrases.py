@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 
 from capsa.api.home import connection
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.api.keystore.unlock import VARIABLE, ask_node, open_sealed
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.link import HomeLink

@@ -18,7 +18,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.health.doctor.checks import examine
-from capsa.api.health.node_status import (
+from capsa.api.home.builds import this_build
+from capsa.api.home.connection import connect_home
+from capsa.api.home.folder import Home
+from capsa.api.home.node_status import (
     NodeCare,
     NodeStatus,
     NodeTransfers,
@@ -30,9 +33,6 @@ from capsa.api.health.node_status import (
     ask_transfers,
     ask_unfinished,
 )
-from capsa.api.home.builds import this_build
-from capsa.api.home.connection import connect_home
-from capsa.api.home.location import Home
 from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.errors import CapsaError
 from capsa.faces.cli.exits import as_capsa_error

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final
 
-from capsa.api.home.location import Home
+from capsa.api.home.folder import Home
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.web.endpoint import read_token
 from capsa.client.recovery_phrase import phrase_of

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from capsa.api.files.read_ahead import ROOM, ReadAheadBudget
+from capsa.api.home.read_ahead import ROOM, ReadAheadBudget
 
 MEGABYTE = 1024 * 1024
 

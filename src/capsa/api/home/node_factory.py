@@ -1,0 +1,128 @@
+"""Put a home's node together: the one place that chooses its disk, its transports, its clock and its threads."""
+
+from __future__ import annotations
+
+import socket
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import replace
+
+from capsa.api.home.addresses import WILDCARDS
+from capsa.api.home.builds import this_build
+from capsa.api.home.folder import Home
+from capsa.api.home.settings import HomeSettings, read_settings
+from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
+from capsa.core.keys import Label
+from capsa.core.store.owner_limit import limit_in_bytes
+from capsa.core.store.scrub import PERIOD_SECONDS
+from capsa.errors import CapsaError
+from capsa.net.base import Transport
+from capsa.net.lan import LanDiscovery, check_installed
+from capsa.net.throttle import limit_transports
+from capsa.net.transports.table import PORT, make_transports
+from capsa.net.transports.unix import UnixTransport
+from capsa.node.app import Node
+from capsa.node.settings import RELAY, REPAIR_AFTER_SECONDS, REPAIR_PERCENT, NodeConfig, Timing
+from capsa.stores.borrowed_disk import BorrowingDisk
+from capsa.stores.compaction import CARE_RATE
+from capsa.stores.disk import SystemDisk
+from capsa.stores.log import segment_size_for
+from capsa.stores.preallocation import PREALLOCATION
+
+DEFAULT_LISTEN: Final = f"tcp://{WILDCARDS[0]}:{PORT}"
+_OUTSIDE: Final = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
+"""Addresses that stand for any on the internet (RFC 5737, RFC 3849)."""
+
+
+def make_temporary_node(home: Home, workers: ThreadWorkers, *, read_only: bool) -> Node:
+    """Put a node together that runs as long as a program needs it: it does not listen, and keeps nothing for others."""
+    settings = HomeSettings()
+    with suppress(CapsaError):  # `up` refuses what cannot be understood; a get is not to fail by it
+        settings = read_settings(home.root)
+    settings = replace(settings, listen=(), peers=(), advertise=None, capacity=0, zone="", relay=0, lan=False)
+    return make_node(home, workers, settings, serving=False, read_only=read_only)
+
+
+def make_node(
+    home: Home, workers: ThreadWorkers, settings: HomeSettings, *, serving: bool = True, read_only: bool = False
+) -> Node:
+    """Put a node together. One that is `read_only`, of a `writable_copy`, connects to no others."""
+    credentials = home.credentials()
+    disk = BorrowingDisk(home.root) if read_only else SystemDisk(home.root)
+    segment_size = settings.segment_size or segment_size_for(disk.space()[1])
+    config = NodeConfig(
+        network=home.network,
+        secret=home.secret(),
+        device=home.device(),
+        owner=home.owner,
+        name=home.name,
+        listen=(default_listen(),) if settings.listen is None else settings.listen,
+        hosts=own_hosts,
+        advertise=settings.advertise,
+        bootstrap=tuple(dict.fromkeys((*(settings.peers or ()), *credentials.addresses))),
+        named=settings.peers or (),
+        capacity=settings.capacity or 0,
+        owner_limit=limit_in_bytes(settings.owner_limit, settings.capacity or 0),
+        zone=settings.zone or "",
+        relay=RELAY if settings.relay is None else settings.relay,
+        version=str(this_build()) if serving else "",
+        serving=serving,
+        read_only=read_only,
+        control=home.socket,
+        credentials=credentials.statements,
+        segment_size=segment_size,
+        preallocation=min(PREALLOCATION if settings.preallocation is None else settings.preallocation, segment_size),
+        care_rate=settings.care_rate or CARE_RATE,
+        repair_share=(settings.repair_share or REPAIR_PERCENT) / 100,
+        timing=Timing(
+            scrub=float(settings.scrub or PERIOD_SECONDS),
+            repair_after=float(settings.repair_after or REPAIR_AFTER_SECONDS),
+        ),
+    )
+    transports: dict[str, Transport] = {"unix": UnixTransport()}  # for the commands of this home, without limits
+    if not read_only:
+        limits = {"upload": settings.limit_upload or 0, "download": settings.limit_download or 0}
+        transports |= limit_transports(make_transports(settings.tls, home.device().derive(Label.QUIC)), **limits)
+    discovery = None
+    if settings.lan:
+        check_installed()
+        discovery = LanDiscovery(clock=SystemClock(), entropy=SystemEntropy())
+    return Node(
+        config,
+        disk=disk,
+        transports=transports,
+        clock=SystemClock(),
+        entropy=SystemEntropy(),
+        workers=workers,
+        discovery=discovery,
+    )
+
+
+def default_listen() -> str:
+    """Return where a node listens unless told otherwise: on all interfaces, by IPv6 only where there is no IPv4."""
+    return DEFAULT_LISTEN if any(":" not in host for host in own_hosts()) else f"tcp://[{WILDCARDS[1]}]:{PORT}"
+
+
+def free_listen() -> str:
+    """Return where the node of a new home can listen: at the usual port, or at another if a program has that."""
+    address = default_listen()
+    host = address.removeprefix("tcp://").rpartition(":")[0]
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    for port in (PORT, 0):
+        with suppress(OSError), socket.create_server((host.strip("[]"), port), family=family) as found:
+            return f"tcp://{host}:{found.getsockname()[1]}"
+    return address
+
+
+def own_hosts() -> tuple[str, ...]:
+    """Return this machine's IPv4 and IPv6 addresses towards the outside, or loopback if it has none. Sends nothing."""
+    found = []
+    for family, target in _OUTSIDE.items():
+        try:
+            with socket.socket(family, socket.SOCK_DGRAM) as probe:
+                probe.connect((target, 9))  # connecting a datagram socket only picks a route
+                found.append(str(probe.getsockname()[0]))
+        except OSError:
+            continue
+    return tuple(found) or ("127.0.0.1",)

@@ -1,0 +1,5 @@
+"""The version of capsa, below everything that reports it."""
+
+from __future__ import annotations
+
+__version__ = "0.3.0.dev0"
