@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
+import capsa
 from capsa import __version__
+from capsa.api.home import builds
 from capsa.api.home.builds import COMMIT_FILE, Build, build_of
 
 
@@ -52,3 +54,8 @@ def test_without_git_two_builds_differ_by_their_source(package: Path, monkeypatc
     assert not before.commit and before == build_of(package)
     (package / "b.py").write_text("")
     assert build_of(package).source != before.source
+
+
+def test_the_running_build_is_that_of_the_whole_package(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(builds, "build_of", lambda folder: folder)
+    assert builds.this_build.__wrapped__() == Path(capsa.__file__).parent

@@ -44,7 +44,7 @@ class Build(Struct, frozen=True):
 @cache
 def this_build() -> Build:
     """Return the build that runs; it is looked up once, so that a later `git pull` does not change it."""
-    return build_of(Path(__file__).parents[1])
+    return build_of(Path(__file__).parents[2])
 
 
 def build_of(package: Path) -> Build:
