@@ -7,9 +7,12 @@ Intervals and deadlines come from the event loop (`loop.time()`, `asyncio.timeou
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from enum import StrEnum
 from typing import Any, ParamSpec, Protocol, TypeVar
+
+from capsa.errors import leading
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -82,3 +85,13 @@ async def wait_uncancelled(job: asyncio.Future[Any]) -> None:
             cancelled = error
     if cancelled is not None:
         raise cancelled
+
+
+@asynccontextmanager
+async def flat_task_group() -> AsyncIterator[asyncio.TaskGroup]:
+    """Open a task group that raises its most telling error (`capsa.errors.leading`), not an exception group."""
+    try:
+        async with asyncio.TaskGroup() as group:
+            yield group
+    except BaseExceptionGroup as errors:
+        raise leading(errors) from None

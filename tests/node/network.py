@@ -303,9 +303,9 @@ class Network:
         assert seen is not None
         return seen
 
-    def ending(self, name: str) -> Shutdown:
+    def shutdown(self, name: str) -> Shutdown:
         """Where a running node is asked to end."""
-        return self._running[name].node.ending
+        return self._running[name].node.shutdown
 
     def address(self, name: str) -> str:
         """Where a running node listens."""

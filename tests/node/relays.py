@@ -32,16 +32,16 @@ class Member:
         self.seen: list[Message] = []
         self.payloads = bytearray()
         entropy = CountedEntropy(name)
-        self.relaying = Relays(self.node, limit=limit, pool=lambda: self.pool, entropy=entropy)
+        self.relays = Relays(self.node, limit=limit, pool=lambda: self.pool, entropy=entropy)
         boot = entropy.take(16)
         self.pool = Pool(
-            {transport.scheme: transport, self.relaying.transport.scheme: self.relaying.transport},
+            {transport.scheme: transport, self.relays.transport.scheme: self.relays.transport},
             SharedSecret(device(name), NETWORK, SECRET),
             self._handle,
             entropy=entropy,
             messages=(*MESSAGES, *RELAY_MESSAGES),
             greet=lambda session: Hello(VERSION, 0.0, boot, tuple(features), session.remote),
-            on_close=self.relaying.closed,
+            on_close=self.relays.closed,
         )
         self.change: Callable[[bytes], bytes] = bytes
         """What becomes of the bytes that it passes on."""
@@ -50,16 +50,16 @@ class Member:
         self.seen.append(message)
         self.payloads += payload
         if isinstance(message, RELAY_MESSAGES):
-            return await self.relaying.answer(session, message, memoryview(self.change(bytes(payload))))
+            return await self.relays.answer(session, message, memoryview(self.change(bytes(payload))))
         return await echo(session, message, payload)
 
     async def accept(self) -> None:
         """Take sessions that others pass on."""
-        await self.pool.listen(self.relaying.address)
+        await self.pool.listen(self.relays.address)
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
-            group.create_task(self.relaying.run())
+            group.create_task(self.relays.run())
             group.create_task(self.pool.run())
 
 
@@ -88,9 +88,9 @@ class Passage:
 
     def __init__(self, relay: Member, near: Member, far: Member) -> None:
         self._address = str(RelayAddress(relay.node, far.node))
-        self._near = near.relaying.transport
-        self._far = far.relaying
-        self.address = far.relaying.address
+        self._near = near.relays.transport
+        self._far = far.relays
+        self.address = far.relays.address
 
     async def listen(self, address: str, accept: ReceiverFactory) -> Listener:
         own = self._far.address if address == self._address else address

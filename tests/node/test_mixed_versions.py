@@ -136,9 +136,9 @@ async def test_a_request_is_judged_by_todays_roster_whatever_the_handshake_said(
     retired = []
     session = SimpleNamespace(peer=Peer(NodeId(bytes(32)), None, admitted=True), retire=lambda: retired.append(True))
     peers = Mock(members=SimpleNamespace(roster=SimpleNamespace(owner_of=lambda node: None)))
-    serving = PeerHandlers(Mock(), storage=Mock(), peers=peers, copying=Mock())
+    handlers = PeerHandlers(Mock(), storage=Mock(), peers=peers, replication=Mock())
     with pytest.raises(NotMemberError):
-        await serving.handle(session, Ping(), memoryview(b""))  # type: ignore[arg-type]
+        await handlers.handle(session, Ping(), memoryview(b""))  # type: ignore[arg-type]
     assert retired
 
 

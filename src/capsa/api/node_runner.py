@@ -161,7 +161,7 @@ async def _run_until_asked(
         async with asyncio.TaskGroup() as group:
             running = group.create_task(node.run(begin))
             try:
-                again = await node.ending.asked()
+                again = await node.shutdown.asked()
                 asked(again)
             finally:  # they use the node, and end first
                 for task in others:

@@ -22,6 +22,7 @@ from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.lan import Discovery
 from capsa.net.local import CommandServer
 from capsa.net.session import Handler, Session
+from capsa.node.context import NodeContext
 from capsa.node.control.server import Control
 from capsa.node.control.shutdown import Shutdown
 from capsa.node.copies.replication import Replication
@@ -64,9 +65,9 @@ class Node:
         self._workers = workers
         self._discovery = discovery
         self._commands: CommandServer | None = None
-        self._lookout: NodeObserver | None = None
+        self._observer: NodeObserver | None = None
         self._boot = entropy.take(16)
-        self.ending = Shutdown()
+        self.shutdown = Shutdown()
         """The owner's request to end it, which who runs this node heeds."""
 
     async def run(self, ready: Callable[[Ready], None] = lambda ready: None) -> None:
@@ -85,6 +86,7 @@ class Node:
 
     async def _run(self, storage: Storage, ready: Callable[[Ready], None]) -> None:
         config, clock, entropy, workers = self._config, self._clock, self._entropy, self._workers
+        context = NodeContext(config, storage, workers, clock, entropy)
         peers = PeerStack(
             config,
             storage=storage,
@@ -97,44 +99,37 @@ class Node:
             entropy=entropy,
         )
         await peers.open()
-        copying = Replication(config, storage=storage, peers=peers, workers=workers, clock=clock, entropy=entropy)
-        await copying.open()
-        care = Maintenance(config, storage=storage, peers=peers, copying=copying, workers=workers, clock=clock)
-        control = Control(
-            config,
-            storage=storage,
-            peers=peers,
-            copying=copying,
-            care=care,
-            workers=workers,
-            clock=clock,
-            ending=self.ending,
+        replication = Replication(context, peers)
+        await replication.open()
+        maintenance = Maintenance(context, peers, replication)
+        control = Control(context, peers, replication, maintenance, self.shutdown)
+        self._observer = NodeObserver(
+            config, storage=storage, peers=peers, replication=replication, maintenance=maintenance
         )
-        self._lookout = NodeObserver(config, storage=storage, peers=peers, copying=copying, care=care)
-        serving = PeerHandlers(config, storage=storage, peers=peers, copying=copying)
+        handlers = PeerHandlers(config, storage=storage, peers=peers, replication=replication)
         commands = self._commands = CommandServer(control.handle, COMMAND_MESSAGES, on_close=control.closed)
 
         async with asyncio.TaskGroup() as group:
             group.create_task(storage.guests.run())
-            group.create_task(peers.serve(serving.handle, copying.met))
+            group.create_task(peers.serve(handlers.handle, replication.met))
             group.create_task(commands.run())
-            await peers.listening.listen()
+            await peers.listeners.listen()
             if config.control is not None:
                 transport = self._transports[urlsplit(config.control).scheme]
                 await commands.listen(transport, config.control)
             group.create_task(peers.run())
-            group.create_task(copying.run())
+            group.create_task(replication.run())
             if config.serving:
-                group.create_task(care.run())
+                group.create_task(maintenance.run())
             if peers.members.admitted:
                 with suppress(TimeoutError):  # an invite made now has to say where this node listens
                     async with asyncio.timeout(config.timing.ask):
-                        await peers.listening.announced.wait()
-            ready(Ready(config.node, peers.listening.addresses()))
+                        await peers.listeners.announced.wait()
+            ready(Ready(config.node, peers.listeners.addresses()))
 
     async def look(self) -> Observation | None:
         """Return what this node sees, for its log; None before it has begun."""
-        return None if self._lookout is None else await self._lookout.look()
+        return None if self._observer is None else await self._observer.look()
 
     async def wait_unused(self) -> None:
         """Wait until no program asks anything of this node."""

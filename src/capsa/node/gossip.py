@@ -63,7 +63,7 @@ class Gossiper:
         self._workers = workers
         self._clock = clock
         self._entropy = entropy
-        self.probing = Prober(config, pool=pool, members=members, links=links, entropy=entropy)
+        self.prober = Prober(config, pool=pool, members=members, links=links, entropy=entropy)
         self._news: asyncio.Queue[tuple[Sync, NodeId | None]] = asyncio.Queue()
         self._telling: set[NodeId] = set()
         self._late: set[NodeId] = set()
@@ -83,7 +83,7 @@ class Gossiper:
     def opened(self, session: Session) -> None:
         """A session opened: lists are exchanged with it; not each time where sessions come and go all the time."""
         if session.peer.admitted:
-            self.probing.opened(session)
+            self.prober.opened(session)
             self._links.changed()
             if session.peer.node not in self._heard_out or not self._members.table.probing:
                 self._opened.put_nowait(session)
@@ -91,11 +91,11 @@ class Gossiper:
     def closed(self, session: Session) -> None:
         """A session ended."""
         self._links.changed()
-        self.probing.closed(session)
+        self.prober.closed(session)
 
     def heard(self, session: Session) -> None:
         """Something came from a peer."""
-        self.probing.heard(session)
+        self.prober.heard(session)
 
     async def answer(self, session: Session, sync: Sync) -> Sync:
         """A peer's list: take it in, pass on what is news, tell what the peer lacks.
@@ -112,7 +112,7 @@ class Gossiper:
         """Whether every known node is connected, or was tried in vain."""
         if self._untried and not self._pool.sessions:
             return False
-        return all(node in self._pool.sessions or node in self.probing.tried for node in self._members.others())
+        return all(node in self._pool.sessions or node in self.prober.tried for node in self._members.others())
 
     async def catch_up(self) -> None:
         """Wait until every member that can be reached has told what it knows, once since this node started.
@@ -196,7 +196,7 @@ class Gossiper:
     async def run(self) -> None:
         """Ping, exchange, pass on and dial until cancelled."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(self.probing.run(group, self._look_around))
+            group.create_task(self.prober.run(group, self._look_around))
             group.create_task(self._exchange_with_new(group))
             group.create_task(self._exchange_with_random())
             group.create_task(self._pass_on_news(group))

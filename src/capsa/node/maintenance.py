@@ -5,17 +5,15 @@ from __future__ import annotations
 import asyncio
 import logging
 
+from capsa.node.context import NodeContext
 from capsa.node.copies.claim_recovery import ClaimRecovery
 from capsa.node.copies.replication import Replication
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
 from capsa.node.state.active_puts import ActivePuts
-from capsa.node.storage import Storage
 from capsa.node.store.block_repair import BlockRepairer
 from capsa.node.store.collector import Collector
 from capsa.node.store.refill import Refiller
 from capsa.node.store.scrubber import Scrubber
-from capsa.runtime import Clock, Workers
 
 _log = logging.getLogger(__name__)
 
@@ -23,17 +21,9 @@ _log = logging.getLogger(__name__)
 class Maintenance:
     """All that is done for what lies here already."""
 
-    def __init__(
-        self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
-        peers: PeerStack,
-        copying: Replication,
-        workers: Workers,
-        clock: Clock,
-    ) -> None:
-        state, guests, fetcher = storage.state, storage.guests, copying.fetcher
+    def __init__(self, context: NodeContext, peers: PeerStack, replication: Replication) -> None:
+        config, storage, workers, clock = context.config, context.storage, context.workers, context.clock
+        state, guests, fetcher = storage.state, storage.guests, replication.fetcher
         self.active_puts = ActivePuts(state, workers)
         self._segments = storage.segments
         self._peers = peers
@@ -48,22 +38,22 @@ class Maintenance:
             workers=workers,
             clock=clock,
             active=self.active_puts,
-            former_members=copying.former_members,
+            former_members=replication.former_members,
             released=storage.released,
             discarded=guests.measure,
             settle_pending=storage.segments.settle_pending,
         )
-        wanted = copying.offloader.without_unneeded
-        self._mender = mender = BlockRepairer(
+        wanted = replication.offloader.without_unneeded
+        self._repairer = repairer = BlockRepairer(
             config, store=store, fetcher=fetcher, wanted=wanted, mended=guests.measure
         )
-        self.scrubber = Scrubber(config, store=guests, state=state, workers=workers, clock=clock, found=mender.wake)
-        reclaimer = ClaimRecovery(
+        self.scrubber = Scrubber(config, store=guests, state=state, workers=workers, clock=clock, found=repairer.wake)
+        claim_recovery = ClaimRecovery(
             config,
             storage=storage,
             peers=peers,
-            placement=copying.placement,
-            shortages=copying.shortages,
+            placement=replication.placement,
+            shortages=replication.shortages,
             workers=workers,
         )
         self._refiller = Refiller(
@@ -73,11 +63,11 @@ class Maintenance:
             state=state,
             members=peers.members,
             links=peers.links,
-            placement=copying.placement,
+            placement=replication.placement,
             fetcher=fetcher,
-            evicted=copying.moving.evicted,
-            fetching=copying.limits.fetching,
-            reclaimer=reclaimer,
+            evicted=replication.rebalancer.evicted,
+            fetching=replication.limits.fetching,
+            claim_recovery=claim_recovery,
             workers=workers,
         )
 
@@ -86,7 +76,7 @@ class Maintenance:
         async with asyncio.TaskGroup() as group:
             group.create_task(self.collector.run())
             group.create_task(self.scrubber.run())
-            group.create_task(self._mender.run())
+            group.create_task(self._repairer.run())
             group.create_task(self._refiller.run())
             group.create_task(self._tell_of_losses())
 
@@ -97,6 +87,6 @@ class Maintenance:
             self._segments.lost_files.clear()
             if (failure := self._segments.pins.failure) is not None:
                 _log.warning("%s %s", failure.message, failure.hint)
-            self._mender.wake()
+            self._repairer.wake()
             members = self._peers.members
             self._peers.links.renew({owner for node in members.others() if (owner := members.roster.owner_of(node))})

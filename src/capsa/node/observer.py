@@ -19,17 +19,23 @@ class NodeObserver:
     """Looks at the node's parts; it asks no other node, and reads next to nothing from the disk."""
 
     def __init__(
-        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, copying: Replication, care: Maintenance
+        self,
+        config: NodeConfig,
+        *,
+        storage: Storage,
+        peers: PeerStack,
+        replication: Replication,
+        maintenance: Maintenance,
     ) -> None:
         self._config = config
         self._storage = storage
         self._peers = peers
-        self._copying = copying
-        self._care = care
+        self._replication = replication
+        self._maintenance = maintenance
 
     async def look(self) -> Observation:
         """Return how things are now."""
-        scrub = await self._care.scrubber.progress()
+        scrub = await self._maintenance.scrubber.progress()
         finished = 0 if scrub.under_way else scrub.finished
         failure, members = self._storage.segments.failure, self._peers.members
         return Observation(
@@ -48,8 +54,8 @@ class NodeObserver:
 
     def _copied(self) -> dict[str, int]:
         roster = self._peers.members.roster
-        totals = {_OWN: self._copying.replicator.progress.total}
-        for owner, size in self._copying.orphans.sent_for.items():
+        totals = {_OWN: self._replication.replicator.progress.total}
+        for owner, size in self._replication.orphans.sent_for.items():
             name = roster.name_of(owner) or owner.hex()[:8]
             totals[name] = totals.get(name, 0) + size
         return totals

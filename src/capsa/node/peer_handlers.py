@@ -75,7 +75,7 @@ from capsa.node.storage import Storage
 class PeerHandlers:
     """Answers members."""
 
-    def __init__(self, config: NodeConfig, *, storage: Storage, peers: PeerStack, copying: Replication) -> None:
+    def __init__(self, config: NodeConfig, *, storage: Storage, peers: PeerStack, replication: Replication) -> None:
         self._config = config
         self._store = storage.store
         self._guests = storage.guests
@@ -83,18 +83,18 @@ class PeerHandlers:
         self._gossiper = peers.gossiper
         self._admissions = peers.admissions
         self._duplicates = peers.duplicates
-        self._sending = copying.sending
-        self._transfers = copying.transfers
-        self._releases = copying.releases
+        self._sender = replication.sender
+        self._transfers = replication.transfers
+        self._releases = replication.releases
         self._signed_releases = storage.segments.releases
         self._retained = storage.segments.retained
-        self._standings = peers.standings
-        self._offloader = copying.offloader
-        self._moving = copying.moving
-        self._limits = copying.limits
-        self._allowance = copying.allowance
-        self._former_members = copying.former_members
-        self._orphans = copying.orphans
+        self._reputations = peers.reputations
+        self._offloader = replication.offloader
+        self._rebalancer = replication.rebalancer
+        self._limits = replication.limits
+        self._allowance = replication.allowance
+        self._former_members = replication.former_members
+        self._orphans = replication.orphans
         self._reading_whole = asyncio.Lock()
         self._handlers: dict[type[Message], MessageHandler] = {
             Ping: self._ping,
@@ -117,15 +117,15 @@ class PeerHandlers:
             RepairCopies: self._repair_copies,
             GivenUp: self._given_up,
             DialBack: peers.reachability.answer,
-            GetSums: copying.summing.tell,
-            GetPartSums: copying.summing.tell_parts,
-            GetSecrets: peers.rotating.tell,
-            TakeSecret: peers.rotating.take,
+            GetSums: replication.sums.tell,
+            GetPartSums: replication.sums.tell_parts,
+            GetSecrets: peers.secret_exchange.tell,
+            TakeSecret: peers.secret_exchange.take,
             ComparePublications: peers.publications.compare,
             TradePublications: peers.publications.trade,
-            **dict.fromkeys(RELAY_MESSAGES, peers.relaying.answer),
-            ProbePing: peers.gossiper.probing.answer,
-            ProbeFor: peers.gossiper.probing.probe_for,
+            **dict.fromkeys(RELAY_MESSAGES, peers.relays.answer),
+            ProbePing: peers.gossiper.prober.answer,
+            ProbeFor: peers.gossiper.prober.probe_for,
         }
 
     async def handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
@@ -162,7 +162,7 @@ class PeerHandlers:
         if not self._config.capacity:
             raise RefusedError("This node stores nothing for others.")
         owner = self._owner_of(session)
-        self._moving.check_welcome(owner)
+        self._rebalancer.check_welcome(owner)
         await self._former_members.check(ClaimId(message.claim))
         batch = unpack(message.ids, message.sizes, payload)
         try:
@@ -183,7 +183,7 @@ class PeerHandlers:
         await self._put(session, Put(message.claim, message.ids, message.sizes), payload)
         batch = unpack(message.ids, message.sizes, payload)
         route = [NodeId(node) for node in message.route if node != self._config.node]
-        return PassedOn(tuple(await self._sending.pass_on(ClaimId(message.claim), batch, route))), ()
+        return PassedOn(tuple(await self._sender.pass_on(ClaimId(message.claim), batch, route))), ()
 
     async def _have(self, session: Session, message: Have, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
@@ -217,7 +217,7 @@ class PeerHandlers:
         held = set(await self._store.claimed(blocks))
         if others := [block for block in blocks if block not in held]:
             held.update(await self._retained(others))
-        return {block for block in held if not self._moving.is_leaving(block)}
+        return {block for block in held if not self._rebalancer.is_leaving(block)}
 
     async def _prove(self, block: BlockId, nonce: bytes) -> bytes:
         """A proof, or nothing where the bytes turn out to be lost: that says nothing of the blocks asked with it."""
@@ -231,7 +231,7 @@ class PeerHandlers:
         if not self._config.capacity:
             raise RefusedError("This node stores nothing for others.")
         part = ClaimPart.parse(message.part, self._config.network)
-        self._moving.check_welcome(part.owner)
+        self._rebalancer.check_welcome(part.owner)
         if not self._members.roster.is_member(part.owner):
             raise NotMemberError("The owner of this claim is not a member of the network.")
         if any(index >= len(part.blocks) for index in message.indexes):
@@ -279,7 +279,7 @@ class PeerHandlers:
         return Got(), (await self._store.part(message.digest),)
 
     async def _missed(self, session: Session, message: Missed, payload: memoryview) -> Answer:
-        self._standings.told(session.peer.node, message.blocks)
+        self._reputations.told(session.peer.node, message.blocks)
         return Pong(), ()
 
     async def _given_up(self, session: Session, message: GivenUp, payload: memoryview) -> Answer:

@@ -89,7 +89,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/copies/replicator.py",
             """
-        await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._attendance.holders())
+        await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._liveness.holders())
         self.wake()
 """,
             """

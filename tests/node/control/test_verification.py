@@ -179,7 +179,7 @@ async def test_what_is_found_lost_while_a_repair_begins_is_made_again(
 
     async def find_more_lost(self: Replicator, part: ClaimPart, *args: Any) -> dict[ClaimId, CopyStatus]:
         if late:
-            self._copies.note(part.digest, {network.node("bob"): late.pop()}, self._attendance.holders(), 0.0)
+            self._copies.note(part.digest, {network.node("bob"): late.pop()}, self._liveness.holders(), 0.0)
             self.hurry([part.digest])
         return await replicate(self, part, *args)
 

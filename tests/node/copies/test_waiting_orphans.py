@@ -65,7 +65,7 @@ def orphan_repair(scarce: Scarce, state: State) -> OrphanRepair:
         store=scarce,
         state=state,
         features=None,
-        attendance=SimpleNamespace(
+        liveness=SimpleNamespace(
             holders=lambda: {NodeId(bytes([2]) * 32): HolderStatus.LOST}, vanished=lambda: scarce.vanished
         ),
         links=scarce,
@@ -79,7 +79,7 @@ def orphan_repair(scarce: Scarce, state: State) -> OrphanRepair:
         storage=fake,
         peers=fake,
         placement=fake,
-        sending=fake,
+        sender=fake,
         shortages=finder,
         receipts=finder,
         entropy=SeededEntropy(0, "orphans"),

@@ -39,7 +39,7 @@ async def test_a_silent_node_is_sought_through_another_relay() -> None:
     async with relays(MemoryNetwork(), "memory:r", "rab") as (relay, near, far):
         await far.accept()
         links = Links(near.pool, cast(Members, None), Timing())
-        relayed = await near.pool.session(far.node, near.relaying.addresses(far.node))
+        relayed = await near.pool.session(far.node, near.relays.addresses(far.node))
         for node in (relay.node, far.node):
             links.silent(node)
         await relayed.wait_closed()

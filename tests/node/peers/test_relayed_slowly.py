@@ -29,7 +29,7 @@ def test_a_slow_line_behind_a_relay_takes_its_time() -> None:
                 owned = group.create_task(far.run())
                 await far.pool.dial("memory:r")
                 await far.accept()
-                session = await near.pool.session(far.node, near.relaying.addresses(far.node))
+                session = await near.pool.session(far.node, near.relays.addresses(far.node))
                 reply = await session.call(Ping(2), [bytes(100 * RATE)], timeout=30, while_moving=True)
                 assert reply.body == Pong(2)
                 assert len(relay.payloads) > 100 * RATE

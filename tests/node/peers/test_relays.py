@@ -27,7 +27,7 @@ SECRET = b"what only the two ends may read"
 
 async def reach(near: Member, far: Member) -> Session:
     """A session with a node that has no address of its own."""
-    return await near.pool.session(far.node, near.relaying.addresses(far.node))
+    return await near.pool.session(far.node, near.relays.addresses(far.node))
 
 
 async def until(condition: Callable[[], bool]) -> None:
@@ -123,7 +123,7 @@ async def test_a_relay_that_ends_takes_the_connection_along() -> None:
         relay.pool.sessions[far.node].abort()
         async with asyncio.timeout(10):
             await session.wait_closed()
-        assert not len(relay.relaying)
+        assert not len(relay.relays)
 
 
 async def test_a_connection_that_ended_takes_no_place() -> None:
@@ -131,8 +131,8 @@ async def test_a_connection_that_ended_takes_no_place() -> None:
         passage = Passage(relay, near, far)
         for _ in range(5):
             async with paired(passage, passage.address):
-                assert len(relay.relaying) == 1
-            await until(lambda: not len(relay.relaying))
+                assert len(relay.relays) == 1
+            await until(lambda: not len(relay.relays))
 
 
 @pytest.mark.parametrize(
@@ -150,7 +150,7 @@ async def test_what_a_relay_refuses(limit: int, features: tuple[str, ...], error
 
 async def test_members_that_pass_nothing_on_are_not_asked() -> None:
     async with members(MemoryNetwork(), "memory:r", "rab", features=(RELAYED,)) as (_, near, far):
-        assert near.relaying.addresses(far.node) == ()
+        assert near.relays.addresses(far.node) == ()
 
 
 async def test_the_oldest_failure_is_forgotten_first(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -159,11 +159,11 @@ async def test_the_oldest_failure_is_forgotten_first(monkeypatch: pytest.MonkeyP
         await other.pool.listen("memory:q")
         await near.pool.dial("memory:q")
         gone, long_gone = device("b").node, device("c").node
-        at_first = near.relaying.addresses(gone)
+        at_first = near.relays.addresses(gone)
         for node, expected in ((gone, at_first[::-1]), (long_gone, at_first)):
             with pytest.raises(UnreachableError):
-                await near.relaying.transport.dial(near.relaying.addresses(node)[0], Recorder())
-            assert near.relaying.addresses(gone) == expected
+                await near.relays.transport.dial(near.relays.addresses(node)[0], Recorder())
+            assert near.relays.addresses(gone) == expected
 
 
 async def test_a_relay_without_a_session_with_the_target_says_so_at_once() -> None:
@@ -188,7 +188,7 @@ async def test_a_relayed_connection_is_not_passed_on_again() -> None:
     async with members(MemoryNetwork(), "memory:r", "rab") as (_, near, far):
         await far.accept()
         session = await reach(near, far)
-        assert all(far.node.hex() not in address for address in near.relaying.addresses(device("c").node))
+        assert all(far.node.hex() not in address for address in near.relays.addresses(device("c").node))
         with pytest.raises(RefusedError):
             await session.call(OpenRelayed(bytes(16), near.node), timeout=5)
 
@@ -265,4 +265,4 @@ async def test_bytes_that_overtook_others_are_read_in_order() -> None:
 async def test_a_dial_through_a_member_that_is_not_connected_fails() -> None:
     async with members(MemoryNetwork(), "memory:r", "ra") as (_, near):
         with pytest.raises(UnreachableError):
-            await near.relaying.transport.dial(str(RelayAddress(near.node, near.node)), Recorder())
+            await near.relays.transport.dial(str(RelayAddress(near.node, near.node)), Recorder())

@@ -112,7 +112,7 @@ async def test_a_loss_that_takes_long_to_find_counts_once(tmp_path: Path) -> Non
 
 async def test_a_member_that_misses_blocks_all_the_time_fills_no_log(caplog: pytest.LogCaptureFixture) -> None:
     facts: Any = None
-    standings = Reputations(facts, state=facts, workers=facts)
+    reputations = Reputations(facts, state=facts, workers=facts)
     for missing in range(1, 100):
-        standings.told(NodeId(bytes(32)), missing)
-    assert len(caplog.records) == 1 and standings.missed == 99
+        reputations.told(NodeId(bytes(32)), missing)
+    assert len(caplog.records) == 1 and reputations.missed == 99

@@ -92,6 +92,6 @@ async def test_a_node_that_is_ending_is_no_node_to_wait_for(tmp_path: Path) -> N
     """Else `restart` would take it for the one that has started again."""
     async with live(tmp_path, "ann") as network, network.client("ann") as ann:
         await ann.link.ask(c.Greet(), c.Greeted)
-        network.ending("ann").ask(again=True)
+        network.shutdown("ann").ask(again=True)
         with pytest.raises(UnreachableError):
             await ann.link.ask(c.Greet(), c.Greeted)

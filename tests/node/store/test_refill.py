@@ -101,7 +101,7 @@ class Scene:
             "fetcher": SimpleNamespace(fetch_remote=self.fetch),
             "evicted": (),
             "fetching": lambda owner, size: nullcontext(enter_result=self.has_room),
-            "reclaimer": SimpleNamespace(
+            "claim_recovery": SimpleNamespace(
                 taking=lambda _: nullcontext(enter_result=()), review=lambda: asyncio.sleep(0)
             ),
         }

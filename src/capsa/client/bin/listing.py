@@ -19,7 +19,8 @@ from capsa.core.control.claims import BIN_SECONDS, Whereabouts, WhereaboutsReply
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId
 from capsa.core.messages import LIST_MAX
-from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError, leading
+from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+from capsa.runtime import flat_task_group
 
 _WALKED_AT_ONCE: Final = 8
 
@@ -167,11 +168,8 @@ async def examine(
         async with slots:
             return await _walk(link, one.version, shape)
 
-    try:
-        async with asyncio.TaskGroup() as group:
-            looks = [group.create_task(look(one, root)) for one, root in zip(removed, roots, strict=True)]
-    except BaseExceptionGroup as errors:
-        raise leading(errors) from None
+    async with flat_task_group() as group:
+        looks = [group.create_task(look(one, root)) for one, root in zip(removed, roots, strict=True)]
     return [_as_trashed(one, task.result(), now) for one, task in zip(removed, looks, strict=True)]
 
 

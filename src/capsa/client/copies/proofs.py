@@ -19,7 +19,8 @@ from capsa.core.files.tree import TreeWalk, WantedPage
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
-from capsa.errors import FormatError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError, leading
+from capsa.errors import FormatError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+from capsa.runtime import flat_task_group
 
 _PROVED_AT_ONCE: Final = 16
 
@@ -60,11 +61,8 @@ async def prove_each(
             except (IntegrityError, NotFoundError, UnreachableError):
                 return VersionCopies(version, 0, version.copies + 1)
 
-    try:
-        async with asyncio.TaskGroup() as group:
-            proofs = [group.create_task(prove(version)) for version in versions]
-    except BaseExceptionGroup as errors:
-        raise leading(errors) from None
+    async with flat_task_group() as group:
+        proofs = [group.create_task(prove(version)) for version in versions]
     return [copies for proof in proofs if (copies := proof.result()) is not None]
 
 

@@ -22,7 +22,8 @@ from capsa.core.copies.repair import CopyStatus, worst
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError, leading
+from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
+from capsa.runtime import flat_task_group
 
 _WALKED_AT_ONCE: Final = 16
 
@@ -118,15 +119,12 @@ class CopyVerifier:
             async with slots:
                 await self._walk(found[place], versions[place])
 
-        try:
-            async with asyncio.TaskGroup() as group:
-                for place, one in enumerate(found):
-                    if place in known:
-                        one.add(known[place])
-                    else:
-                        group.create_task(walk(place))
-        except BaseExceptionGroup as errors:
-            raise leading(errors) from None
+        async with flat_task_group() as group:
+            for place, one in enumerate(found):
+                if place in known:
+                    one.add(known[place])
+                else:
+                    group.create_task(walk(place))
         return found
 
     async def _verify_claims(self, claims: Sequence[ClaimId]) -> dict[int, list[Finding]]:

@@ -21,8 +21,8 @@ from capsa.core.files.pages import DEFAULT_SHAPE, BlockRef, Kind, Root, Shape, p
 from capsa.core.files.tree import TreeWalk, WantedPage
 from capsa.core.ids import Buffer
 from capsa.core.keys import Label
-from capsa.errors import IntegrityError, RefusedError, leading
-from capsa.runtime import Lane, Workers, wait_uncancelled
+from capsa.errors import IntegrityError, RefusedError
+from capsa.runtime import Lane, Workers, flat_task_group, wait_uncancelled
 
 WINDOW = 16
 """Blocks that are requested at once."""
@@ -122,16 +122,13 @@ class FileReader:
 
     async def fill(self, part: PartFile, root: Root, *, progress: Progress = lambda size: None) -> None:
         """Complete a part file, continuing from the part of it that is right."""
-        try:
-            digest = blake3()
-            kept = await self._check_part(root, part, digest)
-            await self._workers.run(Lane.SEAL, part.expect, root.size)
-            progress(kept)
-            async with asyncio.TaskGroup() as group:
-                flusher = _Flusher(part, self._workers, group)
-                await self._copy(root, _Sink(part, root, digest), kept, root.size, flusher.following(progress))
-        except BaseExceptionGroup as errors:
-            raise leading(errors) from None
+        digest = blake3()
+        kept = await self._check_part(root, part, digest)
+        await self._workers.run(Lane.SEAL, part.expect, root.size)
+        progress(kept)
+        async with flat_task_group() as group:
+            flusher = _Flusher(part, self._workers, group)
+            await self._copy(root, _Sink(part, root, digest), kept, root.size, flusher.following(progress))
 
     async def _check_part(self, root: Root, part: PartFile, digest: blake3) -> int:
         """Return how many bytes of an earlier fetch are right; cut off the rest."""
@@ -151,11 +148,8 @@ class FileReader:
             await self._workers.run(Lane.SEAL, sink.take_inline, start, stop)
             progress(max(0, stop - start))
         else:
-            try:
-                async with asyncio.TaskGroup() as group:
-                    await self._copy_chunks(root, sink, start, stop, progress, group)
-            except BaseExceptionGroup as errors:
-                raise leading(errors) from None
+            async with flat_task_group() as group:
+                await self._copy_chunks(root, sink, start, stop, progress, group)
         await self._workers.run(Lane.SEAL, sink.finish)
 
     async def _copy_chunks(

@@ -30,8 +30,8 @@ from capsa.client.puts.sender import Draft, Sender
 from capsa.client.puts.upload import Signer
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.pages import DEFAULT_SHAPE, MTIME_MAX_NS, MTIME_MIN_NS, Kind, Shape
-from capsa.errors import CapsaError, ChangedError, NoSpaceError, leading
-from capsa.runtime import Clock, Entropy, Workers
+from capsa.errors import CapsaError, ChangedError, NoSpaceError
+from capsa.runtime import Clock, Entropy, Workers, flat_task_group
 
 _PLAIN = PutOptions()
 _TRIES = 3
@@ -169,13 +169,10 @@ class Files:
         self, unchanged: Sequence[VersionEntry], batch: Sequence[Job], batches: Batches, options: PutOptions
     ) -> tuple[list[Stored], _Begun, list[Job]]:
         """Describe unchanged files, detect changes in a batch and find the next one at once: all wait for the node."""
-        try:
-            async with asyncio.TaskGroup() as group:
-                describing = group.create_task(self._describe(unchanged))
-                detecting = group.create_task(self._detect(batch, options))
-                finding = group.create_task(batches.next())
-        except BaseExceptionGroup as errors:
-            raise leading(errors) from None
+        async with flat_task_group() as group:
+            describing = group.create_task(self._describe(unchanged))
+            detecting = group.create_task(self._detect(batch, options))
+            finding = group.create_task(batches.next())
         return describing.result(), _Begun(detecting.result()), finding.result()
 
     async def describe(self, version: VersionEntry) -> Stored:

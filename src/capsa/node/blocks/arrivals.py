@@ -18,13 +18,11 @@ from capsa.stores.base import BlockStore
 class Arrivals(TaskOwner):
     """Blocks that a put brings: they are kept here, and go to their holders at the same time."""
 
-    def __init__(
-        self, config: NodeConfig, *, storage: Storage, sending: BlockSender, transfers: TransferTotals
-    ) -> None:
+    def __init__(self, config: NodeConfig, *, storage: Storage, sender: BlockSender, transfers: TransferTotals) -> None:
         self._config = config
         self._store = storage.puts
         self._records = storage.records
-        self._sending = sending
+        self._sender = sender
         self._transfers = transfers
         self._on_their_way: dict[BlockId, asyncio.Future[None]] = {}
 
@@ -68,7 +66,7 @@ class Arrivals(TaskOwner):
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._keep_here(here, claim, blocks))
-                group.create_task(self._sending.spread(claim, copies, new))
+                group.create_task(self._sender.spread(claim, copies, new))
         except ExceptionGroup as errors:
             done.set_exception(leading(errors))
             done.exception()  # looked at, whether or not the caller still waits

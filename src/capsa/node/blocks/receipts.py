@@ -22,9 +22,9 @@ from capsa.runtime import Entropy
 class Receipts:
     """Takes receipts from holders."""
 
-    def __init__(self, config: NodeConfig, *, sending: BlockSender, entropy: Entropy) -> None:
+    def __init__(self, config: NodeConfig, *, sender: BlockSender, entropy: Entropy) -> None:
         self._config = config
-        self._sending = sending
+        self._sender = sender
         self._entropy = entropy
 
     async def give(
@@ -48,7 +48,7 @@ class Receipts:
         if (
             lacking
             and part.home == self._config.node
-            and session.peer.node in self._sending.refusing(pages=part.is_of_pages)
+            and session.peer.node in self._sender.refusing(pages=part.is_of_pages)
         ):
             raise NoSpaceError("This node had no room for blocks of this home.")
         distinct: dict[BlockId, PartBlock] = {}
@@ -66,7 +66,7 @@ class Receipts:
             if not blocks:
                 continue
             began = loop.time()
-            await self._sending.send(session, batch[0].claim, blocks)
+            await self._sender.send(session, batch[0].claim, blocks)
             size = sum(len(data) for _, data in blocks)
             sent += size
             if share < 1:

@@ -52,14 +52,14 @@ class BlockSender:
         *,
         links: Links,
         placement: Placement,
-        standings: Reputations,
+        reputations: Reputations,
         transfers: TransferTotals,
         uplink: Uplink,
     ) -> None:
         self._config = config
         self._links = links
         self._placement = placement
-        self._standings = standings
+        self._reputations = reputations
         self._transfers = transfers
         self._uplink = uplink
         self._now = asyncio.get_running_loop().time
@@ -81,7 +81,7 @@ class BlockSender:
     def willing(self) -> set[NodeId]:
         """Nodes that can be reached, and did not let us wait in vain lately."""
         now = self._now()
-        able = self._links.reachable() - self._standings.distrusted
+        able = self._links.reachable() - self._reputations.distrusted
         return {node for node in able if max(self._silent.get(node, 0.0), self._refused.get(node, 0.0)) <= now}
 
     def refusing(self, *, pages: bool = False) -> set[NodeId]:

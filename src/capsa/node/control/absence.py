@@ -18,7 +18,7 @@ class AbsenceHandlers:
 
     def __init__(self, config: NodeConfig, peers: PeerStack) -> None:
         self._config = config
-        self._listening = peers.listening
+        self._listeners = peers.listeners
         self._gossiper = peers.gossiper
 
     @property
@@ -27,11 +27,11 @@ class AbsenceHandlers:
         return {Absent: self._answer}
 
     async def _answer(self, session: Session, message: Absent, payload: memoryview) -> Answer:
-        absence, told = self._listening.absence, 0
+        absence, told = self._listeners.absence, 0
         if message.until is not None:
             if not self._config.serving:
                 raise RefusedError("No node runs in this home that could announce this.", "Start it with 'capsa up'.")
             absence.set(message.until)
-            if news := await self._listening.tell():
+            if news := await self._listeners.tell():
                 told = await self._gossiper.spread(news)
         return AbsentReply(absence.until(), told), ()

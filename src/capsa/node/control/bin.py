@@ -11,13 +11,14 @@ from msgspec import Struct
 from capsa.core.control.claims import TakeBack, TakenBack, Whereabouts, WhereaboutsReply
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
 from capsa.core.messages import Find, Found, Message
-from capsa.errors import CapsaError, IntegrityError, NotFoundError, UnreachableError, leading
+from capsa.errors import CapsaError, IntegrityError, NotFoundError, UnreachableError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links
 from capsa.node.settings import NodeConfig
+from capsa.runtime import flat_task_group
 from capsa.stores.base import BlockStore
 
 
@@ -85,11 +86,8 @@ class BinHandlers:
 
     async def _take_back(self, session: Session, message: TakeBack, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
-        try:
-            async with asyncio.TaskGroup() as group:
-                tasks = {block: group.create_task(self._have(block)) for block in blocks}
-        except BaseExceptionGroup as errors:
-            raise leading(errors) from None
+        async with flat_task_group() as group:
+            tasks = {block: group.create_task(self._have(block)) for block in blocks}
         outcomes = {block: task.result() for block, task in tasks.items()}
         had = {block: one for block, one in outcomes.items() if isinstance(one, _Had)}
         if had:  # with their bytes, even of those at home: what is discarded meanwhile is stored anew

@@ -36,16 +36,16 @@ class ClaimHandlers:
     """Answers the commands that claim stored blocks once more."""
 
     def __init__(
-        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, copying: Replication, workers: Workers
+        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, replication: Replication, workers: Workers
     ) -> None:
         self._config = config
         self._store = storage.store
         self._segments = storage.segments
         self._copies = storage.state.copies
         self._offloaded = storage.state.offloaded
-        self._attendance = peers.attendance
+        self._liveness = peers.liveness
         self._gossiper = peers.gossiper
-        self._replicator = copying.replicator
+        self._replicator = replication.replicator
         self._workers = workers
 
     @property
@@ -126,7 +126,7 @@ class ClaimHandlers:
         durable = await replicate(part, elsewhere)
         if message.listed and elsewhere:  # unlike a snapshot's, these come home if too few others have them
             sizes = {claim: tuple(freed_blocks(part, {claim}, self._config.page_size).values()) for claim in elsewhere}
-            await self._workers.run(Lane.DISK, self._offloaded.add, part.digest, sizes, self._attendance.holders())
+            await self._workers.run(Lane.DISK, self._offloaded.add, part.digest, sizes, self._liveness.holders())
         found = [count - (item.claim in damaged) for item, count in zip(part.items, durable, strict=True)]
         return Committed(tuple(found)), ()
 

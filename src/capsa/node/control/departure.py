@@ -21,17 +21,17 @@ class DepartureHandlers:
     """Has the copies moved that this node keeps, and tells others that it is gone."""
 
     def __init__(
-        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, copying: Replication, workers: Workers
+        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, replication: Replication, workers: Workers
     ) -> None:
         self._config = config
         self._copies = storage.state.copies
-        self._attendance = peers.attendance
+        self._liveness = peers.liveness
         self._members = peers.members
         self._links = peers.links
         self._gossiper = peers.gossiper
-        self._listening = peers.listening
-        self._moving = copying.moving
-        self._replicator = copying.replicator
+        self._listeners = peers.listeners
+        self._rebalancer = replication.rebalancer
+        self._replicator = replication.replicator
         self._workers = workers
 
     @property
@@ -43,7 +43,7 @@ class DepartureHandlers:
     def left(self) -> bool:
         """Whether this node has left: it was to leave, and its owner revoked it."""
         node, roster = self._config.node, self._members.roster
-        return self._moving.departure is not None and roster.was_admitted(node) and roster.owner_of(node) is None
+        return self._rebalancer.departure is not None and roster.was_admitted(node) and roster.owner_of(node) is None
 
     def check_stays(self) -> None:
         """Raise `RefusedError` if this node has left."""
@@ -59,16 +59,16 @@ class DepartureHandlers:
             case LeaveStep.BEGIN if not self.left:
                 if not self._config.serving:
                     raise RefusedError("No node runs in this home that could move anything.", "Start it: 'capsa up'.")
-                await self._moving.depart()
-                await self._listening.tell()
+                await self._rebalancer.depart()
+                await self._listeners.tell()
                 self._replicator.wake()
             case LeaveStep.UNDO:
                 self.check_stays()
-                await self._moving.depart(undo=True)
-                await self._listening.tell()
+                await self._rebalancer.depart(undo=True)
+                await self._listeners.tell()
             case LeaveStep.END if not self.left:
-                if self._moving.departure is None:
-                    await self._moving.depart()
+                if self._rebalancer.departure is None:
+                    await self._rebalancer.depart()
                 alone = await self._count_alone()  # nobody answers any more afterwards
                 told = await self._tell(message.revocation)
         return await self._describe(told, await self._count_alone() if alone is None else alone), ()
@@ -85,16 +85,16 @@ class DepartureHandlers:
 
         Before that matters, and once this node has left, all others count.
         """
-        departure = self._moving.departure
+        departure = self._rebalancer.departure
         if self.left or (departure is not None and not departure.done):
             present = set(await self._workers.run(Lane.DISK, self._copies.holders))
         else:
-            statuses = self._attendance.holders()
+            statuses = self._liveness.holders()
             present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT}
         return await self._workers.run(Lane.DISK, self._copies.alone_count, present)
 
     async def _describe(self, told: int, alone: int) -> LeaveReply:
-        departure = self._moving.departure
+        departure = self._rebalancer.departure
         is_new = departure is not None and not departure.looked
         return LeaveReply(
             leaving=departure is not None,

@@ -34,8 +34,8 @@ class PutHandlers:
         *,
         storage: Storage,
         peers: PeerStack,
-        copying: Replication,
-        care: Maintenance,
+        replication: Replication,
+        maintenance: Maintenance,
         workers: Workers,
         clock: Clock,
     ) -> None:
@@ -44,14 +44,14 @@ class PutHandlers:
         self._pins = storage.segments.pins
         self._state = storage.state
         self._claims = storage.state.claims
-        self._attendance = peers.attendance
+        self._liveness = peers.liveness
         self._gossiper = peers.gossiper
-        self._uplink = copying.uplink
-        self._arrivals = copying.arrivals
-        self._replicator = copying.replicator
-        self._releases = copying.releases
-        self._collector = care.collector
-        self._active = care.active_puts
+        self._uplink = replication.uplink
+        self._arrivals = replication.arrivals
+        self._replicator = replication.replicator
+        self._releases = replication.releases
+        self._collector = maintenance.collector
+        self._active = maintenance.active_puts
         self._workers = workers
         self._clock = clock
         self._rate = RecentRate(MEASURED_SECONDS)
@@ -152,7 +152,7 @@ class PutHandlers:
         return await self._count(message.claims, message.nodes)
 
     async def _count(self, claims: Sequence[bytes], without: Collection[bytes] = ()) -> Answer:
-        statuses = self._attendance.holders() | {NodeId(node): HolderStatus.LOST for node in without}
+        statuses = self._liveness.holders() | {NodeId(node): HolderStatus.LOST for node in without}
         told, offline = await self._workers.run(Lane.DISK, self._state.copies.statuses, claims, statuses)
         found = [one or CopyStatus(0, 0) for one in told]
         emptied = await self._workers.run(Lane.DISK, self._state.value, UNDER_WAY) == EMPTIED
@@ -163,7 +163,7 @@ class PutHandlers:
             tuple(max(0, one.durable - gone) for one, gone in zip(found, own, strict=True)),
             tuple(one.wanted for one in found),
             tuple(one.offline for one in found),
-            tuple(self._attendance.away(offline)),
+            tuple(self._liveness.away(offline)),
             tuple(index for index, claim in enumerate(claims) if claim in offloaded),
         ), ()
 

@@ -27,6 +27,7 @@ from capsa.errors import DiskError, RefusedError, UnknownKindError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
 from capsa.node.blocks.pacer import FetchPacer
+from capsa.node.context import NodeContext
 from capsa.node.control.absence import AbsenceHandlers
 from capsa.node.control.bin import BinHandlers
 from capsa.node.control.claims import ClaimHandlers
@@ -42,10 +43,8 @@ from capsa.node.copies.replication import Replication
 from capsa.node.maintenance import Maintenance
 from capsa.node.peer_handlers import several
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
 from capsa.node.state.claims import PageChange
-from capsa.node.storage import Storage
-from capsa.runtime import Clock, Lane, Workers
+from capsa.runtime import Lane
 
 _SEQUENCE = "head sequence"
 _HEADS_SIZE_MAX: Final = 256 * 1024
@@ -65,38 +64,45 @@ class Control:
 
     def __init__(
         self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
+        context: NodeContext,
         peers: PeerStack,
-        copying: Replication,
-        care: Maintenance,
-        workers: Workers,
-        clock: Clock,
-        ending: Shutdown,
+        replication: Replication,
+        maintenance: Maintenance,
+        shutdown: Shutdown,
     ) -> None:
+        config, storage, workers, clock = context.config, context.storage, context.workers, context.clock
         self._config = config
-        self._ending = ending
+        self._shutdown = shutdown
         self._state = storage.state
         self._segments = storage.segments
         self._members = peers.members
         self._gossiper = peers.gossiper
         self._admissions = peers.admissions
         self._duplicates = peers.duplicates
-        self._fetcher = copying.fetcher
+        self._fetcher = replication.fetcher
         self._pacer = FetchPacer()
-        self._releases = copying.releases
-        self._putting = putting = PutHandlers(
-            config, storage=storage, peers=peers, copying=copying, care=care, workers=workers, clock=clock
+        self._releases = replication.releases
+        self._puts = puts = PutHandlers(
+            config,
+            storage=storage,
+            peers=peers,
+            replication=replication,
+            maintenance=maintenance,
+            workers=workers,
+            clock=clock,
         )
         self._workers = workers
-        self._leaving = DepartureHandlers(config, storage=storage, peers=peers, copying=copying, workers=workers)
+        self._leaving = DepartureHandlers(
+            config, storage=storage, peers=peers, replication=replication, workers=workers
+        )
         self._clock = clock
         self._head_lock = HeadLock()
         self._keyring = Keyring(config.owner, clock)
-        inquiries = Inquiries(config, storage=storage, peers=peers, copying=copying, care=care, workers=workers)
-        verifier = Verifier(config, storage=storage, peers=peers, copying=copying, workers=workers, clock=clock)
-        claiming = ClaimHandlers(config, storage=storage, peers=peers, copying=copying, workers=workers)
+        inquiries = Inquiries(
+            config, storage=storage, peers=peers, replication=replication, maintenance=maintenance, workers=workers
+        )
+        verifier = Verifier(config, storage=storage, peers=peers, replication=replication, workers=workers, clock=clock)
+        claiming = ClaimHandlers(config, storage=storage, peers=peers, replication=replication, workers=workers)
         bins = BinHandlers(config, store=storage.store, members=self._members, links=peers.links, fetcher=self._fetcher)
         self._handlers: dict[type[Message], MessageHandler] = {
             c.Greet: self._greet,
@@ -116,19 +122,19 @@ class Control:
             keys.DropKeys: self._drop_keys,
             keys.TakeKeys: self._take_keys,
             keys.AreKeysKept: self._are_keys_kept,
-            ChangeSecret: peers.rotating.change,
+            ChangeSecret: peers.secret_exchange.change,
             TellChain: self._tell_chain,
             ChangeChain: self._change_chain,
             **AbsenceHandlers(config, peers).handlers,
             **self._leaving.handlers,
             **StatementHandlers(self._members, self._gossiper).handlers,
             **peers.publications.handlers,
-            **putting.handlers,
+            **puts.handlers,
             **bins.handlers,
             **claiming.handlers,
-            **care.collector.handlers,
-            **copying.moving.handlers,
-            **copying.offloader.handlers,
+            **maintenance.collector.handlers,
+            **replication.rebalancer.handlers,
+            **replication.offloader.handlers,
             **inquiries.handlers,
             **verifier.handlers,
         }
@@ -153,10 +159,10 @@ class Control:
     def closed(self, session: Session) -> None:
         """A command went away."""
         self._head_lock.free(session)
-        self._putting.closed(session)
+        self._puts.closed(session)
 
     async def _greet(self, session: Session, message: c.Greet, payload: memoryview) -> Answer:
-        self._ending.check()
+        self._shutdown.check()
         if message.large:
             session.channel.agree(large=True)
         roster = self._members.roster
@@ -178,7 +184,7 @@ class Control:
     async def _end(self, session: Session, message: End, payload: memoryview) -> Answer:
         if not self._config.serving:
             raise RefusedError("No node runs in this home.", "Start one with 'capsa up'.")
-        self._ending.ask(again=message.again)
+        self._shutdown.ask(again=message.again)
         return c.Done(), ()
 
     # --- reading

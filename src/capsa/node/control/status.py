@@ -38,15 +38,15 @@ class Inquiries:
         *,
         storage: Storage,
         peers: PeerStack,
-        copying: Replication,
-        care: Maintenance,
+        replication: Replication,
+        maintenance: Maintenance,
         workers: Workers,
     ) -> None:
         self._config = config
         self._storage = storage
         self._peers = peers
-        self._copying = copying
-        self._care = care
+        self._replication = replication
+        self._maintenance = maintenance
         self._workers = workers
 
     @property
@@ -71,7 +71,7 @@ class Inquiries:
     async def _status(self, session: Session, message: q.Status, payload: memoryview) -> Answer:
         peers, storage = self._peers, self._storage
         stats, damaged, failure = await self._figures()
-        repairs = (self._copying.replicator.progress, self._copying.orphans.progress)
+        repairs = (self._replication.replicator.progress, self._replication.orphans.progress)
         blocks = await self._workers.run(Lane.DISK, storage.state.copies.holders)
         lines = [line for line in peer_lines(peers.members, self._config.node) if line.node != self._config.node]
         states = [line.state for line in lines]
@@ -84,7 +84,7 @@ class Inquiries:
             gone=states.count("gone"),
             underreplicated=await self._workers.run(Lane.DISK, storage.state.copies.under_replicated_count),
             reachable=peers.reachability.state(),
-            listening=tuple(peers.listening.addresses()),
+            listening=tuple(peers.listeners.addresses()),
             damaged=damaged,
             serving=self._config.serving,
             alarms=len(peers.members.alarms()),
@@ -96,10 +96,10 @@ class Inquiries:
             away=self._away(blocks),
             repair_size=sum(repair.left for repair in repairs),
             repair_seconds=max(repair.remaining_s for repair in repairs),
-            distrusted=name_nodes(peers.members, peers.standings.distrusted),
-            missed=peers.standings.missed,
-            vanished=peers.attendance.vanished().nodes,
-            refusing=name_nodes(peers.members, self._copying.sending.refusing()),
+            distrusted=name_nodes(peers.members, peers.reputations.distrusted),
+            missed=peers.reputations.missed,
+            vanished=peers.liveness.vanished().nodes,
+            refusing=name_nodes(peers.members, self._replication.sender.refusing()),
             keepers=name_nodes(peers.members, self._keepers(blocks), people=True),
             left=self._left(),
             slowed=name_slowed(peers.members),
@@ -112,7 +112,7 @@ class Inquiries:
     def _left(self) -> bool:
         roster, node = self._peers.members.roster, self._config.node
         is_out = roster.was_admitted(node) and roster.owner_of(node) is None
-        return is_out and self._copying.moving.departure is not None
+        return is_out and self._replication.rebalancer.departure is not None
 
     async def _figures(self) -> tuple[StoreStats, int, CapsaError | None]:
         """Return what the store holds, how many blocks are damaged, and how it failed; zeros if it cannot count."""
@@ -124,22 +124,22 @@ class Inquiries:
 
     def _away(self, blocks: Mapping[NodeId, int]) -> tuple[q.AwayLine, ...]:
         """Return the nodes that do not answer, and whose copies of this home's blocks still count."""
-        attendance = self._peers.attendance
-        statuses = attendance.holders()
+        liveness = self._peers.liveness
+        statuses = liveness.holders()
         offline = [node for node in blocks if statuses.get(node) in SILENT]
-        return tuple(replace(line, blocks=blocks[NodeId(line.node)]) for line in attendance.away(offline)[:LIST_MAX])
+        return tuple(replace(line, blocks=blocks[NodeId(line.node)]) for line in liveness.away(offline)[:LIST_MAX])
 
     def _keepers(self, blocks: Mapping[NodeId, int]) -> list[NodeId]:
-        statuses = self._peers.attendance.holders()
+        statuses = self._peers.liveness.holders()
         return [node for node in blocks if statuses.get(node, HolderStatus.LOST) is not HolderStatus.LOST]
 
     async def _describe_care(self, session: Session, message: q.Care, payload: memoryview) -> Answer:
         stats, _, _ = await self._figures()
-        progress = await self._care.scrubber.progress()
+        progress = await self._maintenance.scrubber.progress()
         return q.CareReply(
             binned=stats.binned,
             binned_size=stats.binned_size_bytes,
-            hindrance=await self._care.collector.hindrance(),
+            hindrance=await self._maintenance.collector.hindrance(),
             scrub_percent=progress.percent(stats.size_bytes),
             scrub_since=progress.began,
             scrub_finished=progress.finished,
@@ -155,8 +155,8 @@ class Inquiries:
     async def _examine(self, session: Session, message: q.Examine, payload: memoryview) -> Answer:
         peers, roster = self._peers, self._peers.members.roster
         return q.Examined(
-            listening=tuple(peers.listening.addresses())[:16],
-            advertised=tuple(peers.listening.advertised())[:16],
+            listening=tuple(peers.listeners.addresses())[:16],
+            advertised=tuple(peers.listeners.advertised())[:16],
             clocks_ahead=tuple(peers.clocks.ahead())[:1024],
             duplicate=peers.duplicates.found,
             capacity=self._config.capacity,
@@ -175,14 +175,14 @@ class Inquiries:
         return q.ContactsReply(tuple(contacts(members, self._config.node)), members.founding), ()
 
     async def _transfers(self, session: Session, message: q.Transfers, payload: memoryview) -> Answer:
-        totals = self._copying.transfers.tallies().items()
+        totals = self._replication.transfers.tallies().items()
         lines = [q.NodeTransfers(node, *astuple(total)) for node, total in totals]
         if len(lines) > LIST_MAX:
             lines.sort(key=lambda line: (line.node == self._config.node, sum(astuple(line)[1:])), reverse=True)
         return q.TransfersReply(tuple(lines[:LIST_MAX])), ()
 
     async def _balance(self, session: Session, message: q.Balance, payload: memoryview) -> Answer:
-        balances, limits, roster = self._copying.balances, self._copying.limits, self._peers.members.roster
+        balances, limits, roster = self._replication.balances, self._replication.limits, self._peers.members.roster
         kept_by, lines = await balances.kept_by(), []
         for owner in balances.others():
             kept_for, limit = await balances.kept_for(owner), await limits.limit(owner)
@@ -206,13 +206,13 @@ class Inquiries:
     async def _held_by(self, node: NodeId, blocks: tuple[BlockId, ...], here: set[BlockId]) -> tuple[int, ...]:
         """Return the blocks that a node proves to hold; none if it does not answer."""
         try:
-            return tuple(await self._copying.prover.held_by(node, blocks, here))
+            return tuple(await self._replication.prover.held_by(node, blocks, here))
         except CapsaError:
             return ()
 
     async def _probe(self, session: Session, message: q.Probe, payload: memoryview) -> Answer:
-        outcome, detail = await self._peers.roads.probe(message.address, NodeId(message.node))
+        outcome, detail = await self._peers.routes.probe(message.address, NodeId(message.node))
         return q.Probed(outcome, detail[:1024]), ()
 
     async def _find_roads(self, session: Session, message: q.FindRoads, payload: memoryview) -> Answer:
-        return q.RoadsFound(await self._peers.roads.find()), ()
+        return q.RoadsFound(await self._peers.routes.find()), ()

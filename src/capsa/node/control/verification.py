@@ -73,21 +73,21 @@ class Verifier:
         *,
         storage: Storage,
         peers: PeerStack,
-        copying: Replication,
+        replication: Replication,
         workers: Workers,
         clock: Clock,
     ) -> None:
         self._config = config
         self._store = storage.store
         self._copies = storage.state.copies
-        self._attendance = peers.attendance
+        self._liveness = peers.liveness
         self._links = peers.links
         self._features = peers.features
-        self._placement = copying.placement
-        self._prover = copying.prover
-        self._fetcher = copying.fetcher
-        self._replicator = copying.replicator
-        self._orphans = copying.orphans
+        self._placement = replication.placement
+        self._prover = replication.prover
+        self._fetcher = replication.fetcher
+        self._replicator = replication.replicator
+        self._orphans = replication.orphans
         self._workers = workers
         self._clock = clock
         self._orphaned = False
@@ -106,7 +106,7 @@ class Verifier:
 
     async def _repair_orphans(self) -> None:
         """Have the holders of what another device stored make its missing copies, if that device is gone."""
-        present = [node for node, status in self._attendance.holders().items() if status is HolderStatus.PRESENT]
+        present = [node for node, status in self._liveness.holders().items() if status is HolderStatus.PRESENT]
         with suppress(TimeoutError):
             async with asyncio.timeout(_REPAIR_SECONDS), asyncio.TaskGroup() as group:
                 group.create_task(self._orphans.hurry(self._config.owner))
@@ -169,7 +169,7 @@ class Verifier:
 
     async def _holders(self, blocks: Sequence[_Block]) -> dict[NodeId, list[_Block]]:
         """Return whom to ask for which blocks; note which are offline."""
-        statuses = self._attendance.holders()
+        statuses = self._liveness.holders()
         asks: defaultdict[NodeId, list[_Block]] = defaultdict(list)
         held = {
             digest: await self._workers.run(Lane.DISK, self._copies.held, digest)
@@ -200,7 +200,7 @@ class Verifier:
                 if any(node not in block.held for block in some):
                     held = bits_of(block.index for block in some if node in block.held)
                     answers[digest][node] = HeldBlocks(bits_of(block.index for block in some), held, asking)
-        statuses, now = self._attendance.holders(), self._clock.now()
+        statuses, now = self._liveness.holders(), self._clock.now()
         for digest, lines in answers.items():
             await self._workers.run(Lane.DISK, self._copies.note, digest, lines, statuses, now)
         self._replicator.check(answers)
@@ -215,7 +215,7 @@ class Verifier:
         """
         if message.deep and len(message.ids) > DEEP_MAX:
             raise ProtocolError("These are too many blocks to be read at once.")
-        statuses, device = self._attendance.holders(), NodeId(message.device)
+        statuses, device = self._liveness.holders(), NodeId(message.device)
         blocks = [_Block(BlockId(block), 0, message.copies + 1) for block in dict.fromkeys(message.ids)]
         present = [node for node, status in statuses.items() if status is HolderStatus.PRESENT]
         sampled = await self._ask(blocks, dict.fromkeys(present, blocks), deep=message.deep)
@@ -316,8 +316,8 @@ class Verifier:
             part,
             index,
             size=sum(block.size for block in blocks),
-            away=tuple(self._attendance.away({node for block in blocks for node in block.offline})),
-            sampled=tuple(self._attendance.away(sampled)),
+            away=tuple(self._liveness.away({node for block in blocks for node in block.offline})),
+            sampled=tuple(self._liveness.away(sampled)),
         )
 
 

@@ -62,23 +62,23 @@ class Auditor:
         clock: Clock,
         entropy: Entropy,
         replicator: Replicator,
-        comparing: InventoryComparer,
+        comparer: InventoryComparer,
     ) -> None:
         self._config = config
         self._store = storage.store
         self._copies = storage.state.copies
         self._members = peers.members
-        self._attendance = peers.attendance
+        self._liveness = peers.liveness
         self._links = peers.links
         self._placement = placement
         self._prover = prover
-        self._standings = peers.standings
+        self._reputations = peers.reputations
         self._workers = workers
         self._clock = clock
         self._entropy = entropy
         self._released_in = storage.segments.released_in
         self._replicator = replicator
-        self._comparing = comparing
+        self._comparer = comparer
         self._gone = set[tuple[NodeId, HolderStatus]]()
         self._met: set[NodeId] = set()
         """The nodes that opened a session since they were asked last."""
@@ -107,7 +107,7 @@ class Auditor:
 
     async def _begin(self) -> None:
         await self._adopt()
-        known = self._attendance.holders()
+        known = self._liveness.holders()
         for node in await self._workers.run(Lane.DISK, self._copies.holders):
             if node not in known:  # revoked while this node was down
                 await self._recount(node)
@@ -122,7 +122,7 @@ class Auditor:
 
     async def _keep(self, *, every_s: float) -> None:
         try:
-            await self._attendance.keep(every_s=every_s)
+            await self._liveness.keep(every_s=every_s)
         except CapsaError as error:  # a full disk keeps no node from running, nor from ending well
             _log.warning("could not record which nodes are away: %s", error.message)
 
@@ -150,14 +150,14 @@ class Auditor:
         for index, (block, _, item) in enumerate(part.blocks):
             for node in preferring(block, nodes)[: item.copies] if item.claim not in lacking else ():
                 assumed[node] = assumed.get(node, 0) | 1 << index
-        released, statuses = await self._released_in(part.digest), self._attendance.holders()
+        released, statuses = await self._released_in(part.digest), self._liveness.holders()
         await self._workers.run(Lane.DISK, self._copies.adopt, part, released, assumed, statuses)
 
     # --- who counts
 
     async def _look(self, group: asyncio.TaskGroup) -> None:
         """Count anew where a node's copies are lost, or count again; ask those that came back for what they have."""
-        gone = {(node, status) for node, status in self._attendance.holders().items() if status in GONE}
+        gone = {(node, status) for node, status in self._liveness.holders().items() if status in GONE}
         for node in sorted({node for node, _ in gone ^ self._gone}):
             await self._recount(node)
         self._gone = gone
@@ -187,7 +187,7 @@ class Auditor:
     ) -> None:
         """Have these parts counted, a few at a time: puts go on in between."""
         for some in batched(parts, _AT_ONCE):
-            await self._workers.run(Lane.DISK, count, some, self._attendance.holders())
+            await self._workers.run(Lane.DISK, count, some, self._liveness.holders())
         self._replicator.check(parts)
 
     async def given_up(self, node: NodeId, part: bytes, indexes: Sequence[int], *, at_once: bool = True) -> None:
@@ -204,7 +204,7 @@ class Auditor:
             with suppress(TimeoutError, CapsaError):  # what is not found now is sent again
                 async with asyncio.timeout(self._config.timing.ask / 2):  # the node waits for this
                     answers |= await self._find_others(node, part, indexes_of(given_up))
-            statuses, now = self._attendance.holders(), self._clock.now()
+            statuses, now = self._liveness.holders(), self._clock.now()
             await self._workers.run(Lane.DISK, self._copies.note, part, answers, statuses, now)
         if at_once and (given_up or collecting):
             self._replicator.replace(node, part)
@@ -214,7 +214,7 @@ class Auditor:
     async def _find_others(self, giver: NodeId, digest: bytes, indexes: Sequence[int]) -> dict[NodeId, HeldBlocks]:
         """Ask the nodes that may hold blocks of a part, but for one; return what they prove."""
         part = ClaimPart.parse(await self._store.part(digest), self._config.network)
-        statuses = self._attendance.holders()
+        statuses = self._liveness.holders()
         present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT} - {giver}
         preferring = self._placement.preferring(part.home, avoid={giver})
         asked: defaultdict[NodeId, list[int]] = defaultdict(list)
@@ -257,9 +257,9 @@ class Auditor:
         if not missing:
             await self._prove(node, [part for part in known if not part.confirmed])
             if known:
-                await self._standings.audited(node, self._links, missing=0)
+                await self._reputations.audited(node, self._links, missing=0)
             else:
-                await self._standings.try_again(node)
+                await self._reputations.try_again(node)
             return known
         known = await self._workers.run(Lane.DISK, self._copies.parts_of, node)
         session = await self._links.session(node)
@@ -270,7 +270,7 @@ class Auditor:
                 await self._in_batches(tuple(gone), partial(self._copies.lose, node, gone, asking))
         missing += sum(part.held.bit_count() for part in known if part.digest not in listed and part.confirmed)
         missing += await self._prove(node, [part for part in known if part.digest in listed])
-        await self._standings.audited(node, self._links, missing=missing)
+        await self._reputations.audited(node, self._links, missing=missing)
         return ()
 
     async def _compare(self, node: NodeId, parts: Sequence[PartHeld]) -> None:
@@ -285,7 +285,7 @@ class Auditor:
             return True
 
         for _ in range(_TRIES_MAX):
-            if await self._comparing.compare(node, self._config.owner, list(known), expected, check):
+            if await self._comparer.compare(node, self._config.owner, list(known), expected, check):
                 return
             await asyncio.sleep(self._config.timing.confirm_returned)
 
@@ -342,7 +342,7 @@ class Auditor:
         return 0
 
     async def _note(self, digest: bytes, node: NodeId, answer: HeldBlocks) -> None:
-        statuses, now = self._attendance.holders(), self._clock.now()
+        statuses, now = self._liveness.holders(), self._clock.now()
         await self._workers.run(Lane.DISK, self._copies.note, digest, {node: answer}, statuses, now)
         if answer.held != answer.asked:
             self._replicator.check([digest])

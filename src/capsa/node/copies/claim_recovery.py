@@ -39,7 +39,7 @@ class ClaimRecovery:
         self._released_in = storage.segments.released_in
         self._state = storage.state
         self._members = peers.members
-        self._attendance = peers.attendance
+        self._liveness = peers.liveness
         self._links = peers.links
         self._shortages = shortages
         self._workers = workers
@@ -58,7 +58,7 @@ class ClaimRecovery:
         claims = {item.claim for item in part.items} - released
         unknown = await self._workers.run(Lane.DISK, self._state.copies.unknown, [part.digest])
         if claims and unknown:
-            offloaded, statuses = await self._find_offloaded(part, claims), self._attendance.holders()
+            offloaded, statuses = await self._find_offloaded(part, claims), self._liveness.holders()
             await self._workers.run(Lane.DISK, self._state.copies.expect, part, statuses, released)
             await self._workers.run(Lane.DISK, self._state.offloaded.add, part.digest, offloaded, statuses)
         yield {item.claim for item in part.items if item.claim in released and not item.retain_until}

@@ -49,7 +49,7 @@ class InventoryComparer:
         self._features = peers.features
         self._seen: dict[tuple[NodeId, OwnerId], bytes] = {}
         """Sums in which every difference was checked."""
-        self._comparing: set[tuple[NodeId, OwnerId]] = set()
+        self._comparer: set[tuple[NodeId, OwnerId]] = set()
         self._pausing = asyncio.Lock()
 
     async def compare(
@@ -60,13 +60,13 @@ class InventoryComparer:
         What was checked is not checked again while it stays the same. Returns False if the node has not added up its
         sums yet; raises what keeps it from answering.
         """
-        if (node, owner) in self._comparing:
+        if (node, owner) in self._comparer:
             return True
-        self._comparing.add((node, owner))
+        self._comparer.add((node, owner))
         try:
             return await self._compare(node, owner, parts, expected, check)
         finally:
-            self._comparing.discard((node, owner))
+            self._comparer.discard((node, owner))
 
     async def _compare(
         self, node: NodeId, owner: OwnerId, parts: Sequence[bytes], expected: Expected, check: Check

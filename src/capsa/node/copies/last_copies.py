@@ -40,7 +40,7 @@ class LastCopies:
         storage: Storage,
         peers: PeerStack,
         placement: Placement,
-        sending: BlockSender,
+        sender: BlockSender,
         shortages: Shortages,
         receipts: Receipts,
         workers: Workers,
@@ -50,15 +50,15 @@ class LastCopies:
         self._store = storage.store
         self._released_in = storage.segments.released_in
         self._copies = storage.state.copies
-        self._attendance = peers.attendance
+        self._liveness = peers.liveness
         self._links = peers.links
         self._placement = placement
-        self._sending = sending
+        self._sender = sender
         self._shortages = shortages
         self._receipts = receipts
         self._workers = workers
         self._clock = clock
-        self._habits = UptimeHistory(config, state=storage.state, peers=peers, workers=workers, clock=clock)
+        self._uptime = UptimeHistory(config, state=storage.state, peers=peers, workers=workers, clock=clock)
         self._made_up = set[NodeId]()
         """The nodes that are back late, and whose blocks have been looked at."""
         self._failed = set[NodeId]()
@@ -66,23 +66,23 @@ class LastCopies:
 
     async def run(self) -> None:
         """Look who comes and goes, and copy what would be left alone, until cancelled."""
-        await self._habits.open()
+        await self._uptime.open()
         while True:
-            await asyncio.sleep(self._habits.every_s)
+            await asyncio.sleep(self._uptime.every_s)
             try:
                 try:
-                    await self._habits.observe()
+                    await self._uptime.observe()
                 finally:  # a disk that takes nothing new may hold last copies
                     await self._look()
             except CapsaError as error:
                 _log.warning("copies of what other nodes have that are away postponed: %s", error.message)
 
     async def _look(self) -> None:
-        late = self._habits.back_late()
+        late = self._uptime.back_late()
         self._made_up &= late
         self._failed = self._failed if late else set()
-        able = self._placement.spacious() & self._sending.willing() - self._failed
-        receivers = {node for node in able if self._habits.stays(node)}
+        able = self._placement.spacious() & self._sender.willing() - self._failed
+        receivers = {node for node in able if self._uptime.stays(node)}
         if late > self._made_up and receivers:
             own = set(await self._workers.run(Lane.DISK, self._copies.known_parts))
             whole = True
@@ -99,7 +99,7 @@ class LastCopies:
 
     async def _find_own(self, part: ClaimPart, late: Set[NodeId], receivers: Set[NodeId]) -> dict[NodeId, list[int]]:
         """Return the blocks of this home's part that only it and nodes in `late` hold, by who may get them."""
-        statuses, released = self._attendance.holders(), set(await self._released_in(part.digest))
+        statuses, released = self._liveness.holders(), set(await self._released_in(part.digest))
         away = there = 0
         for node, bits in (await self._workers.run(Lane.DISK, self._copies.held, part.digest)).items():
             if node in late:
@@ -133,6 +133,6 @@ class LastCopies:
             _log.debug("node %s did not take copies: %s", node.hex()[:8], error.message)
         if held and part.home == self._config.node:
             answer, now = HeldBlocks(bits_of(held), bits_of(held)), self._clock.now()
-            statuses = self._attendance.holders()
+            statuses = self._liveness.holders()
             await self._workers.run(Lane.DISK, self._copies.note, part.digest, {node: answer}, statuses, now)
         return len(held) == len(indexes)

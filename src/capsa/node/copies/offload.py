@@ -52,7 +52,7 @@ class Offloader:
         prover: Prover,
         fetcher: Fetcher,
         replicator: Replicator,
-        holders: Auditor,
+        auditor: Auditor,
         workers: Workers,
     ) -> None:
         self._config = config
@@ -61,11 +61,11 @@ class Offloader:
         self._state = storage.state
         self._copies = storage.state.copies
         self._offloaded = storage.state.offloaded
-        self._attendance = peers.attendance
+        self._liveness = peers.liveness
         self._prover = prover
         self._fetcher = fetcher
         self._replicator = replicator
-        self._holders = holders
+        self._auditor = auditor
         self._workers = workers
         self._turn = asyncio.Lock()
         self._relied_on: bytes = b""
@@ -152,7 +152,7 @@ class Offloader:
         places = {claim: place for place, claim in enumerate(message.claims)}
         short = {places[item.claim] for index in found if (item := part.blocks[index][2]).claim in places}
         worst = min(found, key=lambda index: found[index] - part.blocks[index][2].copies, default=None)
-        offline = [node for node, status in self._attendance.holders().items() if status in SILENT]
+        offline = [node for node, status in self._liveness.holders().items() if status in SILENT]
         return OffloadReply(
             next_part,
             size,
@@ -160,7 +160,7 @@ class Offloader:
             tuple(sorted(short)),
             durable=0 if worst is None else found[worst],
             wanted=0 if worst is None else part.blocks[worst][2].copies + 1,
-            away=tuple(self._attendance.away(offline)) if short else (),
+            away=tuple(self._liveness.away(offline)) if short else (),
         )
 
     async def _spread(self, part: ClaimPart, ranges: Sequence[PartRange]) -> dict[int, int]:
@@ -181,7 +181,7 @@ class Offloader:
             sizes: dict[ClaimId, Sequence[int]] = {
                 claim: tuple(freed_blocks(part, {claim}, self._config.page_size).values()) for claim in ready
             }
-            await self._workers.run(Lane.DISK, self._offloaded.add, part.digest, sizes, self._attendance.holders())
+            await self._workers.run(Lane.DISK, self._offloaded.add, part.digest, sizes, self._liveness.holders())
         finally:
             self._relied_on = b""
         return short
@@ -236,7 +236,7 @@ class Offloader:
                     group.create_task(fetch(block, item.claim))
         if problems:
             raise problems[0]
-        statuses = self._attendance.holders()
+        statuses = self._liveness.holders()
         await self._workers.run(Lane.DISK, self._offloaded.remove, part.digest, sorted(claims), statuses)
 
     # --- for what repairs this store
@@ -261,13 +261,13 @@ class Offloader:
             raise refused
         claims = await self._workers.run(Lane.DISK, self._offloaded.of_part, digest)
         if not claims:
-            await self._holders.given_up(node, digest, indexes)
+            await self._auditor.given_up(node, digest, indexes)
             return
         try:
             part = await self._part(digest)
         except (IntegrityError, NotFoundError):
             raise refused from None
-        await self._holders.given_up(node, digest, indexes, at_once=False)
+        await self._auditor.given_up(node, digest, indexes, at_once=False)
         needed = [i for i in indexes if i < len(part.blocks) and part.blocks[i][2].claim in claims]
         proven = await self._prove(part, needed, without=node)
         if any(proven[index] <= part.blocks[index][2].copies for index in needed):
@@ -276,7 +276,7 @@ class Offloader:
     async def _prove(self, part: ClaimPart, indexes: Iterable[int], without: NodeId | None = None) -> Counter[int]:
         """Return how many other nodes prove now that they hold each of these blocks, by index."""
         held = await self._workers.run(Lane.DISK, self._copies.held, part.digest)
-        statuses, asked = self._attendance.holders(), defaultdict[NodeId, list[int]](list)
+        statuses, asked = self._liveness.holders(), defaultdict[NodeId, list[int]](list)
         for index in indexes:
             for node, bits in held.items():
                 if node != without and statuses.get(node) is HolderStatus.PRESENT and bits >> index & 1:

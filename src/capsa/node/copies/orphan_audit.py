@@ -30,15 +30,15 @@ class OrphanAuditor:
         storage: Storage,
         peers: PeerStack,
         shortages: Shortages,
-        comparing: InventoryComparer,
+        comparer: InventoryComparer,
         repair: OrphanRepair,
     ) -> None:
         self._config = config
         self._store = storage.store
         self._members = peers.members
-        self._attendance = peers.attendance
+        self._liveness = peers.liveness
         self._shortages = shortages
-        self._comparing = comparing
+        self._comparer = comparer
         self._repair = repair
 
     async def run(self) -> None:
@@ -51,7 +51,7 @@ class OrphanAuditor:
                 _log.warning("could not compare copies for absent homes: %s", error.message)
 
     async def _look(self) -> None:
-        statuses = self._attendance.holders()
+        statuses = self._liveness.holders()
         there = {node for node, status in statuses.items() if status not in GONE}
         for owner in sorted(self._members.roster.owners_without({self._config.node, *there})):
             if parts := await self._store.parts(owner):
@@ -63,6 +63,6 @@ class OrphanAuditor:
             return await self._shortages.expected_on(node, part)
 
         try:
-            await self._comparing.compare(node, owner, parts, expected, self._repair.check)
+            await self._comparer.compare(node, owner, parts, expected, self._repair.check)
         except CapsaError as error:
             _log.debug("node %s did not say what it holds: %s", node.hex()[:8], error.message)

@@ -53,7 +53,7 @@ class OrphanRepair:
         storage: Storage,
         peers: PeerStack,
         placement: Placement,
-        sending: BlockSender,
+        sender: BlockSender,
         shortages: Shortages,
         receipts: Receipts,
         entropy: Entropy,
@@ -63,11 +63,11 @@ class OrphanRepair:
         self._store = storage.store
         self._state = storage.state
         self._workers = workers
-        self._attendance = peers.attendance
+        self._liveness = peers.liveness
         self._links = peers.links
         self._features = peers.features
         self._placement = placement
-        self._sending = sending
+        self._sender = sender
         self._shortages = shortages
         self._receipts = receipts
         self._entropy = entropy
@@ -131,7 +131,7 @@ class OrphanRepair:
 
     async def _look(self) -> None:
         """Look at all parts when another node is lost, and when what lacked copies may get some; else at a sample."""
-        lost = {node for node, status in self._attendance.holders().items() if status in GONE}
+        lost = {node for node, status in self._liveness.holders().items() if status in GONE}
         takers, now = self._takers_now(), asyncio.get_running_loop().time()
         is_time = now - self._looked_at >= self._config.timing.confirm
         if lost - self._lost or (self._unfinished and is_time) or (self._waiting and takers - self._takers):
@@ -165,7 +165,7 @@ class OrphanRepair:
                 if shortage.receivers:
                     found.append((shortage.least, shortage.size, digest))
         whole &= not found  # whether the copies were kept is checked next time
-        if self._attendance.vanished() and not self._in_a_hurry:  # this node may be cut off: the others have theirs
+        if self._liveness.vanished() and not self._in_a_hurry:  # this node may be cut off: the others have theirs
             found = [line for line in found if line[0] == 1]
         left = sum(size for _, size, _ in found)
         self.progress.begin(left)
@@ -251,7 +251,7 @@ class OrphanRepair:
 
     def _able(self) -> set[NodeId]:
         now = asyncio.get_running_loop().time()
-        able = self._placement.takers() & self._sending.willing()
+        able = self._placement.takers() & self._sender.willing()
         return {node for node in able if self._failed.get(node, 0.0) <= now}
 
     def _sample(self, parts: Sequence[bytes]) -> list[bytes]:

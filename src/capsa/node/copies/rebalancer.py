@@ -72,7 +72,7 @@ class Rebalancer:
         storage: Storage,
         peers: PeerStack,
         placement: Placement,
-        sending: BlockSender,
+        sender: BlockSender,
         shortages: Shortages,
         receipts: Receipts,
         workers: Workers,
@@ -81,7 +81,7 @@ class Rebalancer:
         self._storage = storage
         self._peers = peers
         self._placement = placement
-        self._sending = sending
+        self._sender = sender
         self._shortages = shortages
         self._receipts = receipts
         self._workers = workers
@@ -228,7 +228,7 @@ class Rebalancer:
         return block in self.leaving or (self.departure is not None and block in self.departure.left_behind)
 
     def _takers_for(self, part: ClaimPart) -> set[NodeId]:
-        takers = self._placement.takers() & self._sending.willing()
+        takers = self._placement.takers() & self._sender.willing()
         return {node for node in takers if (node, part.owner) not in self._refused}
 
     def _is_fuller_than(self, percent: int) -> bool:
@@ -297,7 +297,7 @@ class Rebalancer:
 
     def _can_tell(self, home: NodeId) -> bool:
         """Whether a home is gone, or can be told that it has to count without this node."""
-        lost = self._peers.attendance.holders().get(home, HolderStatus.LOST) is HolderStatus.LOST
+        lost = self._peers.liveness.holders().get(home, HolderStatus.LOST) is HolderStatus.LOST
         return lost or self._peers.features.can(home, REPAIR)
 
     async def _tell_home(self, part: ClaimPart, indexes: Sequence[int]) -> None:
@@ -318,7 +318,7 @@ class Rebalancer:
             if isinstance(error, RefusedError | NoSpaceError):  # it may refuse this owner's blocks, and take ours
                 self._refused.add((node, part.owner))
             else:
-                self._sending.notice_failure(node, error)
+                self._sender.notice_failure(node, error)
             _log.debug("node %s did not take copies: %s", node.hex()[:8], error.message)
             return False
 

@@ -30,7 +30,7 @@ class PendingReleases:
     """The releases that some node, this one included, has not confirmed yet."""
 
     def __init__(
-        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, sending: BlockSender, workers: Workers
+        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, sender: BlockSender, workers: Workers
     ) -> None:
         self._config = config
         self._store = storage.store
@@ -38,8 +38,8 @@ class PendingReleases:
         self._members = peers.members
         self._links = peers.links
         self._gossiper = peers.gossiper
-        self._attendance = peers.attendance
-        self._sending = sending
+        self._liveness = peers.liveness
+        self._sender = sender
         self._released = storage.released
         self._workers = workers
         self._wake = asyncio.Event()
@@ -94,12 +94,12 @@ class PendingReleases:
         """
         now = asyncio.get_running_loop().time()
         self._waiting_since = min(self._waiting_since, now)
-        refusing = map(self._members.record, self._sending.refusing(pages=True))
+        refusing = map(self._members.record, self._sender.refusing(pages=True))
         if any(record is not None and record.capacity for record in refusing):
             return False
-        if any(status in SILENT for status in self._attendance.holders().values()):
+        if any(status in SILENT for status in self._liveness.holders().values()):
             return True  # until they count as lost
-        return bool(self._sending.takers(pages=True)) and now - self._waiting_since < self._config.timing.repair_after
+        return bool(self._sender.takers(pages=True)) and now - self._waiting_since < self._config.timing.repair_after
 
     async def ended(self, note: ReleaseNote) -> None:
         """Take note of a release that another node sent, and that is in the store already."""

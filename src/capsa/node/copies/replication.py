@@ -13,6 +13,7 @@ from capsa.node.blocks.prover import Prover
 from capsa.node.blocks.receipts import Receipts
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.blocks.transfers import TransferTotals
+from capsa.node.context import NodeContext
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.inventory_comparer import InventoryComparer
 from capsa.node.copies.inventory_sums import InventorySums
@@ -25,49 +26,39 @@ from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.shortages import Shortages
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
 from capsa.node.store.allowance import PageAllowance
 from capsa.node.store.balances import Balances
 from capsa.node.store.former_members import FormerMemberClaims
 from capsa.node.store.owner_limits import OwnerLimits
-from capsa.runtime import Clock, Entropy, Workers
 
 
 class Replication:
     """The parts that move blocks, and those that know where they are."""
 
-    def __init__(
-        self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
-        peers: PeerStack,
-        workers: Workers,
-        clock: Clock,
-        entropy: Entropy,
-    ) -> None:
+    def __init__(self, context: NodeContext, peers: PeerStack) -> None:
+        config, storage = context.config, context.storage
+        workers, clock, entropy = context.workers, context.clock, context.entropy
         store, members, links = storage.store, peers.members, peers.links
         self.transfers = transfers = TransferTotals()
         self.placement = placement = Placement(members, links)
         self.fetcher = Fetcher(store, members, links, placement, transfers, config.timing)
         self.uplink = uplink = Uplink(period_size=config.uplink_period)
-        self.sending = BlockSender(
+        self.sender = BlockSender(
             config,
             links=links,
             placement=placement,
-            standings=peers.standings,
+            reputations=peers.reputations,
             transfers=transfers,
             uplink=uplink,
         )
-        self.arrivals = Arrivals(config, storage=storage, sending=self.sending, transfers=transfers)
+        self.arrivals = Arrivals(config, storage=storage, sender=self.sender, transfers=transfers)
         self.replicator = Replicator(
             config,
             storage=storage,
             peers=peers,
             placement=placement,
             fetcher=self.fetcher,
-            sending=self.sending,
+            sender=self.sender,
             arrivals=self.arrivals,
             transfers=transfers,
             workers=workers,
@@ -75,15 +66,15 @@ class Replication:
             entropy=entropy,
         )
         self.prover = Prover(store=store, links=links, entropy=entropy, timing=config.timing)
-        self.summing = InventorySums(config, storage=storage)
-        self.holders = Auditor(
+        self.sums = InventorySums(config, storage=storage)
+        self.auditor = Auditor(
             config,
             storage=storage,
             peers=peers,
             placement=placement,
             prover=self.prover,
             replicator=self.replicator,
-            comparing=InventoryComparer(config, storage=storage, peers=peers),
+            comparer=InventoryComparer(config, storage=storage, peers=peers),
             workers=workers,
             clock=clock,
             entropy=entropy,
@@ -95,10 +86,10 @@ class Replication:
             prover=self.prover,
             fetcher=self.fetcher,
             replicator=self.replicator,
-            holders=self.holders,
+            auditor=self.auditor,
             workers=workers,
         )
-        self.releases = PendingReleases(config, storage=storage, peers=peers, sending=self.sending, workers=workers)
+        self.releases = PendingReleases(config, storage=storage, peers=peers, sender=self.sender, workers=workers)
         self.shortages = shortages = Shortages(
             config,
             storage=storage,
@@ -108,32 +99,32 @@ class Replication:
             releases=self.releases,
             clock=clock,
         )
-        receipts = Receipts(config, sending=self.sending, entropy=entropy)
+        receipts = Receipts(config, sender=self.sender, entropy=entropy)
         self.orphans = OrphanRepair(
             config,
             storage=storage,
             peers=peers,
             placement=placement,
-            sending=self.sending,
+            sender=self.sender,
             shortages=shortages,
             receipts=receipts,
             entropy=entropy,
             workers=workers,
         )
-        self._orphan_watch = OrphanAuditor(
+        self._orphan_auditor = OrphanAuditor(
             config,
             storage=storage,
             peers=peers,
             shortages=shortages,
-            comparing=InventoryComparer(config, storage=storage, peers=peers),
+            comparer=InventoryComparer(config, storage=storage, peers=peers),
             repair=self.orphans,
         )
-        self.moving = Rebalancer(
+        self.rebalancer = Rebalancer(
             config,
             storage=storage,
             peers=peers,
             placement=placement,
-            sending=self.sending,
+            sender=self.sender,
             shortages=shortages,
             receipts=receipts,
             workers=workers,
@@ -149,26 +140,26 @@ class Replication:
             storage=storage,
             peers=peers,
             placement=placement,
-            sending=self.sending,
+            sender=self.sender,
             shortages=shortages,
             receipts=receipts,
             workers=workers,
             clock=clock,
         )
         self._serving = config.serving
-        self._listening = peers.listening
+        self._listeners = peers.listeners
 
     def met(self, session: Session) -> None:
         """Continue with what waited for this node: a session with it opened."""
-        self.sending.met(session.peer.node)
-        self.holders.met(session.peer.node)
+        self.sender.met(session.peer.node)
+        self.auditor.met(session.peer.node)
         self.replicator.wake()
         self.releases.wake()
 
     async def open(self) -> None:
         """Recall for whom this node stores nothing, and which lost nodes were made up for."""
-        await self.moving.open()
-        self._listening.is_leaving = lambda: self.moving.departure is not None
+        await self.rebalancer.open()
+        self._listeners.is_leaving = lambda: self.rebalancer.departure is not None
         await self.orphans.open()
 
     async def run(self) -> None:
@@ -176,12 +167,12 @@ class Replication:
         async with asyncio.TaskGroup() as group:
             group.create_task(self.arrivals.run())
             group.create_task(self.replicator.run())
-            group.create_task(self.holders.run())
+            group.create_task(self.auditor.run())
             group.create_task(self.releases.run())
             if self._serving:
-                group.create_task(self.summing.run())
+                group.create_task(self.sums.run())
                 group.create_task(self.orphans.run())
-                group.create_task(self._orphan_watch.run())
-                group.create_task(self.moving.run())
+                group.create_task(self._orphan_auditor.run())
+                group.create_task(self.rebalancer.run())
                 group.create_task(self.last_copies.run())
                 group.create_task(self.offloader.run())

@@ -51,7 +51,7 @@ class Replicator:
         peers: PeerStack,
         placement: Placement,
         fetcher: Fetcher,
-        sending: BlockSender,
+        sender: BlockSender,
         arrivals: Arrivals,
         transfers: TransferTotals,
         workers: Workers,
@@ -63,16 +63,16 @@ class Replicator:
         self._store = storage.puts
         self._copies = storage.state.copies
         self._offloaded = storage.state.offloaded
-        self._attendance = peers.attendance
+        self._liveness = peers.liveness
         self._links = peers.links
         self._placement = placement
         self._fetcher = fetcher
-        self._sending = sending
+        self._sender = sender
         self._arrivals = arrivals
         self._transfers = transfers
         self._workers = workers
         self._finder = HolderFinder(config, store=storage.store, peers=peers, placement=placement)
-        self._receipts = Receipts(config, sending=sending, entropy=entropy)
+        self._receipts = Receipts(config, sender=sender, entropy=entropy)
         self._wake = asyncio.Event()
         self._replicating: set[bytes] = set()
         self._asked: dict[bytes, set[NodeId]] = {}
@@ -134,7 +134,7 @@ class Replicator:
         self._replicating.add(part.digest)
         try:
             await self._arrivals.wait(block for block, _, _ in part.blocks)
-            await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._attendance.holders())
+            await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._liveness.holders())
             self._asked[part.digest] = set()
             copies = await self._replicate(part, dict.fromkeys(item.claim for item in part.items), {}, elsewhere)
             return [min(copies[item.claim].durable, item.copies + 1) for item in part.items]
@@ -143,7 +143,7 @@ class Replicator:
 
     async def replicate_later(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:
         """Leave a part, which is in this store already, to `run`, also of a later start; return the copies as above."""
-        await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._attendance.holders())
+        await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._liveness.holders())
         self.wake()
         return [int(item.claim not in elsewhere) for item in part.items]
 
@@ -171,7 +171,7 @@ class Replicator:
         """
         pages = part.is_of_pages
         there, answers = self._placement.takers() | (self._placement.full() if pages else set()), Answers()
-        statuses = self._attendance.holders()
+        statuses = self._liveness.holders()
         counting = {node: bits for node, bits in held.items() if statuses.get(node, _LOST) is not _LOST}
         # What holders lost need not be made again in a hurry, while others have it.
         in_a_hurry = part.digest in self._hurried or not 0 < len(counting) < len(held)
@@ -179,9 +179,9 @@ class Replicator:
         with self.fickle.collecting(part.digest, answers):
             asked = await self._collect_receipts(part, claims, counting, answers, share, offloaded)
         copies = await self._workers.run(
-            Lane.DISK, self._copies.note, part.digest, answers.noted(), self._attendance.holders(), self._clock.now()
+            Lane.DISK, self._copies.note, part.digest, answers.noted(), self._liveness.holders(), self._clock.now()
         )
-        still_there = self._sending.takers(pages=pages)
+        still_there = self._sender.takers(pages=pages)
         if part.digest in self._asked:  # else copies were lost meanwhile: everybody is asked again
             self._asked[part.digest] = (there & asked & still_there) - answers.failed
         self._gave[part.digest] = self._gave.get(part.digest, set()) | answers.holders
@@ -200,7 +200,7 @@ class Replicator:
 
         Returns the nodes that could be asked last, without those that came back later.
         """
-        statuses = self._attendance.holders()
+        statuses = self._liveness.holders()
         holders = {
             index: counting_holders(
                 [node for node, bits in held.items() if bits >> index & 1],
@@ -214,7 +214,7 @@ class Replicator:
         wanted = [item.copies + (item.claim in offloaded) if item.claim in claims else 0 for _, _, item in part.blocks]
         asked = set[NodeId]()
         # Where all have what they want, ask on only if a node came back meanwhile: it may be a better pick.
-        while (reachable := self._sending.willing() - answers.failed - self.fickle.of(part.digest)) - asked or any(
+        while (reachable := self._sender.willing() - answers.failed - self.fickle.of(part.digest)) - asked or any(
             len(holders[index]) < copies for index, copies in enumerate(wanted)
         ):
             asked = reachable
@@ -224,7 +224,7 @@ class Replicator:
                 for index, (block, _, item) in enumerate(part.blocks)
             ]
             if part.is_of_pages:
-                full, refusing = self._placement.full(), self._sending.refusing()
+                full, refusing = self._placement.full(), self._sender.refusing()
                 preferences = [
                     room_first(first, preferring(block, full), refusing - holders[index])
                     if item.claim in claims
@@ -265,7 +265,7 @@ class Replicator:
         except NotFoundError:
             answers.failed.add(node)
         except CapsaError as error:
-            self._sending.notice_failure(node, error, pages=part.is_of_pages)
+            self._sender.notice_failure(node, error, pages=part.is_of_pages)
             _log.debug("node %s gave no receipt: %s", node.hex()[:8], error.message)
             answers.failed.add(node)
 
@@ -292,8 +292,8 @@ class Replicator:
         hurried = self._hurried.copy()
         parts = await self._workers.run(Lane.DISK, self._copies.under_replicated_parts)
         self._of_pages = await self._workers.run(Lane.DISK, self._copies.under_replicated_pages) if parts else set()
-        if self._attendance.vanished():  # if it is this node that is cut off, the others have all that they had
-            waiting = await self._workers.run(Lane.DISK, self._copies.parts_that_can_wait, self._attendance.holders())
+        if self._liveness.vanished():  # if it is this node that is cut off, the others have all that they had
+            waiting = await self._workers.run(Lane.DISK, self._copies.parts_that_can_wait, self._liveness.holders())
             parts = [digest for digest in parts if digest in self._hurried or digest not in waiting]
         self._asked = {digest: self._asked[digest] for digest in parts if digest in self._asked}
         self._gave = {digest: self._gave[digest] for digest in parts if digest in self._gave}
@@ -322,7 +322,7 @@ class Replicator:
             return 0
         claims = await self._workers.run(Lane.DISK, self._copies.under_replicated_claims, digest)
         held = await self._workers.run(Lane.DISK, self._copies.held, digest)
-        statuses = self._attendance.holders()
+        statuses = self._liveness.holders()
         counting = [bits for node, bits in held.items() if statuses.get(node, _LOST) is not _LOST]
         offloaded = await self._workers.run(Lane.DISK, self._offloaded.of_part, digest)
         return missing_size(part, claims, counting, takers=len(self._placement.takers()), offloaded=offloaded)
@@ -334,7 +334,7 @@ class Replicator:
 
     def _can_gain(self, digest: bytes) -> bool:
         """Whether another attempt may make more copies of a part: a node is there that was not at the last one."""
-        takers = self._sending.takers(pages=digest in self._of_pages) - self.fickle.of(digest)
+        takers = self._sender.takers(pages=digest in self._of_pages) - self.fickle.of(digest)
         return digest not in self._replicating and bool(takers - self._asked.get(digest, set()))
 
     async def _complete_part(self, digest: bytes) -> None:
@@ -349,7 +349,7 @@ class Replicator:
         claims = await self._workers.run(Lane.DISK, self._copies.under_replicated_claims, digest)
         if await self._workers.run(Lane.DISK, self._copies.unknown, [digest]):  # it was lost when copies were counted
             released = {item.claim for item in part.items} - set(claims)
-            await self._workers.run(Lane.DISK, self._copies.expect, part, self._attendance.holders(), released)
+            await self._workers.run(Lane.DISK, self._copies.expect, part, self._liveness.holders(), released)
         held = await self._workers.run(Lane.DISK, self._copies.held, digest)
         offloaded = await self._workers.run(Lane.DISK, self._offloaded.of_part, digest)
         await self._replicate(part, dict.fromkeys(claims), held, offloaded)

@@ -109,7 +109,7 @@ class Shortages:
         self._released = storage.segments.released_in
         self._retained = storage.segments.retained
         self._members = peers.members
-        self._attendance = peers.attendance
+        self._liveness = peers.liveness
         self._links = peers.links
         self._features = peers.features
         self._placement = placement
@@ -278,7 +278,7 @@ class Shortages:
         return found
 
     def _nodes(self, home: NodeId) -> _Nodes:
-        statuses = self._attendance.holders()
+        statuses = self._liveness.holders()
         by_status = {
             wanted: {node for node, status in statuses.items() if status is wanted}
             for wanted in (HolderStatus.PRESENT, HolderStatus.LOST)

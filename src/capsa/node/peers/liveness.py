@@ -30,14 +30,14 @@ class Liveness:
         *,
         state: State,
         members: Members,
-        standings: Reputations,
+        reputations: Reputations,
         workers: Workers,
         clock: Clock,
     ) -> None:
         self._config = config
         self._presence = state.presence
         self._members = members
-        self._standings = standings
+        self._reputations = reputations
         self._workers = workers
         self._clock = clock
         self._kept: dict[NodeId, Seen] = {}
@@ -66,7 +66,7 @@ class Liveness:
     def holders(self) -> dict[NodeId, HolderStatus]:
         """What the copies on each other node are worth. Until it was asked, a node is as it was before a restart."""
         absences, roster = self._members.table.absences(), self._members.roster
-        distrusted = self._standings.distrusted
+        distrusted = self._reputations.distrusted
         statuses: dict[NodeId, HolderStatus] = {}
         for view in self._members.table.view(self._now()):
             if view.node in distrusted:

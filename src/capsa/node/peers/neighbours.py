@@ -31,14 +31,14 @@ class Neighbours:
         secrets: NetworkSecrets,
         pool: Pool,
         members: Members,
-        listening: Listeners,
+        listeners: Listeners,
         timing: Timing,
     ) -> None:
         self._discovery = discovery
         self._secrets = secrets
         self._pool = pool
         self._members = members
-        self._listening = listening
+        self._listeners = listeners
         self._timing = timing
         self._failures: dict[str, int] = {}
         """How often in a row each address did not answer."""
@@ -48,7 +48,7 @@ class Neighbours:
     async def run(self) -> None:
         """Look for members until cancelled."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._discovery.run(self._listening.addresses(), self._found, lambda: self._secrets.held))
+            group.create_task(self._discovery.run(self._listeners.addresses(), self._found, lambda: self._secrets.held))
             while True:
                 self._news.clear()
                 for address in list(self._failures):

@@ -31,7 +31,7 @@ _TOLD_SECONDS: Final = 24 * 3600.0
 class _Kept(Struct, frozen=True, array_like=True):
     """What is kept over a restart."""
 
-    standings: tuple[tuple[NodeId, Reputation], ...] = ()
+    reputations: tuple[tuple[NodeId, Reputation], ...] = ()
 
 
 class Reputations:
@@ -53,7 +53,7 @@ class Reputations:
             found = decode(_Kept, kept, size_max=_SIZE_MAX) if kept else _Kept()
         except FormatError:
             found = _Kept()
-        self._of = dict(found.standings)
+        self._of = dict(found.reputations)
 
     @property
     def distrusted(self) -> set[NodeId]:

@@ -65,16 +65,16 @@ class PeerStack:
         self._on_open: Callable[[Session], None]
         self.members = members = Members(config, state=storage.state, workers=workers, clock=clock)
         self.secrets = secrets = NetworkSecrets(config, state=storage.state, members=members, workers=workers)
-        self.standings = Reputations(config, state=storage.state, workers=workers)
-        self.attendance = Liveness(
-            config, state=storage.state, members=members, standings=self.standings, workers=workers, clock=clock
+        self.reputations = Reputations(config, state=storage.state, workers=workers)
+        self.liveness = Liveness(
+            config, state=storage.state, members=members, reputations=self.reputations, workers=workers, clock=clock
         )
         self.admissions = Admissions(config, members=members, clock=clock)
         self.duplicates = Duplicates(config, boot)
-        self.relaying = relaying = Relays(config.node, limit=config.relay, pool=lambda: self.pool, entropy=entropy)
+        self.relays = relays = Relays(config.node, limit=config.relay, pool=lambda: self.pool, entropy=entropy)
         self._addresses = AddressKeeper(state=storage.state, workers=workers, clock=clock, timing=config.timing)
         self.pool = pool = Pool(
-            {**transports, relaying.transport.scheme: relaying.transport},
+            {**transports, relays.transport.scheme: relays.transport},
             Identity(config, members, clock, secrets),
             self._handle,
             entropy=entropy,
@@ -87,7 +87,7 @@ class PeerStack:
             worked=self._addresses.memory,
             make_session=make_session,
         )
-        self.links = links = Links(pool, members, config.timing, relaying.addresses)
+        self.links = links = Links(pool, members, config.timing, relays.addresses)
         self.clocks = Clocks(config, members=members, links=links, clock=clock, greet=self._greet)
         self.gossiper = gossiper = Gossiper(
             config,
@@ -100,7 +100,7 @@ class PeerStack:
             entropy=entropy,
         )
         self.features = NodeFeatures(config, pool=pool, members=members, gossiper=gossiper, clock=clock)
-        self.rotating = SecretExchange(
+        self.secret_exchange = SecretExchange(
             config,
             secrets=secrets,
             pool=pool,
@@ -114,8 +114,8 @@ class PeerStack:
         )
         self.witness = TakeoverWitness(config, members=members, features=self.features, gossiper=gossiper)
         self.reachability = Reachability(config, pool=pool, members=members)
-        self.roads = Routes(config, pool=pool, members=members, on_moved=self.reachability.moved)
-        self.listening = Listeners(
+        self.routes = Routes(config, pool=pool, members=members, on_moved=self.reachability.moved)
+        self.listeners = Listeners(
             config, storage=storage, members=members, pool=pool, gossiper=gossiper, features=self.features, clock=clock
         )
         self._neighbours = (
@@ -126,7 +126,7 @@ class PeerStack:
                 secrets=secrets,
                 pool=pool,
                 members=members,
-                listening=self.listening,
+                listeners=self.listeners,
                 timing=config.timing,
             )
         )
@@ -135,8 +135,8 @@ class PeerStack:
         """Recall who the members are, and who was away."""
         await self.members.open()
         await self.secrets.open()
-        await self.standings.open()
-        await self.attendance.open()
+        await self.reputations.open()
+        await self.liveness.open()
         await self._addresses.open()
         await self.publications.open()
 
@@ -145,34 +145,34 @@ class PeerStack:
         self._answer, self._on_open = answer, on_open
         try:
             async with asyncio.TaskGroup() as group:
-                group.create_task(self.relaying.run())
+                group.create_task(self.relays.run())
                 await self.pool.run()
         finally:
             await self.members.close()
 
     async def run(self) -> None:
         """Become a member if this node is none, and stay in touch with the others, until cancelled."""
-        await self.pool.listen(self.relaying.address)
+        await self.pool.listen(self.relays.address)
         async with asyncio.TaskGroup() as group:
             group.create_task(self.gossiper.run())
             group.create_task(self.duplicates.run())
             group.create_task(self.witness.run())
             group.create_task(self.reachability.run())
-            group.create_task(self.roads.run())
-            group.create_task(self.rotating.run())
+            group.create_task(self.routes.run())
+            group.create_task(self.secret_exchange.run())
             group.create_task(self.publications.run())
             group.create_task(self._addresses.run())
             if self._neighbours is not None:
                 group.create_task(self._neighbours.run())
             await self.admissions.seek(self.pool)
-            await self.listening.announce()
+            await self.listeners.announce()
 
     async def _handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
         return await self._answer(session, message, payload)
 
     def _opened(self, session: Session) -> None:
         self.members.floods.met(self.members.roster.owner_of(session.peer.node))
-        back = self.gossiper.probing.is_back(session)
+        back = self.gossiper.prober.is_back(session)
         self.features.met(session)
         self.admissions.opened(session)
         self.gossiper.opened(session)
@@ -183,10 +183,10 @@ class PeerStack:
             self._on_open(session)
 
     def _keeps(self, node: NodeId) -> bool:
-        return self.gossiper.probing.keeps(node)
+        return self.gossiper.prober.keeps(node)
 
     def _closed(self, session: Session) -> None:
-        self.relaying.closed(session)
+        self.relays.closed(session)
         self.gossiper.closed(session)
 
     def _greet(self, session: Session) -> Hello:

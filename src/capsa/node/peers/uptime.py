@@ -34,7 +34,7 @@ class _Kept(Struct, frozen=True, array_like=True):
     """What is kept over a restart, and when it was (Unix time)."""
 
     at: float = 0.0
-    habits: tuple[tuple[NodeId, Uptime], ...] = ()
+    uptime: tuple[tuple[NodeId, Uptime], ...] = ()
 
 
 class UptimeHistory:
@@ -60,7 +60,7 @@ class UptimeHistory:
             kept = decode(_Kept, packed, size_max=_SIZE_MAX) if packed else _Kept()
         except FormatError:
             kept = _Kept()
-        self._of = dict(kept.habits)
+        self._of = dict(kept.uptime)
         if kept.at:
             self._note(self._config.node, self._clock.now() - kept.at, up=False)
 
@@ -86,12 +86,12 @@ class UptimeHistory:
 
     def back_late(self) -> set[NodeId]:
         """Return the nodes whose copies count though they are away, and that will be back after this one has left."""
-        attendance = self._peers.attendance
+        liveness = self._peers.liveness
         absences, me = self._peers.members.table.absences(), self._habit(self._config.node)
         repair_after = self._config.timing.repair_after
         return {
             node
-            for node, status in attendance.holders().items()
+            for node, status in liveness.holders().items()
             if status is HolderStatus.OFFLINE
             and self._habit(node).lasted(up=False) >= self._brief_s
             and is_back_late(me, self._habit(node), replaced_in_s=repair_after - absences.get(node, 0.0))

@@ -43,7 +43,7 @@ class Balances:
 
     async def kept_by(self) -> Counter[OwnerId | None]:
         """Return about how many bytes the nodes of each owner keep for this home's claims that are not released."""
-        roster, statuses = self._peers.members.roster, self._peers.attendance.holders()
+        roster, statuses = self._peers.members.roster, self._peers.liveness.holders()
         kept_by = Counter[OwnerId | None]()
         for node, size in (await self._held_sizes()).items():
             if statuses.get(node) is not HolderStatus.LOST:

@@ -75,14 +75,14 @@ class Refiller:
         fetcher: Fetcher,
         evicted: Container[OwnerId],
         fetching: Callable[[OwnerId, int], AbstractAsyncContextManager[bool]],
-        reclaimer: ClaimRecovery,
+        claim_recovery: ClaimRecovery,
         workers: Workers,
     ) -> None:
         """`evicted` are owners for whom this node stores nothing; `fetching` is `OwnerLimits.fetching`."""
         self._config = config
         self._evicted = evicted
         self._fetching = fetching
-        self._reclaimer = reclaimer
+        self._claim_recovery = claim_recovery
         self._store = store
         self._guests = guests
         self._state = state
@@ -196,7 +196,7 @@ class Refiller:
         await self._workers.run(Lane.DISK, self._state.set_value, _LEFT_OUT, b"".join(sorted(left_out)))
         await self._workers.run(Lane.DISK, self._state.set_value, _RECOVERED, recovered)
         if heads:
-            await self._reclaimer.review()
+            await self._claim_recovery.review()
             await self._workers.run(Lane.DISK, self._state.set_value, _RESTORED, heads)
         await self._forget_lost()
         await self._workers.run(Lane.DISK, self._state.set_value, UNDER_WAY, b"")
@@ -256,7 +256,7 @@ class Refiller:
             return True  # its owner was revoked: others may still have what it claimed, and this node need not take it
         store = self._store if part.home == self._config.node else self._guests
         try:
-            async with self._reclaimer.taking(part) as ended:
+            async with self._claim_recovery.taking(part) as ended:
                 return await self._keep(part, store, ended, lost=lost)
         except NoSpaceError:
             self._crowded.add(store)

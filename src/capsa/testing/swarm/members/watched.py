@@ -28,7 +28,7 @@ class WatchedNode(Node):
     @property
     def peers(self) -> PeerStack | None:
         """Return what it knows of others; None before it has begun."""
-        return None if self._lookout is None else self._lookout._peers
+        return None if self._observer is None else self._observer._peers
 
     def sessions(self) -> Iterator[Session]:
         """Yield each open session with a node that this one takes for a member's, also those it counts no more."""

@@ -1,0 +1,42 @@
+"""What every component of a node is given. Other components are not in here: each names those that it needs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import ParamSpec, TypeVar
+
+from msgspec import Struct
+
+from capsa.node.settings import NodeConfig
+from capsa.node.storage import Storage
+from capsa.runtime import Clock, Entropy, Lane, Workers
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+
+class NodeContext(Struct, frozen=True):
+    """A node's settings, its open storage, and its threads, time and randomness."""
+
+    config: NodeConfig
+    storage: Storage
+    workers: Workers
+    clock: Clock
+    entropy: Entropy
+
+
+class Component:
+    """The base of a node's components, which have the context's fields as their own attributes."""
+
+    def __init__(self, context: NodeContext) -> None:
+        self._config = context.config
+        self._timing = context.config.timing
+        self._storage = context.storage
+        self._state = context.storage.state
+        self._workers = context.workers
+        self._clock = context.clock
+        self._entropy = context.entropy
+
+    async def _on_disk(self, job: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+        """Run `job` on the disk lane, as every use of `state.db` must."""
+        return await self._workers.run(Lane.DISK, job, *args, **kwargs)
