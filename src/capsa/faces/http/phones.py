@@ -24,7 +24,7 @@ from capsa.core.ids import format_id
 from capsa.core.text.quantities import parse_duration
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.http.operations import Call, Operation
-from capsa.faces.http.server import make_context
+from capsa.faces.http.tls import make_context
 
 _log = logging.getLogger(__name__)
 PORT: Final = 4749

@@ -11,10 +11,9 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.home.http_address import parse_http
-from capsa.api.home.settings import HomeSettings, read_settings
-from capsa.api.runtime import SystemClock
+from capsa.api.home.settings import HomeSettings
 from capsa.api.web.endpoint import listen_for_http, tell_address
-from capsa.errors import UsageError
+from capsa.faces.http.tls import certificate_of, make_context
 
 _log = logging.getLogger(__name__)
 END_SECONDS: Final = 2
@@ -88,43 +87,8 @@ def http_server(root: Path, settings: HomeSettings, codes: Sequence[str] = ()) -
         return None
     tls = None
     if address is not None and address.tls:
-        tls = make_context(*_certificate_of(root, settings))
+        tls = make_context(*certificate_of(root, settings))
     return HttpServer(root, *listen_for_http(root, address), tls=tls, codes=codes)
-
-
-def _certificate_of(root: Path, settings: HomeSettings) -> tuple[str, str | None]:
-    """Return the files of the certificate that the settings name, else of one that the home makes itself."""
-    if settings.tls_certificate is not None:
-        return settings.tls_certificate, settings.tls_key
-    from capsa.api.web.certificates import own_certificate  # here, since few nodes need one
-
-    return str(own_certificate(root, SystemClock()).path), None
-
-
-def make_context(certificate: str, key: str | None) -> ssl.SSLContext:
-    """Return what encrypts answers with this certificate; `UsageError` if it cannot be used."""
-    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-    try:
-        context.load_cert_chain(certificate, key)
-    except (OSError, ValueError) as error:
-        raise UsageError(f"The certificate {certificate} cannot be used: {error}.", "See tls_certificate.") from None
-    return context
-
-
-def trust_own(root: Path, url: str) -> ssl.SSLContext | None:
-    """Return what knows a home's node at an `https` URL: by its certificate, which need not name this computer."""
-    if not url.startswith("https:"):
-        return None
-    certificate, _ = _certificate_of(root, read_settings(root))
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    try:
-        first, end, _ = Path(certificate).read_text().partition("-----END CERTIFICATE-----")
-        context.load_verify_locations(cadata=first + end)  # those behind it signed other certificates, too
-    except (OSError, ValueError) as error:
-        raise UsageError(f"The certificate {certificate} cannot be used: {error}.", "See tls_certificate.") from None
-    return context
 
 
 def _load() -> Callable[..., Coroutine[None, None, None]]:

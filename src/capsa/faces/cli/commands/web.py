@@ -22,7 +22,8 @@ from capsa.faces.cli.commands.up import keep_running
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.runner import run
-from capsa.faces.http.server import END_SECONDS, HttpServer, http_server, trust_own
+from capsa.faces.http.server import END_SECONDS, HttpServer, http_server
+from capsa.faces.http.tls import trust_own
 
 _USUAL_TIME: Final = "1h"
 
