@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 from capsa.client.catalog.gaps import GapLog
 from capsa.core.batches import unpack
 from capsa.core.control.commands import Fetch, FetchSeveral
 from capsa.core.ids import BlockId, Buffer
+from capsa.core.keys import OwnerKeys
 from capsa.core.messages import Got, GotSeveral, Message
 from capsa.errors import LostConnectionError, ProtocolError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Reply
 from capsa.net.session import Session
-
-if TYPE_CHECKING:
-    from capsa.client.catalog.recorder import Recorder
 
 PATIENCE_SECONDS = 30.0
 """How long a command waits for a node that vanished."""
@@ -51,8 +49,8 @@ class HomeLink:
         self._session = session
         self._connecting = asyncio.Lock()
         self._silent_at: float | None = None
-        self.on_recorded: Callable[[Recorder], None] = lambda _: None
-        """Called when a command has changed the catalog over this line."""
+        self.on_recorded: Callable[[OwnerKeys], None] = lambda _: None
+        """Called with the keys that signed it when a command has published a new head over this link."""
         self.gaps = GapLog()
         """Where the catalog could not be read over this line."""
         self.recording = asyncio.Lock()

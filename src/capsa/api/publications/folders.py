@@ -10,7 +10,6 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.results import moment
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
 from capsa.client.catalog.contents import Contents
-from capsa.client.catalog.recorder import Recorder
 from capsa.client.members import read_roster
 from capsa.client.publications.publisher import Publisher, read_publications
 from capsa.client.publications.reader import (
@@ -70,11 +69,11 @@ async def unpublish(connection: HomeConnection, name: str) -> None:
         await _publishing(connection).unpublish(name)
 
 
-async def renew_publications(connection: HomeConnection, recorder: Recorder) -> None:
+async def renew_publications(connection: HomeConnection) -> None:
     """Let others see what changed in the folders that this owner publishes."""
     if await read_publications(connection.link, connection.home.network, own=True):
         async with snapshots_turn(connection.home.root, _LOCK):
-            await Publisher(recorder, HomeNotes(connection.home.root)).renew()
+            await _publishing(connection).renew()
 
 
 async def list_published(connection: HomeConnection, *, own: bool = False) -> list[PublishedFolder]:

@@ -6,13 +6,12 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Final
+from dataclasses import replace
+from typing import Final
 
 from capsa.api.home.connection import HomeConnection
+from capsa.core.keys import OwnerKeys
 from capsa.errors import CapsaError
-
-if TYPE_CHECKING:
-    from capsa.client.catalog.recorder import Recorder
 
 PAUSE_SECONDS: Final = 5.0
 """Between two renewals by a program that goes on changing the catalog."""
@@ -25,10 +24,10 @@ _log = logging.getLogger(__name__)
 async def renewing(connection: HomeConnection) -> AsyncIterator[None]:
     """Let others see what changes meanwhile in the folders that the owner publishes."""
 
-    async def renew(recorder: Recorder) -> None:
+    async def renew(keys: OwnerKeys) -> None:
         from capsa.api.publications.folders import renew_publications  # here, since most commands only read
 
-        await renew_publications(connection, recorder)
+        await renew_publications(replace(connection, opened=keys))
 
     renewals = Renewals(renew)
     connection.link.on_recorded = renewals.recorded
@@ -44,16 +43,16 @@ async def renewing(connection: HomeConnection) -> AsyncIterator[None]:
 class Renewals:
     """Renews what a home publishes while a program is connected to it."""
 
-    def __init__(self, renew: Callable[[Recorder], Awaitable[None]]) -> None:
+    def __init__(self, renew: Callable[[OwnerKeys], Awaitable[None]]) -> None:
         self._renew = renew
-        self._recorder: Recorder | None = None
-        """That of the last change that others do not see yet. It has the owner's keys."""
+        self._keys: OwnerKeys | None = None
+        """Those that signed the last change that others do not see yet."""
         self._changed = asyncio.Event()
         self._turn = asyncio.Lock()
 
-    def recorded(self, recorder: Recorder) -> None:
+    def recorded(self, keys: OwnerKeys) -> None:
         """The catalog has changed."""
-        self._recorder = recorder
+        self._keys = keys
         self._changed.set()
 
     async def run(self) -> None:
@@ -73,11 +72,11 @@ class Renewals:
 
     async def _catch_up(self) -> None:
         async with self._turn:
-            recorder, self._recorder = self._recorder, None
+            keys, self._keys = self._keys, None
             self._changed.clear()
-            if recorder is None:
+            if keys is None:
                 return
             try:
-                await self._renew(recorder)
+                await self._renew(keys)
             except CapsaError as error:
                 _log.warning("published folders are not up to date yet: %s", error.message)

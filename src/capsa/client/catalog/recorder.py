@@ -15,6 +15,7 @@ from capsa.client.link import HomeLink
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import Signer, keep_small
 from capsa.core.batches import batched
+from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, closing_heads, new_chain
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.folds import FOLDS_MAX, Fold, seen_by
 from capsa.core.catalog.heads import Head, make_head
@@ -35,7 +36,7 @@ from capsa.core.control.commands import (
 )
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId, NodeId
 from capsa.core.keys import ENTROPY_SIZE
-from capsa.errors import IntegrityError, LostConnectionError, NoSpaceError
+from capsa.errors import IntegrityError, LostConnectionError, NoSpaceError, UnknownKindError
 from capsa.net.session import Session
 from capsa.runtime import Clock, Entropy
 
@@ -92,14 +93,14 @@ class Recorder:
             try:
                 heads = [*taken.heads, *(await ask_heads(self.link, taken.last) if taken.last else ())]
                 before = await CurrentContents(self.link, self.owner, heads, self._pages).read()
-                told = await forks.find_chain(self)
-                chain = NodeId(told.device)
+                reply = await self._ask_chain()
+                chain = NodeId(reply.device)
                 if forks.has_forked(before, chain):
-                    await forks.take_chain(self, session)
+                    await self._change_chain(session)
                     continue
                 transaction = CatalogTransaction(self, before, taken, session, chain)
                 try:
-                    if await forks.join_branches(transaction, taken, told.ended):
+                    if await transaction.join_branches(reply.ended):
                         continue
                 except NoSpaceError:
                     pass  # `work` may be the removal that makes space; all branches are read until they are joined
@@ -107,6 +108,19 @@ class Recorder:
             finally:
                 with suppress(LostConnectionError):  # a lost session frees the lock by itself
                     await self.link.ask_on(session, FreeHeadLock(), Done)
+
+    async def _ask_chain(self) -> ChainReply:
+        """Return which chain this home signs: its node's own, unless that has forked."""
+        try:
+            return await self.link.ask(TellChain(), ChainReply)
+        except UnknownKindError:  # a node of an older capsa still runs
+            return ChainReply(self.owner.device)
+
+    async def _change_chain(self, session: Session) -> None:
+        """Make a new chain, and have the home's node keep it before a head is signed."""
+        seed, created = self._entropy.take(ENTROPY_SIZE), int(self.clock.now())
+        device, statements = new_chain(self.owner.keys, self.owner.network, seed, created)
+        await self.link.ask_on(session, ChangeChain(device, statements), Done)
 
     async def release(self, claims: Sequence[ClaimId]) -> None:
         """Release claims that no catalog names."""
@@ -128,10 +142,6 @@ class Recorder:
         """Have the home's node keep claims that it took for stale."""
         for batch in batched(claims, RELEASE_CLAIMS_MAX):
             await self.link.ask(Reprieve(tuple(batch)), Done)
-
-    def new_seed(self) -> bytes:
-        """Return the random seed of a new key."""
-        return self._entropy.take(ENTROPY_SIZE)
 
     def new_claim(self) -> ClaimId:
         """Return a new random claim id."""
@@ -190,13 +200,21 @@ class CatalogTransaction:
         shares = await take_over(self.before, self._taken, self.chain, self._recorder.clock.now())
         return await self._publish(entries, shares, ended, superseded)
 
-    async def merge(self, shares: Sequence[TakenOver]) -> None:
-        """Publish a head that only takes over entries of other catalogs."""
-        await self._publish((), shares)
+    async def join_branches(self, ended: Sequence[bytes]) -> bool:
+        """Copy entries from a branch of a forked catalog; close the `ended` chains when nothing of them remains.
 
-    async def end_chains(self, devices: Sequence[NodeId]) -> None:
-        """Publish that these chains, which this home has left, have ended."""
-        await self._recorder.link.ask_on(self._session, forks.closing(self._recorder, devices), Done)
+        Returns whether a head was published, after which the head lock must be taken again.
+        """
+        before, owner = self.before, self._recorder.owner
+        newest = before.newest.get(self.chain)
+        is_complete = newest is not None and newest.digest == self._taken.complete
+        if ended and is_complete and not forks.open_heads(before, ended):
+            ends = (head.signed for one in ended for head in closing_heads(owner.keys, owner.network, NodeId(one)))
+            await self._recorder.link.ask_on(self._session, ChangeChain(ends=tuple(ends)), Done)
+        shares = await forks.take_over_branch(before, self._taken, self.chain, ended)
+        if shares:
+            await self._publish((), shares)
+        return bool(shares)
 
     async def _publish(
         self,
@@ -231,7 +249,7 @@ class CatalogTransaction:
         # Only over the session that holds the lock: if another command had got the lock meanwhile, this head would be
         # the older one, and its entries would be reported as stored, but be in no catalog.
         published = await recorder.link.ask_on(self._session, publish, HeadPublished)
-        recorder.link.on_recorded(recorder)
+        recorder.link.on_recorded(owner.keys)
         known = 1 + published.members
         return HeadSpread(known if complete else min(copies, known), published.withheld)
 
