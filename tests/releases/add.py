@@ -56,7 +56,10 @@ _OFFLOADED_SIZE: Final = 132_000
 _PACKING_LIST: Final = b"Boots\n"
 _SMALL_CHUNKS: Final = """
 import sys
-from capsa.core import pages
+try:
+    from capsa.core.files import pages
+except ImportError:  # 0.2.0 and earlier
+    from capsa.core import pages
 pages.DEFAULT_SHAPE = pages.Shape(chunk_size=16 * 1024)
 from capsa.__main__ import main
 sys.exit(main())

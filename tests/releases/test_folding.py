@@ -13,8 +13,8 @@ from tests.releases.capsas import FIRST, Capsa, released, until
 from tests.releases.test_together import make_file, mixed_network, same
 
 FOLDING = """
-from capsa.core import folding
-folding.SILENT_SECONDS = -(10**9)
+from capsa.core.catalog import folds
+folds.SILENT_SECONDS = -(10**9)
 """
 
 

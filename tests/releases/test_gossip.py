@@ -20,10 +20,10 @@ from tests.releases.capsas import FIRST, released
 
 HEAR = """
 import json, sys, msgspec
-from capsa.core.gossip.sync import Gossip
+from capsa.core.gossip import Gossip
 from capsa.core.messages import Sync
-from capsa.core.signatures import encode_signed
-from capsa.core.members.roster import Roster
+from capsa.core.signing import encode_signed
+from capsa.core.trust import Roster
 founding, *said = (bytes.fromhex(line) for line in sys.stdin.read().split())
 gossip = Gossip(founding, Roster.evaluate)
 for message in said:

@@ -16,8 +16,8 @@ from tests.releases.capsas import FIRST, released
 VECTORS = json.loads((Path(__file__).parents[1] / "vectors" / "names.json").read_text("utf-8"))
 READ = """
 import json, sys
-from capsa.core.files.names import check_key
-from capsa.core.files.pages import check_name
+from capsa.core.names import check_key
+from capsa.core.pages import check_name
 
 for key, name in json.load(sys.stdin):
     assert check_key(key) == key, ascii(key)
