@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from capsa.core.claims import ClaimItem, ClaimPart, ReleaseNote, make_part, make_release
-from capsa.core.copies.repair import HolderStatus
+from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.ids import ClaimId, NetworkId, NodeId, block_id
 from capsa.core.keys import Ed25519Key
 from capsa.node.state.copies import CopyRecords, HeldBlocks

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from capsa.core.copies.held_sizes import HeldSizes
-from capsa.core.copies.replication import distinct_size, missing_size
+from capsa.core.copies.plan import distinct_size, missing_size
 from capsa.core.ids import NodeId
 from capsa.testing.store_cast import claim_id, claim_part, make_blocks
 

@@ -48,10 +48,10 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/copies/shortages.py",
             """
-            chosen = receivers(preferred, wanted=wanted[index], holders=holders, takers=takers)
+        to_send = plan(needs, takers_of(part.owner))
 """,
             """
-            chosen = receivers(preferred, wanted=0, holders=holders, takers=takers)
+        to_send = plan(needs, ())
 """,
         ),
         needs=leaving,

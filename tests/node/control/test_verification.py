@@ -15,7 +15,7 @@ from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import ClaimPart
 from capsa.core.control.copies import Repairs, RepairsReply
-from capsa.core.copies.repair import CopyStatus
+from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import ClaimId
 from capsa.core.messages import HaveWhole, HeldWhole
 from capsa.errors import UnknownKindError

@@ -10,7 +10,7 @@ from typing import Any
 import apsw
 import pytest
 
-from capsa.core.copies.repair import HolderStatus
+from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.ids import BlockId, NodeId
 from capsa.node.copies.orphans import OrphanRepair
 from capsa.node.copies.shortages import Shortage

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from capsa.core.copies.repair import CopyStatus, HolderStatus
+from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import ClaimId, NodeId
 from capsa.node.state.copies import CopyRecords, HeldBlocks
 from capsa.node.state.offloaded import OffloadedClaims

@@ -27,6 +27,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.lookup import KeyStatus
 from capsa.core.claims import COPIES_MAX, PART_BLOCKS_MAX, ClaimItem
 from capsa.core.control.claims import TAKEN_BACK_MAX, TakeBack, TakenBack
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, format_block_id
 from capsa.errors import (
@@ -307,7 +308,7 @@ class BinRestorer:
             elif entered.claim != one.claim:  # another command stored the same bytes first
                 stored.append(await self._describe(entered))
             else:
-                wanted = version.copies + 1
+                wanted = Redundancy(version.copies).wanted
                 durable = min(one.durable, wanted if added.known_by is None else added.known_by)
                 sizes = (version.size, version.blocks, one.fetched)
                 told = Stored(one.key, entered.cap, *sizes, durable=durable, wanted=wanted)

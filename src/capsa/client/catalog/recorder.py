@@ -34,6 +34,7 @@ from capsa.core.control.commands import (
     Retire,
     TakeHeadLock,
 )
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId, NodeId
 from capsa.core.keys import ENTROPY_SIZE
 from capsa.errors import IntegrityError, LostConnectionError, NoSpaceError, UnknownKindError
@@ -281,7 +282,7 @@ class CatalogTransaction:
         """Store and claim new pages; return the durable copies of the worst one, including the home's."""
         link, copies = self._recorder.link, self._recorder.owner.copies
         if not pages:  # as when what is taken over was there already
-            return copies + 1
+            return Redundancy(copies).wanted
         blocks = [Block(page.id, memoryview(page.block)) for page in pages]
         await keep_small(link, pages[0].claim, copies, blocks, record=True)
         items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in pages]

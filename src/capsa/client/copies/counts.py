@@ -14,6 +14,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout
 from capsa.core.control.status import AwayLine, Holders, HoldersReply
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
 
 BATCH_MAX: Final = 1024
@@ -88,7 +89,7 @@ def count_proven(version: VersionEntry, proven: int, *, own: bool) -> VersionCop
 
     Another device may be lost for good. Nodes that do not answer do not count: they may never have had a copy.
     """
-    wanted = version.copies + own
+    wanted = Redundancy(version.copies).wanted if own else version.copies
     return VersionCopies(version, min(proven, wanted), wanted)
 
 

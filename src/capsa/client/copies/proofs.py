@@ -12,6 +12,7 @@ from msgspec import Struct
 from capsa.client.copies.counts import VersionCopies, ask_copies, ask_holders, count_proven
 from capsa.client.link import HomeLink
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.encryption import unseal
 from capsa.core.files.caps import Cap
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape, parse_root
@@ -59,7 +60,7 @@ async def prove_each(
             except LostConnectionError:  # the home's node is gone, not the file
                 raise
             except (IntegrityError, NotFoundError, UnreachableError):
-                return VersionCopies(version, 0, version.copies + 1)
+                return VersionCopies(version, 0, Redundancy(version.copies).wanted)
 
     async with flat_task_group() as group:
         proofs = [group.create_task(prove(version)) for version in versions]

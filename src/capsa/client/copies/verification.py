@@ -18,7 +18,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import PageRef
 from capsa.core.control.copies import DEEP_MAX, Finding, Verified, Verify, VerifyBlocks
 from capsa.core.control.status import AwayLine
-from capsa.core.copies.repair import CopyStatus, worst
+from capsa.core.copies.redundancy import CopyStatus, worst
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX

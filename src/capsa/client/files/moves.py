@@ -35,6 +35,7 @@ from capsa.core.catalog.view import KeyView, UnionCursor
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
 from capsa.core.control.claims import TAKEN_BACK_MAX, Adopt, TakeBack, TakenBack
 from capsa.core.control.commands import Committed, Offer, Wanted
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.names import SEPARATOR, folders_of, last_part, nothing_under
 from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, Root, Shape, name_on_page
 from capsa.core.files.tree import SealedPage
@@ -289,7 +290,7 @@ class Mover:
         waiting: list[tuple[_Carried, ClaimItem]] = []
         number = blocks = 0
         for one, copies in zip(carried, known, strict=True):
-            one.durable = one.new.copies + 1
+            one.durable = Redundancy(one.new.copies).wanted
             one.elsewhere = copies.offloaded if copies.wanted else await self._lacks_chunks(route, one)
             async for item in self._items(route, one):
                 if blocks + len(item.ids) > PART_BLOCKS_MAX:  # a claim's items before its last fill whole parts
@@ -417,7 +418,7 @@ class Mover:
                 outcomes.append(Moved(step.source, replace(stored, away=now.away)))
             elif versions:
                 newest = versions[-1]
-                wanted = newest.new.copies + 1
+                wanted = Redundancy(newest.new.copies).wanted
                 durable = min(newest.durable, wanted if known_by is None else known_by)
                 outcomes.append(Moved(step.source, _stored(newest.new, durable, wanted), len(versions)))
         return outcomes

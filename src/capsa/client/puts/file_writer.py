@@ -29,6 +29,7 @@ from capsa.client.puts.metadata import MetadataChange, MetadataUpdater, RootRead
 from capsa.client.puts.sender import Draft, Sender
 from capsa.client.puts.upload import Signer
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.pages import DEFAULT_SHAPE, MTIME_MAX_NS, MTIME_MIN_NS, Kind, Shape
 from capsa.errors import CapsaError, ChangedError, NoSpaceError
 from capsa.runtime import Clock, Entropy, Workers, flat_task_group
@@ -359,7 +360,7 @@ class Files:
         return Stored(
             *(draft.key, entered.cap, entered.size, draft.blocks, draft.new_bytes, False),
             durable=durable if known_by is None else min(durable, known_by),
-            wanted=entered.copies + 1,
+            wanted=Redundancy(entered.copies).wanted,
             retain_until=entered.retain_until,
             redated=entered.mtime_ns in (MTIME_MIN_NS, MTIME_MAX_NS),
             growing=draft.file.growing,

@@ -20,6 +20,7 @@ from capsa.client.puts.upload import BUFFERS, Buffers, Signer, Upload, keep_smal
 from capsa.core.batches import MEASURED_SECONDS, batch_at
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import ClaimItem
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.encryption import sealed_size
 from capsa.core.files.names import last_part
 from capsa.core.files.pages import Shape
@@ -200,7 +201,9 @@ class Sender:
             item = ClaimItem(task.opening.claim, keeping.copies, keeping.retain_until, (root.id,), (size,))
             new_bytes = size if root.id in new else 0
             sent = replace(file, pages=())
-            drafts.append(Draft(task.opening.job.key, keeping, sent, item, 1, new_bytes, keeping.copies + 1))
+            drafts.append(
+                Draft(task.opening.job.key, keeping, sent, item, 1, new_bytes, Redundancy(keeping.copies).wanted)
+            )
         return drafts
 
     async def _stream(self, task: _Task, opened: _Opened, options: PutOptions, progress: Progress) -> Draft | Stored:

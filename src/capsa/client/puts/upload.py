@@ -26,6 +26,7 @@ from capsa.core.control.commands import (
     StalePuts,
     Wanted,
 )
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.tree import SealedPage
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.keys import SigningKey
@@ -145,7 +146,7 @@ class Upload:
         """Parts signed so far."""
         self.blocks = 0
         self.new_bytes = 0
-        self.durable = copies + 1
+        self.durable = Redundancy(copies).wanted
         """The copies of the worst block claimed so far, including the home's."""
 
     async def __aenter__(self) -> Upload:

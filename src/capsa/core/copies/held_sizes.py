@@ -7,7 +7,7 @@ from collections.abc import Container, Mapping
 from typing import Final
 
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.repair import indexes_of
+from capsa.core.copies.holder_status import indexes_of
 from capsa.core.ids import ClaimId, NodeId
 
 REMEMBERED: Final = 65_536

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from msgspec import Struct
 
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.repair import bits_of
+from capsa.core.copies.holder_status import bits_of
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.node.state.copies import HeldBlocks
 

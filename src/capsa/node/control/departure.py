@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep
-from capsa.core.copies.repair import HolderStatus
+from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.messages import Message, Sync
 from capsa.errors import RefusedError
 from capsa.net.rpc import Answer

@@ -9,7 +9,8 @@ from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, batch_at, unpack
 from capsa.core.claims import ClaimPart
 from capsa.core.control import commands as c
 from capsa.core.control.commands import ForgetFiles, Recall, Recalled, Remember
-from capsa.core.copies.repair import CopyStatus, HolderStatus
+from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import Message
 from capsa.core.meters import RecentRate

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import astuple, replace
 
 from capsa.core.control import status as q
-from capsa.core.copies.repair import SILENT, HolderStatus
+from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.messages import LIST_MAX, Message
 from capsa.core.store.owner_limit import is_reached

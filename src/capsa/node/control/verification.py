@@ -13,7 +13,8 @@ from msgspec import Struct, field
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
 from capsa.core.control.copies import DEEP_MAX, Finding, Repairs, RepairsReply, Verified, Verify, VerifyBlocks
-from capsa.core.copies.repair import SILENT, CopyStatus, HolderStatus, bits_of, worst
+from capsa.core.copies.holder_status import SILENT, HolderStatus, bits_of
+from capsa.core.copies.redundancy import CopyStatus, Redundancy, worst
 from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.members.features import REPAIR
@@ -216,7 +217,7 @@ class Verifier:
         if message.deep and len(message.ids) > DEEP_MAX:
             raise ProtocolError("These are too many blocks to be read at once.")
         statuses, device = self._liveness.holders(), NodeId(message.device)
-        blocks = [_Block(BlockId(block), 0, message.copies + 1) for block in dict.fromkeys(message.ids)]
+        blocks = [_Block(BlockId(block), 0, Redundancy(message.copies).wanted) for block in dict.fromkeys(message.ids)]
         present = [node for node, status in statuses.items() if status is HolderStatus.PRESENT]
         sampled = await self._ask(blocks, dict.fromkeys(present, blocks), deep=message.deep)
         offline = {node for node, status in statuses.items() if status in SILENT}
@@ -323,7 +324,7 @@ class Verifier:
 
 def _blocks_of(one: PartRange, part: ClaimPart, first: int, place: int) -> list[_Block]:
     """Return the blocks of a range from an index on; its claim is at this place in the request."""
-    wanted, where = one.blocks.copies + 1, (one.digest, one.part)
+    wanted, where = one.blocks.redundancy.wanted, (one.digest, one.part)
     return [
         _Block(part.blocks[index][0], place, wanted, part.blocks[index][1], *where, index, one.blocks.offloaded)
         for index in range(first, one.blocks.first + one.blocks.blocks)

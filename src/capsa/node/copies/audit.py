@@ -1,7 +1,7 @@
 """Watch the holders of this home's copies: find those that are away too long, or came back without the blocks.
 
 What a holder gave a receipt for counts until then. The facts are in `capsa.node.state.copies`,
-`capsa.core.copies.repair` decides what they mean, and `capsa.node.copies.replicator` makes the missing copies.
+`capsa.core.copies.holder_status` decides what they mean, and `capsa.node.copies.replicator` makes the missing copies.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import Final
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.repair import GONE, HolderStatus, bits_of, indexes_of
+from capsa.core.copies.holder_status import GONE, HolderStatus, bits_of, indexes_of
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, IntegrityError, NotFoundError

@@ -9,6 +9,7 @@ from typing import Final
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, Find, Found
 from capsa.errors import CapsaError
@@ -41,7 +42,7 @@ class HolderFinder:
         wanted: dict[BlockId, int] = {}
         for block, _, item in part.blocks:
             if item.claim in claims:
-                wanted[block] = max(wanted.get(block, 0), item.copies + 1)
+                wanted[block] = max(wanted.get(block, 0), Redundancy(item.copies, at_home=False).elsewhere)
         found = await self._find(wanted)
         missing = set(await self._store.missing(list(wanted)))
         return {

@@ -12,7 +12,7 @@ import logging
 from collections.abc import Sequence, Set
 
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.repair import HolderStatus, bits_of, indexes_of
+from capsa.core.copies.holder_status import HolderStatus, bits_of, indexes_of
 from capsa.core.ids import NodeId
 from capsa.errors import CapsaError, IntegrityError, NotFoundError
 from capsa.node.blocks.answers import PartBlock

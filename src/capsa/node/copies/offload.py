@@ -16,8 +16,8 @@ from typing import Final
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
+from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.copies.offload import Offload, OffloadReply, OffloadStep, freed_blocks, nodes_wanted
-from capsa.core.copies.repair import SILENT, HolderStatus
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, Message
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError

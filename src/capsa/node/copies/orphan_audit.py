@@ -7,7 +7,7 @@ import logging
 from collections.abc import Sequence
 
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.repair import GONE, HolderStatus
+from capsa.core.copies.holder_status import GONE, HolderStatus
 from capsa.core.ids import NodeId, OwnerId
 from capsa.errors import CapsaError
 from capsa.node.copies.inventory_comparer import InventoryComparer

@@ -19,7 +19,7 @@ from contextlib import suppress
 from typing import Final
 
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.repair import GONE, bits_of
+from capsa.core.copies.holder_status import GONE, bits_of
 from capsa.core.ids import ID_SIZE, BlockId, Buffer, NodeId, OwnerId
 from capsa.core.members.features import REPAIR
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, ProtocolError, RefusedError

@@ -18,8 +18,8 @@ from msgspec import Struct, field
 
 from capsa.core.claims import ClaimPart
 from capsa.core.control.copies import Evict, Evicted, EvictedOwner
-from capsa.core.copies.repair import HolderStatus
-from capsa.core.copies.replication import distinct_size
+from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.copies.plan import distinct_size
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
 from capsa.core.members.features import REPAIR
 from capsa.core.messages import LIST_MAX, GivenUp, Message

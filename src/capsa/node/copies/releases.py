@@ -12,7 +12,7 @@ import logging
 import math
 
 from capsa.core.claims import ReleaseNote
-from capsa.core.copies.repair import SILENT
+from capsa.core.copies.holder_status import SILENT
 from capsa.core.gossip.sync import Learned
 from capsa.core.ids import NodeId
 from capsa.core.messages import Release

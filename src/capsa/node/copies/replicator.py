@@ -12,8 +12,9 @@ from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from typing import Final
 
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.repair import CopyStatus, HolderStatus, counting_holders
-from capsa.core.copies.replication import holders_first, missing_size, plan, room_first
+from capsa.core.copies.holder_status import HolderStatus, counting_holders
+from capsa.core.copies.plan import Need, holders_first, missing_size, plan, room_first
+from capsa.core.copies.redundancy import CopyStatus, Redundancy
 from capsa.core.ids import ClaimId, NodeId
 from capsa.errors import (
     CapsaError,
@@ -137,7 +138,7 @@ class Replicator:
             await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._liveness.holders())
             self._asked[part.digest] = set()
             copies = await self._replicate(part, dict.fromkeys(item.claim for item in part.items), {}, elsewhere)
-            return [min(copies[item.claim].durable, item.copies + 1) for item in part.items]
+            return [min(copies[item.claim].durable, Redundancy(item.copies).wanted) for item in part.items]
         finally:
             self._replicating.discard(part.digest)
 
@@ -185,7 +186,9 @@ class Replicator:
         if part.digest in self._asked:  # else copies were lost meanwhile: everybody is asked again
             self._asked[part.digest] = (there & asked & still_there) - answers.failed
         self._gave[part.digest] = self._gave.get(part.digest, set()) | answers.holders
-        return {item.claim: copies.get(item.claim, CopyStatus(1, item.copies + 1)) for item in part.items}
+        return {
+            item.claim: copies.get(item.claim, CopyStatus(1, Redundancy(item.copies).wanted)) for item in part.items
+        }
 
     async def _collect_receipts(
         self,
@@ -211,7 +214,10 @@ class Replicator:
         }
         gave = self._gave.get(part.digest, set())
         having = await self._finder.find(part, [claim for claim in offloaded if claim in claims])
-        wanted = [item.copies + (item.claim in offloaded) if item.claim in claims else 0 for _, _, item in part.blocks]
+        wanted = [
+            Redundancy(item.copies, item.claim not in offloaded).elsewhere if item.claim in claims else 0
+            for _, _, item in part.blocks
+        ]
         asked = set[NodeId]()
         # Where all have what they want, ask on only if a node came back meanwhile: it may be a better pick.
         while (reachable := self._sender.willing() - answers.failed - self.fickle.of(part.digest)) - asked or any(
@@ -234,16 +240,17 @@ class Replicator:
             for index, having_it in having.items():
                 there = having_it | holders[index]
                 preferences[index] = holders_first(preferring(part.blocks[index][0], there | gave), there)
-            pushes = plan(part, preferences=preferences, holders=holders, reachable=reachable, offloaded=offloaded)
+            needs = {index: Need(copies, holders[index], preferences[index]) for index, copies in enumerate(wanted)}
+            pushes = plan(needs, reachable, hand_off=True)
             if not pushes:
                 break
             async with asyncio.TaskGroup() as group:
-                for push in pushes:
-                    pieces = [PartBlock.of(part, index) for index in push.indexes]
-                    group.create_task(self._ask(push.node, part, pieces, answers, share))
-            for push in pushes:
-                for index in answers.held_of(push.node, push.indexes):
-                    holders[index].add(push.node)
+                for node, indexes in pushes.items():
+                    pieces = [PartBlock.of(part, index) for index in indexes]
+                    group.create_task(self._ask(node, part, pieces, answers, share))
+            for node, indexes in pushes.items():
+                for index in answers.held_of(node, indexes):
+                    holders[index].add(node)
         return asked
 
     async def _ask(

@@ -14,8 +14,9 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.claims import ClaimItem, ClaimPart, ReleaseNote
-from capsa.core.copies.repair import GONE, HolderStatus, counting_holders, receivers
-from capsa.core.copies.replication import distinct_size
+from capsa.core.copies.holder_status import GONE, HolderStatus, counting_holders
+from capsa.core.copies.plan import Need, distinct_size, plan
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
 from capsa.core.members.features import GROWTH, REPAIR, RETENTION
 from capsa.core.messages import RELEASES_MAX, GetReleases, Releases
@@ -80,6 +81,10 @@ class _Nodes(Struct, frozen=True):
     """This node included."""
     statuses: Mapping[NodeId, HolderStatus]
 
+    def redundancy(self, item: ClaimItem) -> Redundancy:
+        """Return the copies that holders keep of a claim: they make up for that of a lost home."""
+        return Redundancy(item.copies, at_home=self.home is not HolderStatus.LOST)
+
 
 class _Asked(Struct):
     """What nodes answered about the blocks of a part that are here; `holders` are by index."""
@@ -138,7 +143,7 @@ class Shortages:
         preferring = self._placement.preferring(part.home, avoid=avoid)
         order = {index: preferring(part.blocks[index][0], nodes.everyone) for index in here}
         # The home had a copy, too: the others make up for it.
-        wanted = {index: part.blocks[index][2].copies + (nodes.home is HolderStatus.LOST) for index in here}
+        wanted = {index: nodes.redundancy(part.blocks[index][2]).elsewhere for index in here}
 
         asked = _Asked({index: {self._config.node} for index in here}, defaultdict(set), set())
         if as_first:
@@ -157,16 +162,14 @@ class Shortages:
             at_home = nodes.home not in GONE  # this home's own, of which it has a copy that is retained
             asked.holders[index] = counting_holders([*asked.holders[index], *silent], nodes.statuses, at_home=at_home)
 
-        to_send: defaultdict[NodeId, list[int]] = defaultdict(list)
-        takers, waiting, least = takers_of(part.owner), False, 256
-        for index in here:
-            holders = asked.holders[index]
-            preferred = preferring(part.blocks[index][0], holders)
-            chosen = receivers(preferred, wanted=wanted[index], holders=holders, takers=takers)
-            for node in chosen:
-                to_send[node].append(index)
-            least = min(least, len(holders))
-            waiting |= len(holders) + len(chosen) < wanted[index]
+        needs = {
+            index: Need(wanted[index], asked.holders[index], preferring(part.blocks[index][0], asked.holders[index]))
+            for index in here
+        }
+        to_send = plan(needs, takers_of(part.owner))
+        least = min((len(need.holders) for need in needs.values()), default=256)
+        missing = sum(max(0, need.wanted - len(need.holders)) for need in needs.values())
+        waiting = sum(map(len, to_send.values())) < missing
         unsure = bool(asked.silent) or any(self._is_retained(item) for item in part.items if item.claim in ended)
         return Shortage(part, to_send, least, asked.lacking, unsure, waiting)
 
@@ -183,7 +186,7 @@ class Shortages:
         # The home's word is not enough: another node has to prove that it holds the block. A home that is offline
         # cannot say whether it offloaded it.
         counts_home = nodes.home is HolderStatus.PRESENT
-        wanted = {index: max(1, part.blocks[index][2].copies + (not counts_home)) for index in here}
+        wanted = {index: Redundancy(part.blocks[index][2].copies, counts_home).before_drop for index in here}
         if surplus:
             holders_of = self._placement.preferring(part.home, avoid=nodes.lost)
             right = {index: holders_of(part.blocks[index][0], nodes.everyone)[: wanted[index]] for index in here}
@@ -202,9 +205,11 @@ class Shortages:
         retained = await self._retained_here(part)
         here = sorted({*retained, *(await self._blocks_here(part) if part.home != me else ())})
         counts_home = nodes.home is HolderStatus.PRESENT
-        more = not counts_home and part.home != me
+        at_home = counts_home or part.home == me
         member = self._members.roster.is_member(part.owner)  # else no node takes more copies
-        wanted = {index: max(1, part.blocks[index][2].copies + more if member else 1) for index in here}
+        wanted = {
+            index: Redundancy(part.blocks[index][2].copies if member else 0, at_home).before_drop for index in here
+        }
         forgetful = {node for node in nodes.present if retained and self._features.lacks(node, RETENTION)}
         ready, to_send = await self._compare(part, wanted, nodes, {me, *nodes.lost, *forgetful}, takers)
         return Elsewhere(ready, sorted({*here} - {*ready}), to_send, counts_home)
@@ -222,17 +227,12 @@ class Shortages:
         reach = {index: preferring(part.blocks[index][0], nodes.everyone)[: wanted[index] + SPARE] for index in wanted}
         asked = _Asked({index: set() for index in wanted}, defaultdict(set), set())
         await self._ask(part, _among(reach, nodes.present), asked)
-        ready: list[int] = []
-        to_send: defaultdict[NodeId, list[int]] = defaultdict(list)
-        for index, copies in wanted.items():
-            holders = asked.holders[index]
-            if len(holders) >= copies:
-                ready.append(index)
-                continue
-            preferred = preferring(part.blocks[index][0], holders)
-            for node in receivers(preferred, wanted=copies, holders=holders, takers=takers):
-                to_send[node].append(index)
-        return ready, to_send
+        needs = {
+            index: Need(wanted[index], holders, preferring(part.blocks[index][0], holders))
+            for index, holders in asked.holders.items()
+            if len(holders) < wanted[index]
+        }
+        return [index for index in wanted if index not in needs], plan(needs, takers)
 
     async def expected_on(self, node: NodeId, part: ClaimPart) -> list[int] | None:
         """Return which blocks of a part, by index, a node should hold; None unless the part's home is gone."""
@@ -241,7 +241,7 @@ class Shortages:
             return None
         preferring, expected = self._placement.preferring(part.home, avoid=nodes.lost), list[int]()
         for index, (block, _, item) in enumerate(part.blocks):
-            if node in preferring(block, nodes.everyone)[: item.copies + (nodes.home is HolderStatus.LOST)]:
+            if node in preferring(block, nodes.everyone)[: nodes.redundancy(item).elsewhere]:
                 expected.append(index)
             if not index % _AT_ONCE:
                 await asyncio.sleep(0)
@@ -264,7 +264,7 @@ class Shortages:
             if not index % _AT_ONCE:
                 await asyncio.sleep(0)
             block, _, item = part.blocks[index]
-            order, wanted = preferring(block, nodes.everyone), item.copies + gone
+            order, wanted = preferring(block, nodes.everyone), nodes.redundancy(item).elsewhere
             receiver = next((node for node in order if node in receivers), None)
             if receiver is not None and {*order[:wanted]} - {me} <= absent:
                 chosen[index] = receiver

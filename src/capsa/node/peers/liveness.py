@@ -8,7 +8,7 @@ from typing import Final
 
 from capsa.core.control.status import AwayLine
 from capsa.core.copies.cutoff import VANISHED_MIN, Vanished, assumed_for, find_vanished
-from capsa.core.copies.repair import HolderStatus, status_of_holder
+from capsa.core.copies.holder_status import HolderStatus, status_of_holder
 from capsa.core.ids import NodeId
 from capsa.core.peers.failure_detector import NodeState
 from capsa.node.members.membership import Members

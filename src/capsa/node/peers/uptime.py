@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.copies.repair import HolderStatus
+from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import NodeId
 from capsa.core.peers.failure_detector import NodeState

@@ -1,8 +1,8 @@
 """Record in `state.db` which nodes confirmed copies of this home's claims, and when.
 
-`capsa.core.copies.repair` decides how many copies that makes, by which nodes are present at that moment. Every part
-that this home signed stays known here, with its holders, until all its claims are released. Those under-replicated when
-last counted are listed besides (`short`): the node's work, and what `status` counts.
+`capsa.core.copies.holder_status` decides how many copies that makes, by which nodes are present at that moment. Every
+part that this home signed stays known here, with its holders, until all its claims are released. Those that were
+under-replicated when last counted are also listed in `short`: the replicator's queue, and what `status` counts.
 """
 
 from __future__ import annotations
@@ -16,7 +16,8 @@ import apsw
 from msgspec import Struct
 
 from capsa.core.claims import PAGE_MARK, ClaimPart
-from capsa.core.copies.repair import SILENT, ClaimRange, CopyStatus, HolderStatus, count_copies, worst
+from capsa.core.copies.holder_status import SILENT, ClaimRange, HolderStatus, count_copies
+from capsa.core.copies.redundancy import CopyStatus, worst
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
 from capsa.node.state.database import Database, durably
 

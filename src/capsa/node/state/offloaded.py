@@ -11,7 +11,7 @@ from typing import Final
 
 from capsa.core.claims import ClaimPart
 from capsa.core.control.claims import BATCH_SIZE
-from capsa.core.copies.repair import HolderStatus
+from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.ids import ClaimId, NodeId
 from capsa.node.state.copies import CopyRecords
 from capsa.node.state.database import Database, durably

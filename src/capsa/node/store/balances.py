@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.held_sizes import HeldSizes
-from capsa.core.copies.repair import HolderStatus
+from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.ids import NodeId, OwnerId
 from capsa.errors import IntegrityError, NotFoundError
 from capsa.node.peers.stack import PeerStack

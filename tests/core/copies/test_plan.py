@@ -7,12 +7,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from capsa.core.claims import ClaimItem, ClaimPart, make_part
-from capsa.core.copies.replication import Push, holders_first, missing_size, plan
+from capsa.core.copies.plan import Need, holders_first, missing_size, plan
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.keys import Ed25519Key
 
 A, B, C, D, E = NODES = tuple(NodeId(name.encode() * 32) for name in "abcde")
 FIRST, SECOND = ClaimId(b"1" * 16), ClaimId(b"2" * 16)
+
+
+def nodes(names: str) -> set[NodeId]:
+    return {NodeId(name.encode() * 32) for name in names}
 
 
 def part(*copies: int) -> ClaimPart:
@@ -44,12 +49,16 @@ def part(*copies: int) -> ClaimPart:
     ],
 )
 def test_who_is_sent_a_block(why: str, copies: int, holders: str, reachable: str, expected: str) -> None:
-    def nodes(names: str) -> set[NodeId]:
-        return {NodeId(name.encode() * 32) for name in names}
+    planned = plan({0: Need(copies, nodes(holders), NODES)}, nodes(reachable), hand_off=True)
+    assert list(planned.items()) == [(node, [0]) for node in sorted(nodes(expected))], why
 
-    pushes = plan(part(copies), preferences=[NODES], holders={0: nodes(holders)}, reachable=nodes(reachable))
-    assert [push.node for push in pushes] == sorted(nodes(expected)), why
-    assert all(push.indexes == (0,) for push in pushes)
+
+@pytest.mark.parametrize(
+    ("holders", "takers", "expected"),
+    [("", "abcde", "abc"), ("bcd", "abcde", ""), ("de", "abcde", "a"), ("abcde", "abcde", ""), ("a", "ae", "e")],
+)
+def test_without_a_hand_off_only_missing_copies_are_sent(holders: str, takers: str, expected: str) -> None:
+    assert plan({0: Need(3, nodes(holders), NODES)}, nodes(takers)) == {node: [0] for node in nodes(expected)}
 
 
 @pytest.mark.parametrize(
@@ -62,11 +71,8 @@ def test_what_is_to_be_sent_is_what_holders_lack(holders: tuple[int, ...], taker
 
 
 def test_an_offloaded_block_gets_one_copy_more() -> None:
-    claims = part(1, 1)
-    pushes = plan(
-        claims, preferences=[NODES, NODES], holders={}, reachable=set(NODES), offloaded={claims.items[1].claim}
-    )
-    assert pushes == [Push(A, (0, 1)), Push(B, (1,))]
+    needs = {index: Need(Redundancy(1, at_home).elsewhere, (), NODES) for index, at_home in enumerate((True, False))}
+    assert plan(needs, NODES, hand_off=True) == {A: [0, 1], B: [1]}
 
 
 def test_a_node_that_has_a_block_is_asked_before_others_would_be_sent_it() -> None:
@@ -74,24 +80,17 @@ def test_a_node_that_has_a_block_is_asked_before_others_would_be_sent_it() -> No
 
 
 def test_pushes_are_gathered_by_node() -> None:
-    pushes = plan(
-        part(2, 1, 2),
-        preferences=[(A, B, C), (B, C, A), (C, A, B)],
-        holders={0: {A}, 2: {C}},
-        reachable=set(NODES),
-    )
-    assert pushes == [Push(B, (0, 1)), Push(A, (2,))]
+    needs = {0: Need(2, {A}, (A, B, C)), 1: Need(1, (), (B, C, A)), 2: Need(2, {C}, (C, A, B))}
+    assert list(plan(needs, NODES, hand_off=True).items()) == [(B, [0, 1]), (A, [2])]
 
 
 @given(st.integers(0, 5), st.sets(st.sampled_from(NODES)), st.sets(st.sampled_from(NODES)), st.permutations(NODES))
 def test_a_carried_out_plan_leaves_nothing_that_could_be_done(
     copies: int, holders: set[NodeId], reachable: set[NodeId], preferred: list[NodeId]
 ) -> None:
-    one = part(copies)
-    pushes = plan(one, preferences=[preferred], holders={0: holders}, reachable=reachable)
-    sent_to = {push.node for push in pushes}
+    sent_to = set(plan({0: Need(copies, holders, preferred)}, reachable, hand_off=True))
     assert sent_to <= reachable - holders
     after = holders | sent_to
     assert len(after) >= min(copies, len(holders | reachable))
     assert {node for node in preferred[:copies] if node in reachable} <= after
-    assert plan(one, preferences=[preferred], holders={0: after}, reachable=reachable) == []
+    assert plan({0: Need(copies, after, preferred)}, reachable, hand_off=True) == {}

@@ -1,19 +1,19 @@
-"""Decide which copies of a claim's blocks count, and how many copies the claim has.
+"""Decide when the copies on a node are lost, and how many copies a claim has without them.
 
 Facts go in (who gave a receipt or a proof for which blocks, and how long each holder has been silent), copies come
-out. `capsa.node.state.copies` keeps the facts, `capsa.node.copies.audit` renews them, and
-`capsa.node.copies.replicator` makes the missing copies.
+out. `capsa.node.state.copies` keeps the facts, and `capsa.node.copies.audit` renews them: a block that a holder fails
+to prove is struck from its receipt there.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
-from itertools import islice
 from typing import Final
 
 from msgspec import Struct
 
+from capsa.core.copies.redundancy import CopyStatus, Redundancy
 from capsa.core.ids import ClaimId, NodeId
 
 
@@ -29,23 +29,6 @@ class HolderStatus(StrEnum):
     """The node is silent for too long, no longer a member's, or keeps losing blocks: its copies are replaced."""
 
 
-class CopyStatus(Struct, frozen=True):
-    """The copies of a claim's worst block: how many are durable, how many are wanted, and how many are offline.
-
-    Both counts include the home's own, unless that was offloaded: then another node has it. Surplus copies are not
-    counted.
-    """
-
-    durable: int
-    wanted: int
-    offline: int = 0
-
-    @property
-    def under_replicated(self) -> bool:
-        """Whether copies are missing."""
-        return self.durable < self.wanted
-
-
 class ClaimRange(Struct, frozen=True):
     """The blocks of one claim within a claim part: `blocks` of them from index `first` on, each wanted on `copies`
     nodes besides the home. If they are `offloaded`, one more node has them in the home's place."""
@@ -57,9 +40,9 @@ class ClaimRange(Struct, frozen=True):
     offloaded: bool = False
 
     @property
-    def elsewhere(self) -> int:
-        """Return how many other nodes should have each block."""
-        return self.copies + self.offloaded
+    def redundancy(self) -> Redundancy:
+        """Return the copies that each block should have."""
+        return Redundancy(self.copies, at_home=not self.offloaded)
 
 
 def bits_of(indexes: Iterable[int]) -> int:
@@ -117,28 +100,12 @@ def count_copies(
     away = [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.AWAY]
     found: dict[ClaimId, CopyStatus] = {}
     for claim in claims:
-        own = claim.copies + 1 - claim.elsewhere
-        counting = left + away if away and _least(left, claim) + own >= _LEFT_MIN else left
-        durable = min(_least(counting, claim), claim.elsewhere)
-        online = durable if len(present) == len(counting) else min(_least(present, claim), claim.elsewhere)
-        found[claim.claim] = CopyStatus(durable + own, claim.copies + 1, durable - online)
+        redundancy = claim.redundancy
+        counting = left + away if away and _least(left, claim) + redundancy.at_home >= _LEFT_MIN else left
+        holders = _least(counting, claim)
+        online = holders if len(present) == len(counting) else _least(present, claim)
+        found[claim.claim] = redundancy.status(holders, online)
     return found
-
-
-def receivers(
-    preferred: Sequence[NodeId], *, wanted: int, holders: Collection[NodeId], takers: Container[NodeId]
-) -> list[NodeId]:
-    """Return the nodes that should get a copy of a block, so that `wanted` nodes hold it; fewer if there are no more.
-
-    `preferred` are the nodes that may hold it, in placement order.
-    """
-    able = (node for node in preferred if node not in holders and node in takers)
-    return list(islice(able, max(0, wanted - len(holders))))
-
-
-def worst(statuses: Iterable[CopyStatus]) -> CopyStatus:
-    """Return the worst of several, at least one: of one claim's parts, or of a file and its pages."""
-    return min(statuses, key=lambda each: (each.durable - each.wanted, each.durable, -each.offline))
 
 
 def _least(holders: Iterable[int], claim: ClaimRange) -> int:

@@ -6,17 +6,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from capsa.core.copies.repair import (
+from capsa.core.copies.holder_status import (
     ClaimRange,
-    CopyStatus,
     HolderStatus,
     bits_of,
     count_copies,
     counting_holders,
     indexes_of,
     status_of_holder,
-    worst,
 )
+from capsa.core.copies.redundancy import CopyStatus, worst
 from capsa.core.ids import ClaimId, NodeId
 
 PRESENT, OFFLINE, AWAY, LOST = HolderStatus
