@@ -61,18 +61,18 @@ def test_what_was_missed_is_done_once_and_a_clock_that_jumps_neither_floods_nor_
 
 def test_a_folder_is_read_when_it_is_quiet_and_one_that_never_is_now_and_then() -> None:
     pace = Pace()
-    assert pace.next_round() is None
+    assert pace.next_run() is None
     pace = pace.changed(100.0).changed(103.0)
-    assert pace.next_round() == 103.0 + QUIET_S
+    assert pace.next_run() == 103.0 + QUIET_S
     for second in range(104, 2000):
         pace = pace.changed(float(second))
-    assert pace.next_round() == 700.0
-    assert pace.begun().next_round() is None
+    assert pace.next_run() == 700.0
+    assert pace.begun().next_run() is None
 
 
-def test_what_changes_during_a_round_is_for_the_next_which_leaves_time_for_others() -> None:
+def test_what_changes_during_a_run_is_for_the_next_which_leaves_time_for_others() -> None:
     pace = Pace().changed(0.0).begun().changed(12.0).ended(10.0, 20.0, busy=False)
-    assert pace.next_round() == 70.0
+    assert pace.next_run() == 70.0
 
 
 def test_a_file_that_never_stops_changing_is_read_after_an_hour() -> None:
@@ -80,7 +80,7 @@ def test_a_file_that_never_stops_changing_is_read_after_an_hour() -> None:
     while pace.quiet_s(now):
         assert now <= BUSY_S + 60
         pace = pace.begun().ended(now, now + 1, busy=True)
-        when = pace.next_round()
+        when = pace.next_run()
         assert when is not None
         now = when
     assert now >= BUSY_S
@@ -91,12 +91,12 @@ def test_a_failure_is_tried_again_ever_less_often() -> None:
     pace, now, tries = Pace(), 0.0, 0
     while now < DAY:
         pace, tries = pace.begun().failed(now), tries + 1
-        now = pace.next_round() or 0.0
+        now = pace.next_run() or 0.0
     assert 24 < tries < 40
     assert pace.ended(now, now, busy=False).failures == 0
 
 
-def test_a_failed_round_changes_nothing_but_the_reason() -> None:
+def test_a_failed_run_changes_nothing_but_the_reason() -> None:
     before = FolderHistory(1.0, 50.0, 7)
     after = Run(problem="it is empty").after(before, 60.0)
     assert after == FolderHistory(1.0, 50.0, 7, problem="it is empty")
@@ -119,7 +119,7 @@ def test_who_asks_is_told_since_when_a_folder_was_not_stored_and_why() -> None:
     assert "never" in describe_gap(DAILY, new, tuesday, BERLIN)
 
 
-def test_files_that_cannot_be_stored_are_told_until_a_round_stores_them() -> None:
+def test_files_that_cannot_be_stored_are_told_until_a_run_stores_them() -> None:
     some = Run(8, 2, failure="photos/sea cannot be read: Permission denied").after(FolderHistory(1.0), 60.0)
     assert describe_failures(DAILY, some) == (
         "2 files of photos not backed up: photos/sea cannot be read: Permission denied"

@@ -15,7 +15,7 @@ import pytest
 
 from capsa import Client
 from capsa.api.home.folder import Home
-from capsa.client.recovery_phrase import phrase_of, read_phrase
+from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.core.members.cards import format_card, make_card, parse_card
 from capsa.faces.cli import main
 from capsa.faces.cli.demo.processes import NodeProcess, Outcome, stop_all

@@ -16,7 +16,7 @@ from capsa.core.text.quantities import count_of
 
 DAY: Final = 86400
 EVERY_SECONDS: Final = (60, 366 * DAY)
-"""The shortest and the longest time between two rounds."""
+"""The shortest and the longest time between two runs."""
 QUIET_S: Final = 5.0
 """How long nothing may have changed before a folder, or a file in it, is read: it may be half written."""
 _RESTLESS_S: Final = 600.0
@@ -29,7 +29,7 @@ the hour is for waiting and storing."""
 _WATCHED_S: Final = 3600.0
 """Changes of a watched folder are to be stored within this time."""
 _REST_FACTOR: Final = 5
-"""After a round, there is none for so many times as long as it took: large folders take long to look through."""
+"""After a run, there is none for so many times as long as it took: large folders take long to look through."""
 _RETRY_S: Final = 60.0
 _RETRY_S_MAX: Final = 3600.0
 _SNAPSHOT_S: Final = 3600.0
@@ -71,12 +71,12 @@ def is_due(rule: FolderRule, kept: float, now: float, zone: tzinfo | None = None
 
 
 class FolderHistory(Struct, frozen=True):
-    """What became of a folder: `kept` is when the last round began that stored it, 0 if none did (Unix seconds).
+    """What became of a folder: `kept` is when the last run began that stored it, 0 if none did (Unix seconds).
 
     It had so many `files` then, and so many more `failed`, the first of them by this `failure`. `problem` says why the
-    last round stored nothing; `locked`: because the owner's keys were. `since` is when its node first heard of it.
+    last run stored nothing; `locked`: because the owner's keys were. `since` is when its node first heard of it.
 
-    The last `snapshot` was made by the round that began then, and something may have `changed` since. `kept_back` says
+    The last `snapshot` was made by the run that began then, and something may have `changed` since. `kept_back` says
     why there was none, or why what is gone at home is still in the current view.
     """
 
@@ -96,7 +96,7 @@ class FolderHistory(Struct, frozen=True):
 def may_snapshot(
     rule: FolderRule, history: FolderHistory, now: float, *, watched: int, zone: tzinfo | None = None
 ) -> bool:
-    """Whether a round that begins now may make a snapshot: as scheduled, though not often, or because of changes.
+    """Whether a run that begins now may make a snapshot: as scheduled, though not often, or because of changes.
 
     `watched` folders share what there is for changes.
     """
@@ -138,14 +138,14 @@ def describe_slower(reason: str) -> str:
 
 
 def describe_failures(rule: FolderRule, history: FolderHistory) -> str:
-    """Say how many files of a folder the last round could not store, and why the first; or what else it left undone."""
+    """Say how many files of a folder the last run could not store, and why the first; or what else it left undone."""
     if not history.failed:
         return f"{rule.key}: {history.kept_back}" if history.kept_back else ""
     return f"{count_of(history.failed, 'file')} of {rule.key} not backed up: {history.failure}"
 
 
 class Run(Struct, frozen=True):
-    """One look at a folder: as in `FolderHistory`; `busy` files were changing, and are left to the next round.
+    """One look at a folder: as in `FolderHistory`; `busy` files were changing, and are left to the next run.
 
     `snapshot` is whether one was made; `changed` is what is so since.
     """
@@ -161,7 +161,7 @@ class Run(Struct, frozen=True):
     kept_back: str = ""
 
     def after(self, history: FolderHistory, began: float) -> FolderHistory:
-        """Return the history with this round, which `began` at that time."""
+        """Return the history with this run, which `began` at that time."""
         if self.problem:
             return replace(history, problem=self.problem, locked=self.locked)
         return FolderHistory(
@@ -178,7 +178,7 @@ class Run(Struct, frozen=True):
 
 
 class RunOrder(Struct, frozen=True):
-    """What a round is to do for a home: files that changed within the last `quiet_s` seconds are left out.
+    """What a run is to do for a home: files that changed within the last `quiet_s` seconds are left out.
 
     It may make a `snapshot`, and have the current view follow the folder. Then those snapshots of the folder are
     forgotten that no rule in `forget` keeps.
@@ -197,9 +197,9 @@ class Pace(Struct, frozen=True):
 
     first_change: float | None = None
     last_change: float | None = None
-    """The changes that no round has seen."""
+    """The changes that no run has seen."""
     busy_since: float | None = None
-    """Since when each round had to leave out a file that was changing."""
+    """Since when each run had to leave out a file that was changing."""
     rest_until: float = 0.0
     failures: int = 0
     look_at: float = math.inf
@@ -210,15 +210,15 @@ class Pace(Struct, frozen=True):
         return replace(self, first_change=now if self.first_change is None else self.first_change, last_change=now)
 
     def returned(self, now: float) -> Pace:
-        """Note that the folder is watched anew: if rounds failed, it may have been away, and is tried at once."""
+        """Note that the folder is watched anew: if runs failed, it may have been away, and is tried at once."""
         return (replace(self, rest_until=now) if self.failures else self).changed(now)
 
     def begun(self) -> Pace:
-        """Note that a round begins, which sees all changes so far."""
+        """Note that a run begins, which sees all changes so far."""
         return replace(self, first_change=None, last_change=None)
 
     def ended(self, began: float, now: float, *, busy: bool) -> Pace:
-        """Note that a round ended; `busy` files changed just then, and are still to be read."""
+        """Note that a run ended; `busy` files changed just then, and are still to be read."""
         rest = min(max(QUIET_S, _REST_FACTOR * (now - began)), _RESTLESS_S)
         since = (now if self.busy_since is None else self.busy_since) if busy else None
         look_at = max(began + LOOK_THROUGH_S, now + rest)
@@ -226,13 +226,13 @@ class Pace(Struct, frozen=True):
         return after.changed(now) if busy else after
 
     def failed(self, now: float) -> Pace:
-        """Note that a round stored nothing, or not all; it is tried again, ever less often."""
+        """Note that a run stored nothing, or not all; it is tried again, ever less often."""
         rest = min(_RETRY_S * 2 ** min(self.failures, 10), _RETRY_S_MAX)
         return replace(
             self.changed(now), rest_until=now + rest, failures=self.failures + 1, look_at=now + LOOK_THROUGH_S
         )
 
-    def next_round(self) -> float | None:
+    def next_run(self) -> float | None:
         """Return when the folder is to be read because of changes; None if there were none."""
         if self.first_change is None or self.last_change is None:
             return None
@@ -240,7 +240,7 @@ class Pace(Struct, frozen=True):
 
     def next_look(self) -> float:
         """Return when a watched folder is to be read: because of changes, or because some may not have been noticed."""
-        changed = self.next_round()
+        changed = self.next_run()
         return self.look_at if changed is None else min(changed, self.look_at)
 
     def quiet_s(self, now: float) -> float:

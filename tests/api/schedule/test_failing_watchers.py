@@ -14,9 +14,9 @@ import pytest
 import capsa
 from capsa.api.home.settings import read_settings
 from capsa.api.schedule.alarms import Alarms
+from capsa.api.schedule.changes import follow
 from capsa.api.schedule.scheduler import Scheduler
 from capsa.api.schedule.status import kept_folders
-from capsa.api.schedule.watch_loop import follow
 from capsa.core.schedule import DAY, Run
 from capsa.testing.world.loop import run
 from tests.api.schedule.test_scheduler import HOUR, AtOnce, Folders, Wall
@@ -101,8 +101,8 @@ def keeper_of(root, wall, keep, settings="watch = true"):
     return Scheduler(root, read_settings(root).keep, AtOnce(), keep=keep, clock=wall).run()
 
 
-def longest_gap(start, rounds, end):
-    return max(later - earlier for earlier, later in pairwise([start, *rounds, end]))
+def longest_gap(start, runs, end):
+    return max(later - earlier for earlier, later in pairwise([start, *runs, end]))
 
 
 @pytest.mark.gate
@@ -117,7 +117,7 @@ def test_a_node_looks_within_the_hour_and_status_says_why(tmp_path, processes, b
                 [kept], overdue = kept_folders(tmp_path, wall.now())
                 told.add(kept.slower)
                 assert not overdue
-        assert longest_gap(began, folders.rounds, wall.now()) < HOUR
+        assert longest_gap(began, folders.runs, wall.now()) < HOUR
         assert any(reason in one for one in told) if reason else told == {""}
         assert len(processes.started) < 25
 
@@ -127,15 +127,15 @@ def test_a_node_looks_within_the_hour_and_status_says_why(tmp_path, processes, b
 @pytest.mark.parametrize(("behave", "reason"), FAILURES)
 def test_a_command_looks_within_the_hour_and_says_why(processes, behave, reason):
     async def life():
-        processes.behave, loop, rounds, told = behave, asyncio.get_running_loop(), [], []
+        processes.behave, loop, runs, told = behave, asyncio.get_running_loop(), [], []
 
         async def put(_):
-            rounds.append(loop.time())
+            runs.append(loop.time())
             return False
 
         async with running(follow(["/photos"], [], put, pytest.fail, lambda *said: told.append(said))):
             await asyncio.sleep(3 * HOUR)
-        assert longest_gap(rounds[0], rounds, loop.time()) < HOUR
+        assert longest_gap(runs[0], runs, loop.time()) < HOUR
         assert told[0][0] == "/photos"
         assert reason in told[0][1]
 
@@ -191,13 +191,13 @@ def test_a_folder_that_takes_long_does_not_hold_up_a_watched_one_for_an_hour(tmp
 
         async with running(keeper_of(tmp_path, wall, keep, '[[keep]]\nfolder = "/letters"\nwatch = true')):
             await asyncio.sleep(2 * HOUR)
-        assert longest_gap(began, letters.rounds, wall.now()) < HOUR
+        assert longest_gap(began, letters.runs, wall.now()) < HOUR
 
     run(life())
 
 
 @pytest.mark.parametrize("killable", [True, False])
-def test_a_round_that_hangs_is_ended_and_one_that_works_for_hours_is_not(tmp_path, processes, killable):
+def test_a_run_that_hangs_is_ended_and_one_that_works_for_hours_is_not(tmp_path, processes, killable):
     async def slow(out):
         for _ in range(120):
             await asyncio.sleep(60)
@@ -235,7 +235,7 @@ def test_a_schedule_follows_the_time_zone(tmp_path, monkeypatch):
             await asyncio.sleep(HOUR)
             zone.setenv("TZ", "JST-9")
             await asyncio.sleep(6 * HOUR)
-        assert [int(at % DAY // HOUR) for at in folders.rounds] == [12, 18]
+        assert [int(at % DAY // HOUR) for at in folders.runs] == [12, 18]
 
     try:
         with monkeypatch.context() as zone:

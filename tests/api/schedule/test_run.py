@@ -62,7 +62,7 @@ async def test_only_what_changed_becomes_a_version_and_what_is_removed_stays(
 
 
 @pytest.mark.full
-async def test_a_round_ends_with_a_snapshot_if_anything_changed_and_the_view_follows(
+async def test_a_run_ends_with_a_snapshot_if_anything_changed_and_the_view_follows(
     home: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("CAPSA_PASSPHRASE", "correct horse")
@@ -160,7 +160,7 @@ async def test_a_file_where_a_folder_was_removes_nothing(
         assert [file.key for file in client.ls("films/")] == ["films/2019/sea", "films/hill"]
 
 
-def test_a_round_ends_with_its_node_whatever_it_waits_for(tmp_path: Path) -> None:
+def test_a_run_ends_with_its_node_whatever_it_waits_for(tmp_path: Path) -> None:
     home = tmp_path / "ann"
     capsa.create_home(home, name="Ann", copies=0)
     command = [sys.executable, "-P", "-m", "capsa.api.schedule.run"]

@@ -11,8 +11,8 @@ from typing import ParamSpec, TypeVar
 import pytest
 from msgspec.structs import replace
 
-from capsa.api.schedule.records import RECORDS_FILE, read_records
 from capsa.api.schedule.scheduler import Scheduler
+from capsa.api.schedule.status import RECORDS_FILE, read_records
 from capsa.core.schedule import DAY, FolderHistory, FolderRule, Run
 from capsa.runtime import Lane
 from capsa.testing.world.loop import run
@@ -41,15 +41,15 @@ class AtOnce:
 
 
 class Folders:
-    """Tells when rounds began, by the wall clock, and how they end."""
+    """Tells when runs began, by the wall clock, and how they end."""
 
     def __init__(self, wall: Wall, end: Callable[[], Run] = lambda: Run(1)) -> None:
         self.wall = wall
         self.end = end
-        self.rounds: list[float] = []
+        self.runs: list[float] = []
 
     async def keep(self, rule: FolderRule, history: FolderHistory, quiet_s: float) -> Run:
-        self.rounds.append(self.wall.now())
+        self.runs.append(self.wall.now())
         await asyncio.sleep(1)
         return self.end()
 
@@ -74,7 +74,7 @@ def test_a_laptop_that_sleeps_keeps_its_folder_soon_after_it_wakes(tmp_path: Pat
         folders = Folders(wall)
         for day in range(30):
             await let_run(tmp_path, folders, 2 * HOUR)
-            assert len(folders.rounds) == day + 1
+            assert len(folders.runs) == day + 1
             wall.ahead += 22 * HOUR + 60  # the loop's clock stands still while the computer sleeps
 
     run(month())
@@ -90,9 +90,9 @@ def test_a_clock_that_jumps_to_and_fro_makes_no_flood_and_no_drought(tmp_path: P
         await let_run(tmp_path, folders, HOUR)
         wall.ahead -= 400 * DAY
         await let_run(tmp_path, folders, HOUR)
-        assert len(folders.rounds) == 3
+        assert len(folders.runs) == 3
         await let_run(tmp_path, folders, 3 * DAY)
-        assert len(folders.rounds) == 6
+        assert len(folders.runs) == 6
 
     run(jumps())
 
@@ -102,7 +102,7 @@ def test_a_node_that_was_ended_in_the_middle_goes_on(tmp_path: Path) -> None:
         folders = Folders(Wall())
         await let_run(tmp_path, folders, 0.5)
         await let_run(tmp_path, folders, HOUR)
-        assert len(folders.rounds) == 2
+        assert len(folders.runs) == 2
 
     run(life())
 
@@ -118,12 +118,12 @@ def test_locked_keys_are_waited_for_without_many_tries_and_used_within_a_minute(
         keeper = Scheduler(tmp_path, [PHOTOS], AtOnce(), keep=folders.keep, clock=folders.wall, unlocked=unlocked)
         task = asyncio.create_task(keeper.run())
         await asyncio.sleep(DAY)
-        assert len(folders.rounds) < 40
+        assert len(folders.runs) < 40
         assert read_records(tmp_path).folders["photos"].locked
-        folders.end, folders.rounds = lambda: Run(1), []
+        folders.end, folders.runs = lambda: Run(1), []
         open_now.set()
         await asyncio.sleep(60)
-        assert len(folders.rounds) == 1
+        assert len(folders.runs) == 1
         assert not read_records(tmp_path).folders["photos"].problem
         task.cancel()
         await asyncio.wait([task])
@@ -146,9 +146,9 @@ def test_a_folder_whose_disk_hangs_holds_up_no_other_for_long(tmp_path: Path) ->
         )
         task = asyncio.create_task(keeper.run())
         await asyncio.sleep(HOUR / 2)
-        assert not letters.rounds
+        assert not letters.runs
         await asyncio.sleep(10 * DAY)
-        assert len(letters.rounds) == 10
+        assert len(letters.runs) == 10
         task.cancel()
         await asyncio.wait([task])
 
@@ -182,6 +182,6 @@ def test_records_that_cannot_be_written_or_read_stop_nothing(tmp_path: Path) -> 
         (tmp_path / RECORDS_FILE).unlink()
         (tmp_path / RECORDS_FILE).mkdir()
         await let_run(tmp_path, folders, HOUR)
-        assert len(folders.rounds) == 2
+        assert len(folders.runs) == 2
 
     run(life())

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
-from capsa.client.recovery_phrase import phrase_of, read_phrase
+from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.kit import WIDTH, Kit, format_kit, shorten_card
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS

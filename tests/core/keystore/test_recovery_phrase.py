@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.client.recovery_phrase import phrase_of, read_phrase, wordlist
+from capsa.api.home.recovery_phrase import phrase_of, read_phrase, wordlist
 from capsa.errors import UsageError
 from tests.core.cast import seed
 

@@ -7,7 +7,7 @@ import errno
 
 import pytest
 
-from capsa.faces.cli.complaints import Complaints
+from capsa.faces.cli.runner import Complaints
 
 
 async def test_scarce_descriptors_are_told_once_and_in_a_sentence(caplog: pytest.LogCaptureFixture) -> None:

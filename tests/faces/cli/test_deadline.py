@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli.deadline import END_SECONDS
 from capsa.faces.cli.demo.processes import NodeProcess, command
+from capsa.faces.cli.node_process import END_SECONDS
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import until
 

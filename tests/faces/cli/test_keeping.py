@@ -11,8 +11,7 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.api.schedule.records import KeptRecords, write_records, write_troubles
-from capsa.api.schedule.watches import announce_watch
+from capsa.api.schedule.status import KeptRecords, announce_watch, write_records, write_troubles
 from capsa.core.health.alarms import Problem, Trouble
 from capsa.core.schedule import FolderHistory
 from capsa.faces.cli import main

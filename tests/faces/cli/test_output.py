@@ -6,6 +6,7 @@ import sys
 
 import pytest
 
+from capsa.api.results import NodeOffline, moment
 from capsa.errors import RefusedError, UnreachableError
 from capsa.faces.cli.output import OutputClosedError, Screen, printable
 
@@ -21,6 +22,15 @@ def test_json_goes_to_stdout_alone_and_people_are_spared_it(capsys: pytest.Captu
     out, err = capsys.readouterr()
     assert [json.loads(line) for line in out.splitlines()] == [{"key": "søren.txt", "size": 3}]
     assert err == "a remark\n"
+
+
+@pytest.mark.parametrize("name", ["Ben", "Søren", "caf\udce9"])
+def test_a_result_is_printed_with_its_fields(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+    result = NodeOffline("abc", name, moment(86400.5))
+    Screen(json=True).document(result)
+    Screen(json=True).document({"nodes": [result]})
+    fields = {"node": "abc", "name": name, "seen": "1970-01-02T00:00:00Z"}
+    assert capsys.readouterr().out.splitlines() == [json.dumps(fields), json.dumps({"nodes": [fields]})]
 
 
 def test_people_get_text_and_no_json(capsys: pytest.CaptureFixture[str]) -> None:

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.recovery_phrase import phrase_of
+from capsa.api.home.recovery_phrase import phrase_of
 from capsa.core.files.caps import Cap, format_cap
 from capsa.core.members.cards import Invite, format_card, format_invite, make_card
-from capsa.faces.cli.redaction import conceal
+from capsa.faces.cli.output import conceal
 from tests.core.cast import seed
 from tests.core.genuine import CARD, IDS, INVITE
 from tests.faces.cli.inprocess import Capsa, run

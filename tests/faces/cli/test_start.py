@@ -19,7 +19,8 @@ from capsa.api.home.settings import HomeSettings
 from capsa.client.puts.jobs import PutOptions, Stored
 from capsa.core.control.status import Status, StatusReply
 from capsa.errors import HomeError, HomeInUseError
-from capsa.faces.cli.start import at_home, run_node
+from capsa.faces.cli.node_process import run_node
+from capsa.faces.cli.start import at_home
 from capsa.node.app import Ready
 from tests.faces.cli.inprocess import Capsa
 from tests.node.network import job_of, live, noise, write

@@ -11,8 +11,7 @@ from capsa.api.catalog.gaps import find_gaps
 from capsa.api.home import node_status
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import KeptFolder, NodeOffline, WatchedFolder, moment, offline_of
-from capsa.api.schedule.status import kept_folders, with_overdue
-from capsa.api.schedule.watches import describe_unstored, watched_folders
+from capsa.api.schedule.status import describe_unstored, kept_folders, watched_folders, with_overdue
 from capsa.core.catalog.gaps import tell_gaps
 from capsa.core.ids import format_id
 

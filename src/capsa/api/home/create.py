@@ -16,12 +16,12 @@ from typing import Any, Final, TypeVar
 
 from capsa.api.home.connection import connect_home
 from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder
+from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.api.results import NewHome, RecoveredHome
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.client.catalog.recovery import Recovered
 from capsa.client.catalog.recovery import recover as recover_catalogs
 from capsa.client.link import HomeLink
-from capsa.client.recovery_phrase import phrase_of, read_phrase
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.ids import NetworkId, format_id
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys

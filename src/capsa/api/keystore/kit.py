@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.members.network import make_contact_card
 from capsa.client.members import read_roster
-from capsa.client.recovery_phrase import phrase_of
 from capsa.core.keystore.kit import Kit
 from capsa.core.members.cards import ContactCard
 from capsa.core.text.times import rfc3339

@@ -1,1 +1,4 @@
-"""Folders that are kept by themselves: `keeper` runs beside the node, and a process of `rounds` stores what is new."""
+"""Folders that are backed up by themselves, and `alarms` when that fails.
+
+Begin with `scheduler`, which runs beside the node and starts a process of `run` for each folder that is due.
+"""

@@ -19,8 +19,7 @@ from capsa.api.home.node_status import NodeStatus, ask_status
 from capsa.api.home.running_node import link_to_node
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.runtime import SystemClock
-from capsa.api.schedule.records import read_troubles, write_troubles
-from capsa.api.schedule.status import kept_folders
+from capsa.api.schedule.status import kept_folders, read_troubles, write_troubles
 from capsa.core.health.alarms import Alarm, Problem, judge, unheard
 from capsa.core.text.quantities import count_of
 from capsa.core.text.times import rfc3339

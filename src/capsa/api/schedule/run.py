@@ -11,6 +11,7 @@ import select
 import sys
 import threading
 import time
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -18,19 +19,22 @@ from typing import Final
 
 import msgspec
 
+from capsa.api.catalog.entries import wait_for_copies
 from capsa.api.files.put_run import PutRun
 from capsa.api.files.sources import PutSources, homes_at
 from capsa.api.home.connection import HomeConnection, watch_node
 from capsa.api.keystore.keychain import recall_keys
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.publications.renewal import renewing
-from capsa.api.schedule.run_end import finish_round
 from capsa.api.schedule.settled import SettledSources, check_folder
+from capsa.api.snapshots.after_put import finish_put
 from capsa.api.snapshots.forget import forget_by_rules
+from capsa.api.snapshots.operations import Snapshot
 from capsa.client.catalog.removal import Removed
 from capsa.client.puts.borders import Borders, made_up_devices
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import PutOptions, Stored, uncounted
+from capsa.core.files.mirror import MirrorLimit
 from capsa.core.files.names import SEPARATOR
 from capsa.core.keys import OwnerKeys
 from capsa.core.schedule import Run, RunOrder
@@ -40,7 +44,10 @@ _NICENESS: Final = 10
 _KEYS_LOOKED_AT: Final = 100
 _LOOK_S: Final = 60.0
 _WORK_S: Final = 0.25
-"""CPU time that counts as progress: whatever a round does takes some, and a round that hangs takes next to none."""
+"""CPU time that counts as progress: whatever a run does takes some, and a run that hangs takes next to none."""
+_COPIES_S: Final = 120.0
+"""How long to wait for the copies of what was just stored: a snapshot is made in any case, but without them nothing is
+taken out of the view."""
 
 
 async def keep_once(order: RunOrder) -> Run:
@@ -118,7 +125,33 @@ async def _keep(connection: HomeConnection, order: RunOrder) -> Run:
     done = Run(files, failed, len(settled.busy), failure=failure, changed=changed, kept_back=left)
     if not order.snapshot:
         return done
-    return await finish_round(connection, settled, run.origins.unstored | settled.unsettled, rule.mirror, done)
+    return await _finish(connection, settled, run.origins.unstored | settled.unsettled, rule.mirror, done)
+
+
+async def _finish(
+    connection: HomeConnection,
+    sources: PutSources,
+    unstored: Collection[tuple[int, int]],
+    mirror: MirrorLimit | None,
+    done: Run,
+) -> Run:
+    """Make a snapshot if anything changed since the last one, and remove what is gone; return what became of it.
+
+    A failure leaves it to a later run: all files are stored.
+    """
+    made, changed = False, done.changed
+    kept_back = ""
+    try:
+        if done.changed:
+            await wait_for_copies(connection, (), _COPIES_S)
+        async for one in finish_put(connection, sources, unstored, snapshot=done.changed, mirror=mirror):
+            if isinstance(one, Snapshot):
+                made, changed = True, False
+            elif one.error is None:
+                changed = True
+    except CapsaError as error:
+        kept_back = error.message.rstrip(".")
+    return msgspec.structs.replace(done, snapshot=made, changed=changed, kept_back=kept_back)
 
 
 async def _check_own(connection: HomeConnection, key: str) -> None:

@@ -20,7 +20,7 @@ from capsa.api.keystore.unlock import ask_how_long
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.changes import notice_changes
 from capsa.api.schedule.processes import end_process, read_result, start_python
-from capsa.api.schedule.records import KeptRecords, read_records, write_records
+from capsa.api.schedule.status import KeptRecords, read_records, write_records
 from capsa.core.schedule import (
     LOOK_THROUGH_S,
     FolderHistory,
@@ -44,7 +44,7 @@ _PATIENCE_S: Final = 3600.0
 _PATIENCE_WATCHED_S: Final = 600.0
 """The same if a folder is watched: its changes are to be stored within the hour."""
 _STALLED_S: Final = 1200.0
-"""A round that does no work for so long is ended, and tried again."""
+"""A run that does no work for so long is ended, and tried again."""
 _FAILED: Final = "storing it failed, as the log of the node says"
 _STALLED: Final = "storing it made no progress; check its disk"
 _log = logging.getLogger(__name__)
@@ -87,7 +87,7 @@ class Scheduler:
         self._processes: dict[str, Process] = {}
 
     async def run(self) -> None:
-        """Keep the folders until cancelled. A failure ends neither the node nor the rounds of any folder."""
+        """Keep the folders until cancelled. A failure ends neither the node nor the runs of any folder."""
         first_look = asyncio.get_running_loop().time() + LOOK_THROUGH_S
         self._paces = {key: Pace(look_at=first_look) for key in self._rules}
         async with asyncio.TaskGroup() as group:
@@ -112,16 +112,16 @@ class Scheduler:
                 self._paces[key] = self._paces[key].failed(loop.time())
                 await self._remember(key, replace(history, problem=_FAILED, locked=False, changed=True))
                 await asyncio.sleep(LOOK_S)
-            soon = self._next_round(rule)
+            soon = self._next_run(rule)
             self._changed[key].clear()
             with suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_S if soon is None else max(0.0, min(LOOK_S, soon - loop.time()))):
                     await self._changed[key].wait()
 
-    def _next_round(self, rule: FolderRule) -> float | None:
+    def _next_run(self, rule: FolderRule) -> float | None:
         """Return when a folder is to be read whatever its schedule says, on the loop's clock."""
         pace = self._paces[rule.key]
-        return pace.next_look() if rule.watch else pace.next_round()
+        return pace.next_look() if rule.watch else pace.next_run()
 
     @asynccontextmanager
     async def _in_turn(self) -> AsyncIterator[None]:
@@ -135,7 +135,7 @@ class Scheduler:
 
     async def _is_wanted(self, rule: FolderRule, history: FolderHistory) -> bool:
         now, pace = asyncio.get_running_loop().time(), self._paces[rule.key]
-        changed = self._next_round(rule)
+        changed = self._next_run(rule)
         if changed is not None and now >= changed:
             return True
         if not (history.problem or is_due(rule, history.kept, self._clock.now())):

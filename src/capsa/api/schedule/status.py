@@ -1,13 +1,77 @@
-"""Tell how the folders are that a home's node keeps."""
+"""The state of scheduled and watched folders, in files of the home that `status` reads.
+
+kept.json       the last runs of the folders that `capsa.toml` names
+problems.json   what is wrong, and whether `on_problem` was told
+watches/        a file for each running `put --watch`, locked for as long as it runs
+"""
 
 from __future__ import annotations
 
+import fcntl
+import logging
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from typing import Final, Protocol, TypeVar
 
-from capsa.api.results import KeptFolder, moment_if
-from capsa.api.schedule.records import read_records
-from capsa.core.schedule import describe_failures, describe_gap, history_of, is_overdue, next_time
+import msgspec
+from msgspec import Struct
+
+from capsa.api.results import KeptFolder, WatchedFolder, moment_if
+from capsa.core.health.alarms import Problem, Trouble
+from capsa.core.schedule import FolderHistory, describe_failures, describe_gap, history_of, is_overdue, next_time
 from capsa.errors import CapsaError
+from capsa.stores.ownership import make_folder, open_or_create, write_file
+
+T = TypeVar("T")
+
+WATCHES_FOLDER: Final = "watches"
+_COMMANDS_MAX: Final = 256
+RECORDS_FILE: Final = "kept.json"
+TROUBLES_FILE: Final = "problems.json"
+_log = logging.getLogger(__name__)
+
+
+class KeptRecords(Struct, frozen=True):
+    """By the key of each folder: its history, and why its changes are stored `slower` than at once."""
+
+    folders: Mapping[str, FolderHistory] = {}
+    slower: Mapping[str, str] = {}
+
+
+def read_records(root: Path) -> KeptRecords:
+    """Return the history of all folders; none if the file is missing or damaged: then they are looked through again."""
+    return _read(root / RECORDS_FILE, KeptRecords) or KeptRecords()
+
+
+def write_records(root: Path, records: KeptRecords) -> None:
+    """Save the history of all folders. If the disk is full, the node goes on, and remembers it until it ends."""
+    _write(root / RECORDS_FILE, records)
+
+
+def read_troubles(root: Path) -> dict[Problem, Trouble]:
+    """Return the problems that were seen before; none if the file is missing or damaged."""
+    return _read(root / TROUBLES_FILE, dict[Problem, Trouble]) or {}
+
+
+def write_troubles(root: Path, troubles: Mapping[Problem, Trouble]) -> None:
+    """Save problems, as `write_records`."""
+    _write(root / TROUBLES_FILE, troubles)
+
+
+def _read(path: Path, kind: type[T]) -> T | None:
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=kind)
+    except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
+        return None
+
+
+def _write(path: Path, value: object) -> None:
+    try:
+        write_file(path, msgspec.json.encode(value))
+    except OSError as error:
+        _log.warning("%s cannot be written: %s", path.name, error.strerror)
 
 
 def kept_folders(root: Path, now: float) -> tuple[list[KeptFolder], list[str]]:
@@ -49,3 +113,71 @@ def kept_folders(root: Path, now: float) -> tuple[list[KeptFolder], list[str]]:
 def with_overdue(health: str, reasons: list[str], overdue: list[str]) -> tuple[str, list[str]]:
     """Return a node's health, and the reasons, with the folders that are overdue."""
     return ("degraded" if overdue and health == "ok" else health), [*reasons, *overdue]
+
+
+class WatchNote(Protocol):
+    """Notes of a folder why it is stored `slower`, or the `problem` that keeps it from being stored; empty: no more."""
+
+    def __call__(self, folder: str, slower: str | None = None, *, problem: str | None = None) -> None: ...
+
+
+@contextmanager
+def announce_watch(root: Path, folders: Sequence[str]) -> Iterator[WatchNote]:
+    """Show these folders in `status`, with what is noted of them. If the disk is full, it does not."""
+    watched = {folder: WatchedFolder(_shown(Path(folder).absolute()), "") for folder in folders}
+    descriptor: int | None = None
+
+    def write() -> None:
+        data = msgspec.json.encode(list(watched.values()))
+        if descriptor is not None:
+            with suppress(OSError):
+                os.ftruncate(descriptor, os.pwrite(descriptor, data, 0))
+
+    def note(folder: str, slower: str | None = None, *, problem: str | None = None) -> None:
+        before = watched[folder]
+        watched[folder] = WatchedFolder(
+            before.folder,
+            before.slower if slower is None else slower,
+            before.problem if problem is None else _shown(problem).rstrip("."),
+        )
+        if watched[folder] != before:
+            write()
+
+    with ExitStack() as held:
+        with suppress(OSError):
+            descriptor = _take_file(root / WATCHES_FOLDER, held)
+        write()
+        yield note
+
+
+def _take_file(folder: Path, held: ExitStack) -> int | None:
+    """Lock the first file that no command has, so that those of commands that ended are used again."""
+    make_folder(folder)
+    for number in range(_COMMANDS_MAX):
+        descriptor = open_or_create(folder / f"{number}.json")
+        held.callback(os.close, descriptor)
+        with suppress(BlockingIOError):
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return descriptor
+    return None
+
+
+def _shown(text: str | Path) -> str:
+    return str(text).encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
+
+
+def watched_folders(root: Path) -> list[WatchedFolder]:
+    """Return the folders that running commands watch."""
+    folders: list[WatchedFolder] = []
+    for path in sorted((root / WATCHES_FOLDER).glob("*.json")):
+        with suppress(OSError, msgspec.MsgspecError, UnicodeDecodeError), path.open("rb") as file:
+            try:
+                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            except BlockingIOError:
+                folders += msgspec.json.decode(file.read(), type=list[WatchedFolder])
+    return folders
+
+
+def describe_unstored(watched: Sequence[WatchedFolder]) -> list[str]:
+    """Return in words which of these folders are not being stored, and why."""
+    return [f"{one.folder} is not being stored: {one.problem}" for one in watched if one.problem]

@@ -72,7 +72,7 @@ def watch_folder(
     while True:
         began = time.monotonic()
         try:
-            while (before := _identity(folder)) is None:  # a round says why it cannot be read
+            while (before := _identity(folder)) is None:  # a run says why it cannot be read
                 yield ALIVE, ""
                 time.sleep(tick_s)
             with closing(source(os.path.realpath(folder), list(map(os.path.realpath, ignored)), tick_s)) as reports:
@@ -123,7 +123,7 @@ class _Inotify:
         while waiting:
             try:
                 waiting += (path for path in self._enter(waiting.pop()) if path not in ignored)
-            except OSError as error:  # a round names what it cannot read, and nothing of that is to be stored
+            except OSError as error:  # a run names what it cannot read, and nothing of that is to be stored
                 if error.errno in _LIMITS or not self.watches:
                     raise
             yield

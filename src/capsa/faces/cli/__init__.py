@@ -13,16 +13,21 @@ from capsa.faces.cli.exits import Exit, as_capsa_error, exit_of
 from capsa.faces.cli.inputs import check_stdin, read_keys_as_utf8
 from capsa.faces.cli.loader import load
 from capsa.faces.cli.options import VersionAsked
-from capsa.faces.cli.output import OutputClosedError, Screen, forget
+from capsa.faces.cli.output import (
+    OutputClosedError,
+    Screen,
+    conceal,
+    escape_unknown_characters,
+    forget,
+    open_closed_streams,
+)
 from capsa.faces.cli.parser import parse
-from capsa.faces.cli.redaction import conceal
-from capsa.faces.cli.streams import escape_the_unknown, fill_gaps
 
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command; return its exit code."""
-    fill_gaps()
-    escape_the_unknown()
+    open_closed_streams()
+    escape_unknown_characters()
     words = list(sys.argv[1:] if argv is None else argv)
     screen = Screen(json="--json" in words)
     try:

@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import io
 import json
 import os
+import re
 import sys
 import unicodedata
 from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
 from typing import Final, TextIO, TypeAlias
 
+import msgspec
+from msgspec import Struct
+
 from capsa.core.files.filenames import show_spelt
-from capsa.errors import CapsaError
-from capsa.faces.cli.redaction import conceal
+from capsa.errors import CapsaError, without_secrets
 
 Json: TypeAlias = Mapping[str, object]
 
@@ -19,6 +25,11 @@ _RED: Final = "\x1b[31m"
 _PLAIN: Final = "\x1b[0m"
 _TURNING: Final = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"}
 """Characters that show what follows in the other direction: `gpj.exe` could pass as `exe.jpg`."""
+_WORDY: Final = re.compile(r"(?:[a-z]{3,8}[\W\d_]+){7}[a-z]{3,8}", re.IGNORECASE)
+"""As many words of this length in a row as few sentences have: only then is the list of words loaded."""
+_STANDARD: Final = (0, 1, 2)
+_FAILING: Final = ("strict", "surrogateescape")
+"""Of the ways in which Python meets a character that an encoding lacks, those that end in an error."""
 
 
 class OutputClosedError(Exception):
@@ -34,9 +45,14 @@ class Screen:
         self.gathers = False
         """Whether lines may wait for others: see `capsa.faces.cli.line_buffer`."""
 
-    def document(self, value: Json) -> None:
-        """Print one JSON document on a line of its own, at once; nothing without `--json`."""
+    def document(self, value: Json | Struct) -> None:
+        """Print one JSON document on a line of its own, at once; nothing without `--json`.
+
+        A result of `capsa.api`, also within a document, is printed with all its fields, in their order.
+        """
         if self.json:
+            if isinstance(value, Struct):
+                value = msgspec.structs.asdict(value)
             if "error" in value:
                 value = {name: conceal(each) if isinstance(each, str) else each for name, each in value.items()}
             _write_line(_encoded(value), flush=not self.gathers)
@@ -159,13 +175,11 @@ def forget(stream: TextIO) -> None:
 
 def _encoded(value: Json) -> str:
     """Encode as `json.dumps` does, but with msgspec where the result is the same: it takes a quarter of the time."""
-    from msgspec import json as quick
-
-    try:
-        encoded = quick.format(quick.encode(value), indent=0)
-    except UnicodeEncodeError:  # a file's name that is not UTF-8
-        return json.dumps(value)
-    return encoded.decode("ascii") if encoded.isascii() else json.dumps(value)
+    with suppress(UnicodeEncodeError):  # a file's name that is not UTF-8
+        encoded = msgspec.json.format(msgspec.json.encode(value), indent=0)
+        if encoded.isascii():
+            return encoded.decode("ascii")
+    return json.dumps(value, default=msgspec.to_builtins)
 
 
 def _write_line(line: str, *, flush: bool) -> None:
@@ -173,3 +187,36 @@ def _write_line(line: str, *, flush: bool) -> None:
         print(line, flush=flush)
     except BrokenPipeError:
         raise OutputClosedError from None
+
+
+def conceal(text: str) -> str:
+    """Replace caps, cards, invites and recovery words with a noun: an error may repeat what was typed."""
+    text = without_secrets(text)
+    if _WORDY.search(text):
+        from capsa.api.home.recovery_phrase import wordlist
+
+        text = wordlist().conceal(text, "(recovery words)")
+    return text
+
+
+def open_closed_streams() -> None:
+    """Put /dev/null in the place of every standard stream that is closed.
+
+    The next file that is opened, such as the home's database, would else have its number, and take what is meant for
+    stdout. Python, too, prints on stdout what is meant for a stderr that is not there.
+    """
+    for number in _STANDARD:
+        try:
+            os.fstat(number)
+        except OSError:
+            os.open(os.devnull, os.O_RDWR)  # the lowest free number is this one
+    if sys.stdout is None:
+        sys.stdout = Path(os.devnull).open("w", encoding="utf-8")  # noqa: SIM115 - it stays open
+    if sys.stderr is None:
+        sys.stderr = Path(os.devnull).open("w", encoding="utf-8")  # noqa: SIM115 - it stays open
+
+
+def escape_unknown_characters() -> None:
+    """Let stdout show a character that its encoding does not have as stderr does: as in `\\u20ac`."""
+    if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors in _FAILING:
+        sys.stdout.reconfigure(errors="backslashreplace")

@@ -1,19 +1,24 @@
-"""Running a command's coroutine so that it can be interrupted at any moment."""
+"""Run a command's coroutine: it can be interrupted at any moment, and the event loop prints no tracebacks."""
 
 from __future__ import annotations
 
 import asyncio
+import errno
 import gc
 import logging
+import os
 import signal
 from collections.abc import Coroutine
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
-from capsa.faces.cli.complaints import Complaints
 from capsa.faces.cli.exits import interrupted_error
 
 T = TypeVar("T")
 _SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
+_SCARCE: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
+_AGAIN_SECONDS: Final = 60.0
+
+_log = logging.getLogger(__name__)
 
 
 def signals_of_end() -> tuple[signal.Signals, ...]:
@@ -57,3 +62,30 @@ async def _interruptible(work: Coroutine[None, None, T]) -> T:
     finally:
         for number in heeded:
             loop.remove_signal_handler(number)
+
+
+class Complaints:
+    """Logs in a sentence what the event loop reports while no caller waits: cron mails whatever a command prints.
+
+    A lack of descriptors or memory is logged once a minute at most.
+    """
+
+    def __init__(self) -> None:
+        self._said: dict[int, float] = {}
+
+    def heed(self) -> None:
+        """Handle the exceptions of the running loop from now on."""
+        asyncio.get_running_loop().set_exception_handler(self._take)
+
+    def _take(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        error = context.get("exception")
+        if not isinstance(error, OSError) or error.errno not in _SCARCE:
+            if os.environ.get("CAPSA_DEBUG"):
+                loop.default_exception_handler(context)
+            else:
+                what = " ".join(f"{context.get('message')} ({error!r})".split())
+                logging.getLogger("asyncio").error("internal error inside capsa: %s", what)
+            return
+        if loop.time() >= self._said.get(error.errno, 0.0):
+            self._said[error.errno] = loop.time() + _AGAIN_SECONDS
+            _log.warning("cannot accept connections for now: %s", os.strerror(error.errno))

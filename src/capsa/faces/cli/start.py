@@ -1,28 +1,18 @@
-"""How a command comes to its home, and how `up` runs it: `capsa.api`, with what a terminal is told, and its signals."""
+"""Connect a command to its home, and tell the terminal when that waits."""
 
 from __future__ import annotations
 
-import asyncio
-import signal
 import sys
 from argparse import Namespace
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home, watch_node
 from capsa.api.publications.renewal import renewing
 from capsa.errors import HomeInUseError
-from capsa.faces.cli.complaints import Complaints
-from capsa.faces.cli.deadline import EndDeadline
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.keys.passphrases import unlock_of
-from capsa.faces.cli.runner import signals_of_end
-
-if TYPE_CHECKING:
-    from capsa.api.home.settings import HomeSettings
-    from capsa.api.node_runner import Beside, Ready
 
 
 @asynccontextmanager
@@ -68,40 +58,3 @@ def _tell_of_waiting() -> None:
     if sys.stderr.isatty():
         with suppress(OSError):  # the terminal may be gone as well
             print("The home's node does not answer; waiting for it to come back.", file=sys.stderr, flush=True)
-
-
-async def run_node(
-    root: Path,
-    settings: HomeSettings,
-    ready: Callable[[Ready], None],
-    waiting: Callable[[HomeInUseError], None] = lambda _: None,
-    *,
-    deadline: EndDeadline | None = None,
-    beside: Sequence[Beside] = (),
-    until_exit: bool = False,
-) -> bool:
-    """Run the home's node until SIGTERM, SIGINT, SIGHUP of a terminal that is closed, or the owner's request.
-
-    Return whether it is to start again. The `deadline` begins when it is asked to end. With `until_exit`, the home
-    stays locked until the process ends.
-    """
-    from capsa.api.node_runner import run_home  # here, since a command that finds a node running needs none of it
-
-    def asked(again: bool) -> None:
-        if deadline is not None:
-            deadline.begin(again=again)
-
-    Complaints().heed()
-    running = asyncio.ensure_future(
-        run_home(root, settings, ready, waiting, beside=beside, asked=asked, until_exit=until_exit)
-    )
-
-    def end(number: signal.Signals) -> None:
-        asked(again=False)
-        running.cancel(f"{number.name} was received")
-
-    for number in signals_of_end():
-        asyncio.get_running_loop().add_signal_handler(number, end, number)
-    with suppress(asyncio.CancelledError):
-        return await running
-    return False

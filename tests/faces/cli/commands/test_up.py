@@ -15,7 +15,7 @@ from types import SimpleNamespace
 import pytest
 
 from capsa.api.home.settings import HomeSettings
-from capsa.faces.cli.commands import up
+from capsa.faces.cli import node_process
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import Capsa, run, run_well
 
@@ -108,7 +108,7 @@ def test_a_node_that_was_told_nothing_offers_half_of_the_free_space(
         offered.append(settings.capacity)
 
     monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(total=10**12, used=10**11, free=8 * 10**11))
-    monkeypatch.setattr(up, "run_node", run_node)
+    monkeypatch.setattr(node_process, "run_node", run_node)
     assert alone("up", "--listen", "none") == (0, [])
     assert offered == [4 * 10**11]
     assert alone.stderr == ""

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from capsa.api.home.folder import Home
-from capsa.client.recovery_phrase import phrase_of
+from capsa.api.home.recovery_phrase import phrase_of
 from capsa.core.members.cards import CONTACTS_MAX, Contact, format_card, make_card
 from tests.core.cast import seed
 from tests.core.genuine import CARD

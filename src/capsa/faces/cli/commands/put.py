@@ -19,9 +19,9 @@ from capsa.api.files.sources import PutSources, homes_at, is_folder, key_of
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.unlock import are_lent, ask_how_long, unlock_with
 from capsa.api.runtime import SystemClock
+from capsa.api.schedule.changes import follow
 from capsa.api.schedule.settled import SettledSources, check_folder
-from capsa.api.schedule.watch_loop import follow
-from capsa.api.schedule.watches import announce_watch
+from capsa.api.schedule.status import announce_watch
 from capsa.api.snapshots.after_put import finish_put
 from capsa.client.catalog.removal import Removed
 from capsa.client.puts.borders import Borders, made_up_devices

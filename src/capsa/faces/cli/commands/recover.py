@@ -8,9 +8,9 @@ from typing import Final
 
 from capsa.api.home.create import Newcomer, is_home_of, recover_home
 from capsa.api.home.folder import Home
+from capsa.api.home.recovery_phrase import read_phrase, wordlist
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.catalog.recovery import ANSWERS_WANTED, Recovered
-from capsa.client.recovery_phrase import read_phrase, wordlist
 from capsa.core.ids import format_id
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS

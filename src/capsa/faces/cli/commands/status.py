@@ -22,8 +22,7 @@ from capsa.api.home.node_status import (
 )
 from capsa.api.keystore.unlock import ask_how_long
 from capsa.api.results import KeptFolder, WatchedFolder
-from capsa.api.schedule.status import kept_folders, with_overdue
-from capsa.api.schedule.watches import describe_unstored, watched_folders
+from capsa.api.schedule.status import describe_unstored, kept_folders, watched_folders, with_overdue
 from capsa.client.link import HomeLink
 from capsa.core.catalog.gaps import tell_gaps
 from capsa.core.health.diagnosis.network import describe_copies

@@ -18,8 +18,8 @@ from capsa.api.runtime import SystemEntropy
 from capsa.api.web.endpoint import find_address, link_of, listen_for_http, new_code, read_token, tell_address
 from capsa.api.web.login import ask_login
 from capsa.errors import CapsaError, UsageError
-from capsa.faces.cli.commands.up import keep_running
 from capsa.faces.cli.homes import home_root
+from capsa.faces.cli.node_process import keep_running
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.runner import run
 from capsa.faces.http.server import END_SECONDS, HttpServer, http_server

@@ -8,8 +8,7 @@ import traceback
 from datetime import UTC, datetime
 from typing import Final
 
-from capsa.faces.cli.output import printable, safe_line
-from capsa.faces.cli.redaction import conceal
+from capsa.faces.cli.output import conceal, printable, safe_line
 
 _PRIORITIES: Final = ((logging.ERROR, 3), (logging.WARNING, 4), (logging.INFO, 6))
 """Levels, and what syslog(3) calls them."""

@@ -13,7 +13,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.ids import ID_SIZE, format_id
-from capsa.faces.cli.redaction import conceal
+from capsa.faces.cli.output import conceal
 
 HIDDEN: Final = "***"
 ID_SHOWN: Final = 12

@@ -9,9 +9,9 @@ from contextlib import suppress
 from typing import Final
 
 from capsa.api.home.folder import Home
+from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.web.endpoint import read_token
-from capsa.client.recovery_phrase import phrase_of
 from capsa.core.ids import from_base32
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.errors import CapsaError

@@ -21,7 +21,7 @@ _SPEAKING: Final = (
     "stores",
     "errors.py",
     "faces/http",
-    "faces/cli/complaints.py",
+    "faces/cli/runner.py",
 )
 """What logs and judges. Examples for people, with names of files, are elsewhere."""
 _WORD: Final = re.compile(r"[a-z]+")

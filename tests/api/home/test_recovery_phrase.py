@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.client.recovery_phrase import entropy_of, phrase_of, read_phrase
+from capsa.api.home.recovery_phrase import entropy_of, phrase_of, read_phrase
 from capsa.errors import UsageError
 
 ZERO = "abandon " * 23 + "art"

@@ -1,0 +1,211 @@
+"""The process of a node, for `up` and `web`: its log, its signals, its restart, and an end in time."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import shutil
+import signal
+import socket
+import sys
+import threading
+from collections.abc import Callable, Sequence
+from contextlib import closing, nullcontext, suppress
+from functools import partial
+from pathlib import Path
+from types import TracebackType
+from typing import Final, Self
+
+from capsa.api.home.settings import HomeSettings, write_settings
+from capsa.api.node_runner import LOCK_SECONDS, Beside, Ready, completed, run_home
+from capsa.core.ids import format_id
+from capsa.core.store.owner_limit import limit_in_bytes
+from capsa.core.text.quantities import show_size
+from capsa.errors import CapsaError, HomeInUseError
+from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.logs.setup import end_logging, start_logging
+from capsa.faces.cli.output import OutputClosedError, Screen, forget
+from capsa.faces.cli.runner import Complaints, signals_of_end
+from capsa.faces.http.server import HttpServer
+
+END_SECONDS: Final = 4.0
+"""After which the process waits no longer: with the last lines of its log, it has ended within 5."""
+
+_log = logging.getLogger("capsa")
+_SIZE_PLAUSIBLE: Final = 10**6
+"""Less was probably a number that lacks its unit."""
+
+
+class EndDeadline:
+    """Within its context, calls `end` so many seconds after `begin`: in a thread, since a disk or a lookup may hang.
+
+    Nothing is lost when the process ends at once: what was confirmed to anyone is on the disk, and what is written by
+    half is found at the next start, as after a power failure.
+    """
+
+    def __init__(self, end: Callable[[bool], None], seconds: float = END_SECONDS) -> None:
+        """Prepare it. `end` ends the process, and is told whether the node is to start again."""
+        self._end = end
+        self._seconds = seconds
+        self._timer: threading.Timer | None = None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def begin(self, *, again: bool = False) -> None:
+        """Count from now on: the node was asked to end. Of several calls, the first counts."""
+        if self._timer is None:
+            self._timer = threading.Timer(self._seconds, self._give_up, (again,))
+            self._timer.daemon = True
+            self._timer.start()
+
+    def _give_up(self, again: bool) -> None:
+        _log.warning("The node waited for its disk or its network for too long, and ended at once. Nothing is lost.")
+        self._end(again)
+
+
+def keep_running(
+    root: Path,
+    given: HomeSettings,
+    screen: Screen,
+    serve: Callable[[Path, HomeSettings], HttpServer | None],
+    *,
+    beside: Sequence[Beside] = (),
+    again: Sequence[str],
+) -> None:
+    """Run the home's node as `up` does, with the settings `given` now, else those remembered.
+
+    `serve` makes what answers HTTP, and more may run `beside`. `again` are the arguments of Python that start the node
+    once more.
+    """
+    remembered = completed(given, root)
+    start_logging(remembered)
+    try:
+        server = serve(root, remembered)
+        with EndDeadline(partial(_end_at_once, again)) as deadline, closing(server) if server else nullcontext():
+            _note_absurd(remembered, root, screen)
+            node = run_node(
+                root,
+                remembered,
+                lambda ready: _ready(ready, root, remembered, screen, None if server is None else server.url),
+                lambda held: screen.note(f"{held.message} Waiting for it to end, {LOCK_SECONDS:g} seconds at most."),
+                deadline=deadline,
+                beside=beside if server is None else (*beside, server.run),
+                until_exit=True,
+            )
+            starts_again = asyncio.run(node)
+    finally:
+        end_logging()
+    if starts_again:
+        _start_again(again)
+
+
+async def run_node(
+    root: Path,
+    settings: HomeSettings,
+    ready: Callable[[Ready], None],
+    waiting: Callable[[HomeInUseError], None] = lambda _: None,
+    *,
+    deadline: EndDeadline | None = None,
+    beside: Sequence[Beside] = (),
+    until_exit: bool = False,
+) -> bool:
+    """Run the home's node until SIGTERM, SIGINT, SIGHUP of a terminal that is closed, or the owner's request.
+
+    Return whether it is to start again. The `deadline` begins when it is asked to end. With `until_exit`, the home
+    stays locked until the process ends.
+    """
+
+    def asked(again: bool) -> None:
+        if deadline is not None:
+            deadline.begin(again=again)
+
+    Complaints().heed()
+    running = asyncio.ensure_future(
+        run_home(root, settings, ready, waiting, beside=beside, asked=asked, until_exit=until_exit)
+    )
+
+    def end(number: signal.Signals) -> None:
+        asked(again=False)
+        running.cancel(f"{number.name} was received")
+
+    for number in signals_of_end():
+        asyncio.get_running_loop().add_signal_handler(number, end, number)
+    with suppress(asyncio.CancelledError):
+        return await running
+    return False
+
+
+def _start_again(arguments: Sequence[str]) -> None:
+    """Become a new process of the same command: terminal, log and process id stay, but the code may be newer."""
+    sys.stdout.flush()
+    sys.stderr.flush()
+    os.execv(sys.executable, [sys.executable, *arguments])
+
+
+def _end_at_once(arguments: Sequence[str], starts_again: bool) -> None:
+    """End this process, or start it again, without waiting for other threads."""
+    end_logging()
+    if starts_again:
+        _start_again(arguments)
+    os._exit(Exit.DONE)
+
+
+def _note_absurd(options: HomeSettings, root: Path, screen: Screen) -> None:
+    """Warn of sizes that were probably mistyped. They are accepted: a larger disk may come later."""
+    total = shutil.disk_usage(root).total
+    if options.capacity is not None and options.capacity > total:
+        screen.note(
+            f"A capacity of {show_size(options.capacity)} is more than the whole disk, which has {show_size(total)}: "
+            "this node stores only what fits."
+        )
+    limit = options.owner_limit
+    if isinstance(limit, int) and 0 < limit < _SIZE_PLAUSIBLE:
+        screen.note(
+            f"An owner limit of {show_size(limit)} is too small for most files: write 25% for a quarter of the "
+            "capacity, or 200GB for gigabytes."
+        )
+    if options.capacity and options.capacity < _SIZE_PLAUSIBLE:
+        screen.note(
+            f"A capacity of {show_size(options.capacity)} is too small for most files: write 200GB for gigabytes."
+        )
+
+
+def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen, http: str | None) -> None:
+    """Say so; and remember the options now that they have proved to work.
+
+    A node that cannot write them down, as on a full disk, serves all the same; and so does one whose output is closed,
+    as when its terminal is closed at this moment: what ends it then is SIGHUP, in order.
+    """
+    try:
+        write_settings(root, options)
+    except CapsaError as error:
+        screen.note(f"The options could not be saved: {error.message}")
+    node, listen = format_id(ready.node), list(ready.listen)
+    where = f"listens on {', '.join(listen)}" if listen else "does not listen"
+    room = f"up to {show_size(options.capacity)}" if options.capacity else "nothing"
+    limit = limit_in_bytes(options.owner_limit, options.capacity or 0)
+    most = f", up to {show_size(limit)} for each owner" if options.capacity and limit is not None else ""
+    try:
+        screen.document({"event": "ready", "node": node, "listen": listen, "http": http, "pid": os.getpid()})
+        screen.say(f"Node {node} is up: {where}, keeps {room} for others{most}.")
+        if http is not None:
+            screen.say(f"Its page is at {http}: 'capsa web' opens it.")
+    except (OutputClosedError, OSError):
+        forget(sys.stdout)
+    _notify_manager()
+
+
+def _notify_manager() -> None:
+    """Tell systemd that the service has started, as sd_notify(3) says; others who start nodes set no such variable."""
+    address = os.environ.get("NOTIFY_SOCKET")
+    if address:
+        with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+            manager.sendto(b"READY=1", "\0" + address[1:] if address[0] == "@" else address)
