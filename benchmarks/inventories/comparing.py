@@ -21,8 +21,7 @@ from capsa.core.messages import PEER_MESSAGES, GetSums, Message
 from capsa.core.wire.envelope import Codec, Type
 from capsa.core.wire.frames import HEADER_SIZE
 from capsa.core.wire.records import RECORD_OVERHEAD
-from capsa.node.copies.inventory_comparer import InventoryComparer
-from capsa.node.copies.inventory_sums import InventorySums
+from capsa.node.copies.inventories import InventoryComparer, InventorySums
 from capsa.node.settings import Timing
 from capsa.stores.disk import SystemDisk
 from capsa.stores.segments import SegmentStore
@@ -60,9 +59,9 @@ class _Home:
         self.parts = [row[0] for row in connection.execute("SELECT digest FROM parts")]
         self.different: list[bytes] = []
 
-    async def part(self, digest: bytes) -> bytes:
+    async def readable_part(self, digest: bytes) -> ClaimPart:
         ((signed,),) = self._db.execute("SELECT signed FROM parts WHERE digest = ?", (digest,))
-        return bytes(signed)
+        return ClaimPart.parse(signed, NETWORK)
 
     async def released_in(self, digest: bytes) -> list[ClaimId]:
         return []
@@ -73,6 +72,13 @@ class _Home:
     async def check(self, different: Sequence[bytes]) -> bool:
         self.different += different
         return True
+
+
+def _context(store: Any) -> Any:
+    """Return as much of a node's context as sums need."""
+    storage = SimpleNamespace(state=None, segments=store, readable_part=getattr(store, "readable_part", None))
+    config = SimpleNamespace(timing=Timing())
+    return SimpleNamespace(config=config, storage=storage, workers=None, clock=None, entropy=None)
 
 
 def _memory(line: str) -> int:
@@ -86,13 +92,11 @@ async def _compare(folder: Path, blocks: int) -> None:
     segments = SegmentStore(disk, workers=workers, clock=SystemClock(), entropy=SystemEntropy())
     await segments.open()
     before = _memory("VmRSS")
-    config = cast(Any, SimpleNamespace(network=NETWORK, timing=Timing()))
-    holder = InventorySums(config, storage=cast(Any, SimpleNamespace(segments=segments)), rate=math.inf)
+    holder = InventorySums(_context(segments), rate=math.inf)
     line, home = _Line(holder), _Home(disk.database("parts.db", durable=False))
     comparing = InventoryComparer(
-        config,
-        storage=cast(Any, SimpleNamespace(store=home, segments=home)),
-        peers=cast(Any, SimpleNamespace(links=line, features=line)),
+        _context(home),
+        cast(Any, SimpleNamespace(links=line, features=line)),
         rate=math.inf,
     )
     for step in ("first", "unchanged", "one block lost"):

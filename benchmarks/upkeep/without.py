@@ -7,7 +7,7 @@ import sys
 
 from capsa.faces.cli import main
 from capsa.node.copies.audit import Auditor
-from capsa.node.copies.inventory_sums import InventorySums
+from capsa.node.copies.inventories import InventorySums
 from capsa.node.copies.last_copies import LastCopies
 from capsa.node.copies.offload import Offloader
 from capsa.node.copies.orphan_audit import OrphanAuditor

@@ -25,7 +25,7 @@ from capsa.net.session import Handler, Session
 from capsa.node.context import NodeContext
 from capsa.node.control.server import Control
 from capsa.node.control.shutdown import Shutdown
-from capsa.node.copies.replication import Replication
+from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.observer import NodeObserver
 from capsa.node.peer_handlers import PeerHandlers
@@ -99,7 +99,7 @@ class Node:
             entropy=entropy,
         )
         await peers.open()
-        replication = Replication(context, peers)
+        replication = ReplicationStack(context, peers)
         await replication.open()
         maintenance = Maintenance(context, peers, replication)
         control = Control(context, peers, replication, maintenance, self.shutdown)

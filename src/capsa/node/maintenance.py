@@ -6,8 +6,7 @@ import asyncio
 import logging
 
 from capsa.node.context import NodeContext
-from capsa.node.copies.claim_recovery import ClaimRecovery
-from capsa.node.copies.replication import Replication
+from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
 from capsa.node.state.active_puts import ActivePuts
 from capsa.node.store.block_repair import BlockRepairer
@@ -21,13 +20,12 @@ _log = logging.getLogger(__name__)
 class Maintenance:
     """All that is done for what lies here already."""
 
-    def __init__(self, context: NodeContext, peers: PeerStack, replication: Replication) -> None:
+    def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
         config, storage, workers, clock = context.config, context.storage, context.workers, context.clock
-        state, guests, fetcher = storage.state, storage.guests, replication.fetcher
+        state, guests = storage.state, storage.guests
         self.active_puts = ActivePuts(state, workers)
         self._segments = storage.segments
         self._peers = peers
-        store = storage.store
         self.collector = Collector(
             config,
             store=guests,
@@ -44,32 +42,9 @@ class Maintenance:
             settle_pending=storage.segments.settle_pending,
         )
         wanted = replication.offloader.without_unneeded
-        self._repairer = repairer = BlockRepairer(
-            config, store=store, fetcher=fetcher, wanted=wanted, mended=guests.measure
-        )
+        self._repairer = repairer = BlockRepairer(context, replication.fetcher, wanted)
         self.scrubber = Scrubber(config, store=guests, state=state, workers=workers, clock=clock, found=repairer.wake)
-        claim_recovery = ClaimRecovery(
-            config,
-            storage=storage,
-            peers=peers,
-            placement=replication.placement,
-            shortages=replication.shortages,
-            workers=workers,
-        )
-        self._refiller = Refiller(
-            config,
-            store=store,
-            guests=guests,
-            state=state,
-            members=peers.members,
-            links=peers.links,
-            placement=replication.placement,
-            fetcher=fetcher,
-            evicted=replication.rebalancer.evicted,
-            fetching=replication.limits.fetching,
-            claim_recovery=claim_recovery,
-            workers=workers,
-        )
+        self._refiller = Refiller(context, peers, replication)
 
     async def run(self) -> None:
         """Care for the store until cancelled."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from capsa.core.health.event_log import Observation, OtherNode
 from capsa.core.ids import NodeId
 from capsa.core.peers.failure_detector import NodeState
-from capsa.node.copies.replication import Replication
+from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.members.node_lists import peer_lines
 from capsa.node.peers.stack import PeerStack
@@ -24,7 +24,7 @@ class NodeObserver:
         *,
         storage: Storage,
         peers: PeerStack,
-        replication: Replication,
+        replication: ReplicationStack,
         maintenance: Maintenance,
     ) -> None:
         self._config = config

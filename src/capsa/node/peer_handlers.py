@@ -66,7 +66,7 @@ from capsa.errors import (
 )
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
-from capsa.node.copies.replication import Replication
+from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
@@ -75,7 +75,9 @@ from capsa.node.storage import Storage
 class PeerHandlers:
     """Answers members."""
 
-    def __init__(self, config: NodeConfig, *, storage: Storage, peers: PeerStack, replication: Replication) -> None:
+    def __init__(
+        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, replication: ReplicationStack
+    ) -> None:
         self._config = config
         self._store = storage.store
         self._guests = storage.guests

@@ -6,7 +6,8 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
-from capsa.errors import CapsaError, NoSpaceError
+from capsa.core.claims import ClaimPart
+from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.settings import NodeConfig
 from capsa.node.state.emptied import note_loss
 from capsa.node.state.tables import STATE_NAME, State
@@ -72,6 +73,17 @@ class Storage:
         finally:
             await storage.guests.close()
             await workers.run(Lane.DISK, state.close)
+
+    async def load_part(self, digest: bytes) -> ClaimPart:
+        """Return a claim part of this store; `IntegrityError` if it is damaged, `NotFoundError` if it is not here."""
+        return ClaimPart.parse(await self.store.part(digest), self._config.network)
+
+    async def readable_part(self, digest: bytes) -> ClaimPart | None:
+        """Return a claim part, or None: all its claims were released, or it is lost until a refill fetches it."""
+        try:
+            return await self.load_part(digest)
+        except (IntegrityError, NotFoundError):
+            return None
 
     async def damaged_count(self) -> int:
         """Return how many blocks are damaged."""

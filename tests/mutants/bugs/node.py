@@ -89,7 +89,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/copies/replicator.py",
             """
-        await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._liveness.holders())
+        await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders())
         self.wake()
 """,
             """
@@ -116,11 +116,11 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/store/refill.py",
             """
-                if await self._is_due():
-                    await self._refill()
+        if await self._is_due():
+            await self._refill()
 """,
             """
-                await self._is_due()
+        await self._is_due()
 """,
         ),
         needs=any_of(Befalls.LOST_STORE),
@@ -227,14 +227,14 @@ NODE: Final[tuple[Mutant, ...]] = (
         "a cancellation is swallowed",
         {Invariant.ALIVE},
         Edit(
-            "node/copies/replicator.py",
+            "node/periodic.py",
             """
-                    await self._wake.wait()
-            except TimeoutError:
+            await event.wait()
+    except TimeoutError:
 """,
             """
-                    await self._wake.wait()
-            except (TimeoutError, asyncio.CancelledError):
+            await event.wait()
+    except (TimeoutError, asyncio.CancelledError):
 """,
         ),
     ),

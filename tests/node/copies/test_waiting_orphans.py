@@ -18,6 +18,7 @@ from capsa.node.settings import Timing
 from capsa.node.state.tables import State
 from capsa.testing.world.sources import SeededEntropy
 from capsa.testing.world.world import World, simulate
+from tests.node.stubs import stub_context
 from tests.stores.rigs import InlineWorkers
 
 PARTS = [number.to_bytes(32, "big") for number in range(100)]
@@ -62,8 +63,6 @@ class Scarce:
 def orphan_repair(scarce: Scarce, state: State) -> OrphanRepair:
     """The repair of a node that holds `PARTS`, while one other node is lost for good."""
     fake: Any = SimpleNamespace(
-        store=scarce,
-        state=state,
         features=None,
         liveness=SimpleNamespace(
             holders=lambda: {NodeId(bytes([2]) * 32): HolderStatus.LOST}, vanished=lambda: scarce.vanished
@@ -74,17 +73,10 @@ def orphan_repair(scarce: Scarce, state: State) -> OrphanRepair:
     )
     config: Any = SimpleNamespace(timing=Timing(), repair_share=0.2, serving=True)
     finder: Any = scarce
-    return OrphanRepair(
-        config,
-        storage=fake,
-        peers=fake,
-        placement=fake,
-        sender=fake,
-        shortages=finder,
-        receipts=finder,
-        entropy=SeededEntropy(0, "orphans"),
-        workers=InlineWorkers(),
+    context = stub_context(
+        config, store=scarce, state=state, entropy=SeededEntropy(0, "orphans"), workers=InlineWorkers()
     )
+    return OrphanRepair(context, fake, fake, fake, finder, finder)
 
 
 async def live(repair: OrphanRepair, seconds: float) -> None:

@@ -22,6 +22,7 @@ from capsa.stores.memory import MemoryStore
 from capsa.testing.store_cast import BOB, NETWORK, START, claim_id, claim_part, ids_of, make_blocks
 from capsa.testing.world.loop import run
 from tests.node.caring import Stage
+from tests.node.stubs import stub_context
 
 BLOCKS = make_blocks(100, 200)
 PART = claim_part(claim_id(1), BLOCKS)
@@ -88,25 +89,26 @@ class Scene:
 
     async def live(self, store: MemoryStore, seconds: float) -> None:
         """Run a node's refiller for a while."""
-        parts: dict[str, Any] = {
-            "members": SimpleNamespace(
+        peers: Any = SimpleNamespace(
+            members=SimpleNamespace(
                 others=lambda: self.others,
                 roster=SimpleNamespace(is_member=lambda owner: owner in self.members),
                 chain=SimpleNamespace(foreign=self.foreign),
             ),
-            "links": SimpleNamespace(
-                session=self.session, within_reach=self.there, reachable=lambda: set(self.there())
-            ),
-            "placement": SimpleNamespace(should_hold=lambda node, block, copies, home: block in self.picks),
-            "fetcher": SimpleNamespace(fetch_remote=self.fetch),
-            "evicted": (),
-            "fetching": lambda owner, size: nullcontext(enter_result=self.has_room),
-            "claim_recovery": SimpleNamespace(
+            links=SimpleNamespace(session=self.session, within_reach=self.there, reachable=lambda: set(self.there())),
+        )
+        replication: Any = SimpleNamespace(
+            placement=SimpleNamespace(should_hold=lambda node, block, copies, home: block in self.picks),
+            fetcher=SimpleNamespace(fetch_remote=self.fetch),
+            rebalancer=SimpleNamespace(evicted=()),
+            limits=SimpleNamespace(fetching=lambda owner, size: nullcontext(enter_result=self.has_room)),
+            claim_recovery=SimpleNamespace(
                 taking=lambda _: nullcontext(enter_result=()), review=lambda: asyncio.sleep(0)
             ),
-        }
+        )
         stage = self.stage
-        refiller = Refiller(stage.config, store=store, guests=store, state=stage.state, workers=stage.workers, **parts)
+        context = stub_context(stage.config, store=store, guests=store, state=stage.state, workers=stage.workers)
+        refiller = Refiller(context, peers, replication)
         running = asyncio.ensure_future(refiller.run())
         await asyncio.sleep(seconds)
         running.cancel()

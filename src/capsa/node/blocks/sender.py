@@ -23,9 +23,9 @@ from capsa.net.rpc import HANDLERS_MAX, REQUEST_BYTES_MAX, RequestLimiter
 from capsa.net.session import Session
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.transfers import TransferTotals
+from capsa.node.context import Component, NodeContext
 from capsa.node.peers.links import Links
 from capsa.node.peers.reputation import Reputations
-from capsa.node.settings import NodeConfig
 
 SILENCE_TRANSFERS = 2
 """How long a node that let us wait in vain gets nothing new, in times of what a transfer may take."""
@@ -43,20 +43,19 @@ _REFUSED_SECONDS: Final = 600.0
 _log = logging.getLogger(__name__)
 
 
-class BlockSender:
+class BlockSender(Component):
     """Sends blocks, and knows whom not to wait for."""
 
     def __init__(
         self,
-        config: NodeConfig,
-        *,
+        context: NodeContext,
         links: Links,
         placement: Placement,
         reputations: Reputations,
         transfers: TransferTotals,
         uplink: Uplink,
     ) -> None:
-        self._config = config
+        super().__init__(context)
         self._links = links
         self._placement = placement
         self._reputations = reputations
@@ -120,7 +119,7 @@ class BlockSender:
         """Have a node store blocks, pending under `claim`."""
         ids, sizes, payload = pack(batch)
         with self._transfers.copying(session.peer.node, batch):
-            await session.call(Put(claim, ids, sizes), payload, timeout=self._config.timing.transfer, while_moving=True)
+            await session.call(Put(claim, ids, sizes), payload, timeout=self._timing.transfer, while_moving=True)
 
     async def spread(self, claim: ClaimId, copies: int, blocks: BlockBatch) -> None:
         """Send blocks of this home to their picks, pending under `claim`. Failures are left to `Replicator.replicate`.
@@ -131,7 +130,7 @@ class BlockSender:
             await self._spread(claim, copies, blocks)
             return
         try:
-            async with asyncio.timeout(_FINDING_OUT_TRANSFERS * self._config.timing.transfer):
+            async with asyncio.timeout(_FINDING_OUT_TRANSFERS * self._timing.transfer):
                 await self._finding_out.acquire()
         except TimeoutError:
             return
@@ -231,7 +230,7 @@ class BlockSender:
         if node not in willing:
             return []
         rest = [other for other in rest if other in willing][:ROUTE_MAX]
-        patience = self._config.timing.transfer + self._passing_seconds(rest)
+        patience = self._timing.transfer + self._passing_seconds(rest)
         try:
             with self._transfers.copying(node, batch):
                 reached = await self._pass(node, claim, batch, rest, timeout=patience, while_moving=True)
@@ -256,10 +255,10 @@ class BlockSender:
 
     def _passing_seconds(self, route: Sequence[NodeId]) -> float:
         """What it may take until all of these nodes have what is passed on."""
-        return PASSING_TRANSFERS * self._config.timing.transfer * len(route)
+        return PASSING_TRANSFERS * self._timing.transfer * len(route)
 
     def _after_silence(self) -> float:
-        return self._now() + SILENCE_TRANSFERS * self._config.timing.transfer
+        return self._now() + SILENCE_TRANSFERS * self._timing.transfer
 
 
 def _passing() -> RequestLimiter:

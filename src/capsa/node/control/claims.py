@@ -25,7 +25,7 @@ from capsa.core.messages import LIST_MAX, Message
 from capsa.errors import IntegrityError, NotFoundError, ProtocolError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
-from capsa.node.copies.replication import Replication
+from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
@@ -36,7 +36,7 @@ class ClaimHandlers:
     """Answers the commands that claim stored blocks once more."""
 
     def __init__(
-        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, replication: Replication, workers: Workers
+        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, replication: ReplicationStack, workers: Workers
     ) -> None:
         self._config = config
         self._store = storage.store

@@ -10,21 +10,17 @@ from capsa.core.messages import Message, Sync
 from capsa.errors import RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
-from capsa.node.copies.replication import Replication
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
-from capsa.runtime import Lane, Workers
 
 
-class DepartureHandlers:
+class DepartureHandlers(Component):
     """Has the copies moved that this node keeps, and tells others that it is gone."""
 
-    def __init__(
-        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, replication: Replication, workers: Workers
-    ) -> None:
-        self._config = config
-        self._copies = storage.state.copies
+    def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
+        super().__init__(context)
+        self._copies = self._state.copies
         self._liveness = peers.liveness
         self._members = peers.members
         self._links = peers.links
@@ -32,7 +28,6 @@ class DepartureHandlers:
         self._listeners = peers.listeners
         self._rebalancer = replication.rebalancer
         self._replicator = replication.replicator
-        self._workers = workers
 
     @property
     def handlers(self) -> Mapping[type[Message], MessageHandler]:
@@ -87,11 +82,11 @@ class DepartureHandlers:
         """
         departure = self._rebalancer.departure
         if self.left or (departure is not None and not departure.done):
-            present = set(await self._workers.run(Lane.DISK, self._copies.holders))
+            present = set(await self._on_disk(self._copies.holders))
         else:
             statuses = self._liveness.holders()
             present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT}
-        return await self._workers.run(Lane.DISK, self._copies.alone_count, present)
+        return await self._on_disk(self._copies.alone_count, present)
 
     async def _describe(self, told: int, alone: int) -> LeaveReply:
         departure = self._rebalancer.departure

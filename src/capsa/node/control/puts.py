@@ -17,7 +17,7 @@ from capsa.core.meters import RecentRate
 from capsa.errors import ChangedError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
-from capsa.node.copies.replication import Replication
+from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.peers.stack import PeerStack
 from capsa.node.settings import NodeConfig
@@ -35,7 +35,7 @@ class PutHandlers:
         *,
         storage: Storage,
         peers: PeerStack,
-        replication: Replication,
+        replication: ReplicationStack,
         maintenance: Maintenance,
         workers: Workers,
         clock: Clock,

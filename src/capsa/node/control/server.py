@@ -39,7 +39,7 @@ from capsa.node.control.puts import PutHandlers
 from capsa.node.control.shutdown import Shutdown
 from capsa.node.control.status import Inquiries
 from capsa.node.control.verification import Verifier
-from capsa.node.copies.replication import Replication
+from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.peer_handlers import several
 from capsa.node.peers.stack import PeerStack
@@ -66,7 +66,7 @@ class Control:
         self,
         context: NodeContext,
         peers: PeerStack,
-        replication: Replication,
+        replication: ReplicationStack,
         maintenance: Maintenance,
         shutdown: Shutdown,
     ) -> None:
@@ -92,16 +92,14 @@ class Control:
             clock=clock,
         )
         self._workers = workers
-        self._leaving = DepartureHandlers(
-            config, storage=storage, peers=peers, replication=replication, workers=workers
-        )
+        self._leaving = DepartureHandlers(context, peers, replication)
         self._clock = clock
         self._head_lock = HeadLock()
         self._keyring = Keyring(config.owner, clock)
         inquiries = Inquiries(
             config, storage=storage, peers=peers, replication=replication, maintenance=maintenance, workers=workers
         )
-        verifier = Verifier(config, storage=storage, peers=peers, replication=replication, workers=workers, clock=clock)
+        verifier = Verifier(context, peers, replication)
         claiming = ClaimHandlers(config, storage=storage, peers=peers, replication=replication, workers=workers)
         bins = BinHandlers(config, store=storage.store, members=self._members, links=peers.links, fetcher=self._fetcher)
         self._handlers: dict[type[Message], MessageHandler] = {

@@ -16,7 +16,7 @@ from capsa.core.store.owner_limit import is_reached
 from capsa.errors import CapsaError, DiskError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
-from capsa.node.copies.replication import Replication
+from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.members.node_lists import contacts, name_nodes, name_slowed, page_of, peer_lines
 from capsa.node.peers.stack import PeerStack
@@ -38,7 +38,7 @@ class Inquiries:
         *,
         storage: Storage,
         peers: PeerStack,
-        replication: Replication,
+        replication: ReplicationStack,
         maintenance: Maintenance,
         workers: Workers,
     ) -> None:

@@ -22,12 +22,10 @@ from capsa.core.messages import LIST_MAX, Message, RepairCopies
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError, UnknownKindError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
-from capsa.node.copies.replication import Replication
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
 from capsa.node.state.copies import HeldBlocks, OpenQuestion, PartRange
-from capsa.node.storage import Storage
-from capsa.runtime import Clock, Lane, Workers
 
 _SEEK_SECONDS: Final = 60.0
 """How long blocks are looked for that no holder has; what was not found by then may still be somewhere."""
@@ -65,22 +63,13 @@ class _Block(Struct, eq=False):
         return CopyStatus(durable, self.wanted, durable - min(len(self.held), durable))
 
 
-class Verifier:
+class Verifier(Component):
     """Answers `verify` and `repair`."""
 
-    def __init__(
-        self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
-        peers: PeerStack,
-        replication: Replication,
-        workers: Workers,
-        clock: Clock,
-    ) -> None:
-        self._config = config
-        self._store = storage.store
-        self._copies = storage.state.copies
+    def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
+        super().__init__(context)
+        self._store = context.storage.store
+        self._copies = self._state.copies
         self._liveness = peers.liveness
         self._links = peers.links
         self._features = peers.features
@@ -89,8 +78,6 @@ class Verifier:
         self._fetcher = replication.fetcher
         self._replicator = replication.replicator
         self._orphans = replication.orphans
-        self._workers = workers
-        self._clock = clock
         self._orphaned = False
         """Whether copies are missing that only holders can make, and `repair` asked for them."""
 
@@ -125,7 +112,7 @@ class Verifier:
     async def _verify(self, session: Session, message: Verify, payload: memoryview) -> Answer:
         """Ask those nodes that gave receipts, and keep what they lack now."""
         after = message.part, message.index
-        ranges = await self._workers.run(Lane.DISK, self._copies.ranges, message.claims, *after, LIST_MAX + 1)
+        ranges = await self._on_disk(self._copies.ranges, message.claims, *after, LIST_MAX + 1)
         places = {claim: place for place, claim in enumerate(message.claims)}
         known: list[_Block] = []
         unreadable: list[Finding] = []
@@ -137,7 +124,7 @@ class Verifier:
                 rest = [(one.part, first)]
                 break
             if one.digest not in parts:
-                parts[one.digest] = await self._part(one.digest)
+                parts[one.digest] = await self._storage.readable_part(one.digest)
             if (part := parts[one.digest]) is None:
                 unreadable.append(Finding(places[one.blocks.claim], 0))
             else:
@@ -162,18 +149,12 @@ class Verifier:
         """Whether this home should have a block, and has not."""
         return bool(block.part) and not block.offloaded and self._config.node not in block.held
 
-    async def _part(self, digest: bytes) -> ClaimPart | None:
-        try:
-            return ClaimPart.parse(await self._store.part(digest), self._config.network)
-        except (IntegrityError, NotFoundError):
-            return None  # it is fetched from other nodes
-
     async def _holders(self, blocks: Sequence[_Block]) -> dict[NodeId, list[_Block]]:
         """Return whom to ask for which blocks; note which are offline."""
         statuses = self._liveness.holders()
         asks: defaultdict[NodeId, list[_Block]] = defaultdict(list)
         held = {
-            digest: await self._workers.run(Lane.DISK, self._copies.held, digest)
+            digest: await self._on_disk(self._copies.held, digest)
             for digest in dict.fromkeys(block.part for block in blocks)
         }
         for block in blocks:
@@ -203,7 +184,7 @@ class Verifier:
                     answers[digest][node] = HeldBlocks(bits_of(block.index for block in some), held, asking)
         statuses, now = self._liveness.holders(), self._clock.now()
         for digest, lines in answers.items():
-            await self._workers.run(Lane.DISK, self._copies.note, digest, lines, statuses, now)
+            await self._on_disk(self._copies.note, digest, lines, statuses, now)
         self._replicator.check(answers)
         return list(dict.fromkeys(block.part for block in blocks if block.copies.under_replicated))
 

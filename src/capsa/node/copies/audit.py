@@ -23,15 +23,12 @@ from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, IntegrityError, NotFoundError
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.prover import Prover
-from capsa.node.copies.inventory import list_parts
-from capsa.node.copies.inventory_comparer import InventoryComparer
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.inventories import InventoryComparer, list_parts
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.shortages import SPARE
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
 from capsa.node.state.copies import HeldBlocks, PartHeld
-from capsa.node.storage import Storage
-from capsa.runtime import Clock, Entropy, Lane, Workers
 
 _log = logging.getLogger(__name__)
 _KEEP_SECONDS: Final = 60.0
@@ -47,36 +44,28 @@ _AT_ONCE: Final = 64
 """Parts that are counted anew in one transaction: puts go on in between."""
 
 
-class Auditor:
+class Auditor(Component):
     """Keeps what is known of copies true."""
 
     def __init__(
         self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
+        context: NodeContext,
         peers: PeerStack,
         placement: Placement,
         prover: Prover,
-        workers: Workers,
-        clock: Clock,
-        entropy: Entropy,
         replicator: Replicator,
         comparer: InventoryComparer,
     ) -> None:
-        self._config = config
-        self._store = storage.store
-        self._copies = storage.state.copies
+        super().__init__(context)
+        self._store = context.storage.store
+        self._copies = self._state.copies
         self._members = peers.members
         self._liveness = peers.liveness
         self._links = peers.links
         self._placement = placement
         self._prover = prover
         self._reputations = peers.reputations
-        self._workers = workers
-        self._clock = clock
-        self._entropy = entropy
-        self._released_in = storage.segments.released_in
+        self._released_in = context.storage.segments.released_in
         self._replicator = replicator
         self._comparer = comparer
         self._gone = set[tuple[NodeId, HolderStatus]]()
@@ -103,12 +92,12 @@ class Auditor:
                     await self._look(group)
                 except CapsaError as error:
                     _log.warning("could not check copies: %s", error.message)
-                await asyncio.sleep(self._config.timing.tick)
+                await asyncio.sleep(self._timing.tick)
 
     async def _begin(self) -> None:
         await self._adopt()
         known = self._liveness.holders()
-        for node in await self._workers.run(Lane.DISK, self._copies.holders):
+        for node in await self._on_disk(self._copies.holders):
             if node not in known:  # revoked while this node was down
                 await self._recount(node)
 
@@ -130,28 +119,26 @@ class Auditor:
 
     async def _adopt(self) -> None:
         """Count the copies of earlier puts. The nodes that should hold them are assumed to, until they are asked."""
-        if await self._workers.run(Lane.DISK, self._copies.are_counted):
+        if await self._on_disk(self._copies.are_counted):
             return
         parts = await self._store.parts(self._config.owner)
-        for digest in await self._workers.run(Lane.DISK, self._copies.unknown, parts):
-            try:
-                part = ClaimPart.parse(await self._store.part(digest), self._config.network)
-            except (IntegrityError, NotFoundError):
+        for digest in await self._on_disk(self._copies.unknown, parts):
+            if (part := await self._storage.readable_part(digest)) is None:
                 continue  # a damaged part is fetched from other nodes, and its copies are counted then
             if part.home == self._config.node:
                 await self._adopt_part(part)
-        await self._workers.run(Lane.DISK, self._copies.set_counted)
+        await self._on_disk(self._copies.set_counted)
         self._replicator.check(())
 
     async def _adopt_part(self, part: ClaimPart) -> None:
-        lacking = set(await self._workers.run(Lane.DISK, self._copies.under_replicated_claims, part.digest))
+        lacking = set(await self._on_disk(self._copies.under_replicated_claims, part.digest))
         preferring, nodes = self._placement.preferring(part.home), set(self._members.others())
         assumed: dict[NodeId, int] = {}
         for index, (block, _, item) in enumerate(part.blocks):
             for node in preferring(block, nodes)[: item.copies] if item.claim not in lacking else ():
                 assumed[node] = assumed.get(node, 0) | 1 << index
         released, statuses = await self._released_in(part.digest), self._liveness.holders()
-        await self._workers.run(Lane.DISK, self._copies.adopt, part, released, assumed, statuses)
+        await self._on_disk(self._copies.adopt, part, released, assumed, statuses)
 
     # --- who counts
 
@@ -171,13 +158,13 @@ class Auditor:
     def _is_due(self, node: NodeId) -> bool:
         if node in self._audited:
             return False
-        timing = self._config.timing
+        timing = self._timing
         pause = timing.confirm_returned if node in self._met else timing.confirm
         return self._now() - self._asked_at.get(node, -math.inf) >= pause
 
     async def _recount(self, node: NodeId) -> None:
         """Count the copies of the parts that a node has blocks of once more."""
-        parts = await self._workers.run(Lane.DISK, self._copies.parts_of, node)
+        parts = await self._on_disk(self._copies.parts_of, node)
         await self._in_batches([part.digest for part in parts], self._copies.recount)
         if parts:
             _log.debug("the copies on node %s were counted again", node.hex()[:8])
@@ -187,7 +174,7 @@ class Auditor:
     ) -> None:
         """Have these parts counted, a few at a time: puts go on in between."""
         for some in batched(parts, _AT_ONCE):
-            await self._workers.run(Lane.DISK, count, some, self._liveness.holders())
+            await self._on_disk(count, some, self._liveness.holders())
         self._replicator.check(parts)
 
     async def given_up(self, node: NodeId, part: bytes, indexes: Sequence[int], *, at_once: bool = True) -> None:
@@ -198,14 +185,14 @@ class Auditor:
         the node still has the blocks, and may have to keep them.
         """
         collecting = self._replicator.fickle.discount(node, part, indexes)
-        held = await self._workers.run(Lane.DISK, self._copies.held, part)
+        held = await self._on_disk(self._copies.held, part)
         if given_up := held.get(node, 0) & bits_of(indexes):
             answers = {node: HeldBlocks(given_up, 0)}
             with suppress(TimeoutError, CapsaError):  # what is not found now is sent again
-                async with asyncio.timeout(self._config.timing.ask / 2):  # the node waits for this
+                async with asyncio.timeout(self._timing.ask / 2):  # the node waits for this
                     answers |= await self._find_others(node, part, indexes_of(given_up))
             statuses, now = self._liveness.holders(), self._clock.now()
-            await self._workers.run(Lane.DISK, self._copies.note, part, answers, statuses, now)
+            await self._on_disk(self._copies.note, part, answers, statuses, now)
         if at_once and (given_up or collecting):
             self._replicator.replace(node, part)
         elif given_up:
@@ -213,7 +200,7 @@ class Auditor:
 
     async def _find_others(self, giver: NodeId, digest: bytes, indexes: Sequence[int]) -> dict[NodeId, HeldBlocks]:
         """Ask the nodes that may hold blocks of a part, but for one; return what they prove."""
-        part = ClaimPart.parse(await self._store.part(digest), self._config.network)
+        part = await self._storage.load_part(digest)
         statuses = self._liveness.holders()
         present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT} - {giver}
         preferring = self._placement.preferring(part.home, avoid={giver})
@@ -251,7 +238,7 @@ class Auditor:
 
         Returns what it should have, if nothing was missing.
         """
-        known = await self._workers.run(Lane.DISK, self._copies.parts_of, node)
+        known = await self._on_disk(self._copies.parts_of, node)
         sample = self._sample(known)
         missing = await self._prove(node, sample) or await self._try_one(node, sample)
         if not missing:
@@ -261,10 +248,10 @@ class Auditor:
             else:
                 await self._reputations.try_again(node)
             return known
-        known = await self._workers.run(Lane.DISK, self._copies.parts_of, node)
+        known = await self._on_disk(self._copies.parts_of, node)
         session = await self._links.session(node)
         with self._copies.asking() as asking:
-            listed = {digest async for digest in list_parts(session, timeout=self._config.timing.ask)}
+            listed = {digest async for digest in list_parts(session, timeout=self._timing.ask)}
             if gone := {part.digest: part.held for part in known if part.digest not in listed}:
                 _log.warning("node %s lost %d claims of this home, and their blocks", node.hex()[:8], len(gone))
                 await self._in_batches(tuple(gone), partial(self._copies.lose, node, gone, asking))
@@ -287,7 +274,7 @@ class Auditor:
         for _ in range(_TRIES_MAX):
             if await self._comparer.compare(node, self._config.owner, list(known), expected, check):
                 return
-            await asyncio.sleep(self._config.timing.confirm_returned)
+            await asyncio.sleep(self._timing.confirm_returned)
 
     def _sample(self, parts: Sequence[PartHeld]) -> list[PartHeld]:
         """A few of the blocks that a node should have, drawn by lot."""
@@ -307,7 +294,7 @@ class Auditor:
         missing = 0
         for part in parts:
             try:
-                blocks = ClaimPart.parse(await self._store.part(part.digest), self._config.network).blocks
+                blocks = (await self._storage.load_part(part.digest)).blocks
             except (IntegrityError, NotFoundError):
                 continue  # not known here for now: there is nothing to ask by
             asked = indexes_of(part.held)
@@ -327,7 +314,7 @@ class Auditor:
         """Have a node send one of these blocks that is not here: no proof of it can be checked. 1 if it lacks it."""
         for part in parts:
             try:
-                blocks = ClaimPart.parse(await self._store.part(part.digest), self._config.network).blocks
+                blocks = (await self._storage.load_part(part.digest)).blocks
             except (IntegrityError, NotFoundError):
                 continue
             ended = set(await self._released_in(part.digest))
@@ -343,7 +330,7 @@ class Auditor:
 
     async def _note(self, digest: bytes, node: NodeId, answer: HeldBlocks) -> None:
         statuses, now = self._liveness.holders(), self._clock.now()
-        await self._workers.run(Lane.DISK, self._copies.note, digest, {node: answer}, statuses, now)
+        await self._on_disk(self._copies.note, digest, {node: answer}, statuses, now)
         if answer.held != answer.asked:
             self._replicator.check([digest])
 

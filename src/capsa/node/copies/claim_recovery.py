@@ -13,37 +13,24 @@ from capsa.core.claims import ClaimPart
 from capsa.core.ids import ClaimId
 from capsa.errors import IntegrityError, NotFoundError
 from capsa.node.blocks.placement import Placement
+from capsa.node.context import Component, NodeContext
 from capsa.node.copies.holder_search import HolderFinder
 from capsa.node.copies.shortages import Shortages
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
-from capsa.runtime import Lane, Workers
 
 
-class ClaimRecovery:
+class ClaimRecovery(Component):
     """Finds out what `state.db` would have said of a part: which claims are released, and which offloaded."""
 
-    def __init__(
-        self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
-        peers: PeerStack,
-        placement: Placement,
-        shortages: Shortages,
-        workers: Workers,
-    ) -> None:
-        self._config = config
-        self._store = storage.store
-        self._released_in = storage.segments.released_in
-        self._state = storage.state
+    def __init__(self, context: NodeContext, peers: PeerStack, placement: Placement, shortages: Shortages) -> None:
+        super().__init__(context)
+        self._store = context.storage.store
+        self._released_in = context.storage.segments.released_in
         self._members = peers.members
         self._liveness = peers.liveness
         self._links = peers.links
         self._shortages = shortages
-        self._workers = workers
-        self._finder = HolderFinder(config, store=storage.store, peers=peers, placement=placement)
+        self._finder = HolderFinder(context.config, store=context.storage.store, peers=peers, placement=placement)
 
     @asynccontextmanager
     async def taking(self, part: ClaimPart) -> AsyncIterator[Set[ClaimId]]:
@@ -56,20 +43,20 @@ class ClaimRecovery:
             return
         released = await self._learn_releases(part)
         claims = {item.claim for item in part.items} - released
-        unknown = await self._workers.run(Lane.DISK, self._state.copies.unknown, [part.digest])
+        unknown = await self._on_disk(self._state.copies.unknown, [part.digest])
         if claims and unknown:
             offloaded, statuses = await self._find_offloaded(part, claims), self._liveness.holders()
-            await self._workers.run(Lane.DISK, self._state.copies.expect, part, statuses, released)
-            await self._workers.run(Lane.DISK, self._state.offloaded.add, part.digest, offloaded, statuses)
+            await self._on_disk(self._state.copies.expect, part, statuses, released)
+            await self._on_disk(self._state.offloaded.add, part.digest, offloaded, statuses)
         yield {item.claim for item in part.items if item.claim in released and not item.retain_until}
         # A command may have released claims that the other nodes did not know of yet.
-        await self._workers.run(Lane.DISK, self._state.claims.end, await self._released_in(part.digest))
+        await self._on_disk(self._state.claims.end, await self._released_in(part.digest))
 
     async def review(self) -> None:
         """Stop counting the claims that another copy of this home released, of the parts that are counted here."""
-        for digest in await self._workers.run(Lane.DISK, self._state.copies.known_parts):
+        for digest in await self._on_disk(self._state.copies.known_parts):
             with suppress(IntegrityError, NotFoundError):  # the refill takes it from others, and asks then
-                await self._learn_releases(ClaimPart.parse(await self._store.part(digest), self._config.network))
+                await self._learn_releases(await self._storage.load_part(digest))
 
     async def _learn_releases(self, part: ClaimPart) -> set[ClaimId]:
         everything = set(range(len(part.blocks)))

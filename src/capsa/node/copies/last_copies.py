@@ -7,58 +7,52 @@ copy is kept: when the same nodes sleep again, nothing is sent.
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Sequence, Set
 
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import HolderStatus, bits_of, indexes_of
 from capsa.core.ids import NodeId
-from capsa.errors import CapsaError, IntegrityError, NotFoundError
+from capsa.errors import CapsaError
 from capsa.node.blocks.answers import PartBlock
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.receipts import Receipts
 from capsa.node.blocks.sender import BlockSender
+from capsa.node.context import Component, NodeContext
 from capsa.node.copies.shortages import Shortages
 from capsa.node.peers.stack import PeerStack
 from capsa.node.peers.uptime import UptimeHistory
-from capsa.node.settings import NodeConfig
+from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.copies import HeldBlocks
-from capsa.node.storage import Storage
-from capsa.runtime import Clock, Lane, Workers
 
 _log = logging.getLogger(__name__)
 
 
-class LastCopies:
+class LastCopies(Component):
     """Sees to it that a block is on a node that is up, as far as nodes come and go as usual."""
 
     def __init__(
         self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
+        context: NodeContext,
         peers: PeerStack,
         placement: Placement,
         sender: BlockSender,
         shortages: Shortages,
         receipts: Receipts,
-        workers: Workers,
-        clock: Clock,
     ) -> None:
-        self._config = config
-        self._store = storage.store
-        self._released_in = storage.segments.released_in
-        self._copies = storage.state.copies
+        super().__init__(context)
+        self._store = context.storage.store
+        self._released_in = context.storage.segments.released_in
+        self._copies = self._state.copies
         self._liveness = peers.liveness
         self._links = peers.links
         self._placement = placement
         self._sender = sender
         self._shortages = shortages
         self._receipts = receipts
-        self._workers = workers
-        self._clock = clock
-        self._uptime = UptimeHistory(config, state=storage.state, peers=peers, workers=workers, clock=clock)
+        self._uptime = UptimeHistory(
+            context.config, state=self._state, peers=peers, workers=context.workers, clock=context.clock
+        )
         self._made_up = set[NodeId]()
         """The nodes that are back late, and whose blocks have been looked at."""
         self._failed = set[NodeId]()
@@ -67,15 +61,14 @@ class LastCopies:
     async def run(self) -> None:
         """Look who comes and goes, and copy what would be left alone, until cancelled."""
         await self._uptime.open()
-        while True:
-            await asyncio.sleep(self._uptime.every_s)
-            try:
-                try:
-                    await self._uptime.observe()
-                finally:  # a disk that takes nothing new may hold last copies
-                    await self._look()
-            except CapsaError as error:
-                _log.warning("copies of what other nodes have that are away postponed: %s", error.message)
+        failure = "copies of what other nodes have that are away postponed"
+        await PeriodicWorker(self._observe, pause=self._uptime.every_s, log=_log, failure=failure).run()
+
+    async def _observe(self) -> None:
+        try:
+            await self._uptime.observe()
+        finally:  # a disk that takes nothing new may hold last copies
+            await self._look()
 
     async def _look(self) -> None:
         late = self._uptime.back_late()
@@ -84,12 +77,10 @@ class LastCopies:
         able = self._placement.spacious() & self._sender.willing() - self._failed
         receivers = {node for node in able if self._uptime.stays(node)}
         if late > self._made_up and receivers:
-            own = set(await self._workers.run(Lane.DISK, self._copies.known_parts))
+            own = set(await self._on_disk(self._copies.known_parts))
             whole = True
             for digest in await self._store.parts():
-                try:
-                    part = ClaimPart.parse(await self._store.part(digest), self._config.network)
-                except (IntegrityError, NotFoundError):
+                if (part := await self._storage.readable_part(digest)) is None:
                     continue  # the store repairs it; or all of it was released
                 find = self._find_own if digest in own else self._shortages.find_alone
                 for node, indexes in (await find(part, late, receivers)).items():
@@ -101,7 +92,7 @@ class LastCopies:
         """Return the blocks of this home's part that only it and nodes in `late` hold, by who may get them."""
         statuses, released = self._liveness.holders(), set(await self._released_in(part.digest))
         away = there = 0
-        for node, bits in (await self._workers.run(Lane.DISK, self._copies.held, part.digest)).items():
+        for node, bits in (await self._on_disk(self._copies.held, part.digest)).items():
             if node in late:
                 away |= bits
             elif statuses.get(node, HolderStatus.LOST) in (HolderStatus.PRESENT, HolderStatus.OFFLINE):
@@ -134,5 +125,5 @@ class LastCopies:
         if held and part.home == self._config.node:
             answer, now = HeldBlocks(bits_of(held), bits_of(held)), self._clock.now()
             statuses = self._liveness.holders()
-            await self._workers.run(Lane.DISK, self._copies.note, part.digest, {node: answer}, statuses, now)
+            await self._on_disk(self._copies.note, part.digest, {node: answer}, statuses, now)
         return len(held) == len(indexes)

@@ -25,14 +25,12 @@ from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.prover import Prover
+from capsa.node.context import Component, NodeContext
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.replicator import Replicator
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
 from capsa.node.state.copies import PartRange
 from capsa.node.state.emptied import EMPTIED, UNDER_WAY
-from capsa.node.storage import Storage
-from capsa.runtime import Lane, Workers
 
 _log = logging.getLogger(__name__)
 _STEP_SECONDS: Final = 300.0
@@ -40,33 +38,28 @@ _STEP_SECONDS: Final = 300.0
 _FETCHED_AT_ONCE: Final = 8
 
 
-class Offloader:
+class Offloader(Component):
     """Frees this disk of files, and fetches them back."""
 
     def __init__(
         self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
+        context: NodeContext,
         peers: PeerStack,
         prover: Prover,
         fetcher: Fetcher,
         replicator: Replicator,
         auditor: Auditor,
-        workers: Workers,
     ) -> None:
-        self._config = config
-        self._store = storage.store
-        self._segments = storage.segments
-        self._state = storage.state
-        self._copies = storage.state.copies
-        self._offloaded = storage.state.offloaded
+        super().__init__(context)
+        self._store = context.storage.store
+        self._segments = context.storage.segments
+        self._copies = self._state.copies
+        self._offloaded = self._state.offloaded
         self._liveness = peers.liveness
         self._prover = prover
         self._fetcher = fetcher
         self._replicator = replicator
         self._auditor = auditor
-        self._workers = workers
         self._turn = asyncio.Lock()
         self._relied_on: bytes = b""
         """The part whose blocks other nodes are proving: none of them may delete any now."""
@@ -78,15 +71,15 @@ class Offloader:
 
     async def run(self) -> None:
         """Free what an earlier process left, or a rebuilt index found again, and fetch back what others cannot keep."""
-        pause = self._config.timing.mend  # by then, other nodes have been met
+        pause = self._timing.mend  # by then, other nodes have been met
         while True:
             await asyncio.sleep(pause)
-            pause = self._config.timing.collect
+            pause = self._timing.collect
             try:
-                for digest in await self._workers.run(Lane.DISK, self._offloaded.parts):
+                for digest in await self._on_disk(self._offloaded.parts):
                     with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched from other nodes
                         async with self._turn:
-                            await self._free(await self._part(digest))
+                            await self._free(await self._storage.load_part(digest))
             except CapsaError as error:
                 _log.warning("offloaded files are still on this disk: %s", error.message)
             try:
@@ -97,32 +90,29 @@ class Offloader:
     async def _return_short(self) -> None:
         """Fetch back the files that too few other nodes have, where no node takes the missing copies."""
         short = set[ClaimId]()
-        parts = await self._workers.run(Lane.DISK, self._offloaded.parts)
+        parts = await self._on_disk(self._offloaded.parts)
         for digest in parts:
             if self._replicator.tried_in_vain(digest):
-                lacking = await self._workers.run(Lane.DISK, self._copies.under_replicated_claims, digest)
-                offloaded = await self._workers.run(Lane.DISK, self._offloaded.of_part, digest)
-                adopted = await self._workers.run(Lane.DISK, self._offloaded.adopted, digest)
+                lacking = await self._on_disk(self._copies.under_replicated_claims, digest)
+                offloaded = await self._on_disk(self._offloaded.of_part, digest)
+                adopted = await self._on_disk(self._offloaded.adopted, digest)
                 short |= (offloaded - adopted) & set(lacking)
         for digest in parts if short else ():
             async with self._turn:
-                if claims := short & await self._workers.run(Lane.DISK, self._offloaded.of_part, digest):
-                    await self._fetch_back(await self._part(digest), claims)
+                if claims := short & await self._on_disk(self._offloaded.of_part, digest):
+                    await self._fetch_back(await self._storage.load_part(digest), claims)
                     _log.info("offloaded blocks are kept at home again: too few other nodes have them")
-
-    async def _part(self, digest: bytes) -> ClaimPart:
-        return ClaimPart.parse(await self._store.part(digest), self._config.network)
 
     # --- for commands
 
     async def _offload(self, session: Session, message: Offload, payload: memoryview) -> Answer:
-        ranges = await self._workers.run(Lane.DISK, self._copies.ranges, message.claims, message.part, 0, LIST_MAX)
+        ranges = await self._on_disk(self._copies.ranges, message.claims, message.part, 0, LIST_MAX)
         if not ranges:
             freed = await self._store.compact() if message.step is OffloadStep.FREE else 0
             return OffloadReply(message.part if freed else 0), ()
         number, digest = ranges[0].part, ranges[0].digest
         ranges = [one for one in ranges if one.part == number]
-        part, claims = await self._part(digest), {one.blocks.claim for one in ranges}
+        part, claims = await self._storage.load_part(digest), {one.blocks.claim for one in ranges}
         size = sum(freed_blocks(part, claims, self._config.page_size).values())
         try:
             async with asyncio.timeout(_STEP_SECONDS), self._turn:
@@ -181,7 +171,7 @@ class Offloader:
             sizes: dict[ClaimId, Sequence[int]] = {
                 claim: tuple(freed_blocks(part, {claim}, self._config.page_size).values()) for claim in ready
             }
-            await self._workers.run(Lane.DISK, self._offloaded.add, part.digest, sizes, self._liveness.holders())
+            await self._on_disk(self._offloaded.add, part.digest, sizes, self._liveness.holders())
         finally:
             self._relied_on = b""
         return short
@@ -191,7 +181,7 @@ class Offloader:
 
         Return the bytes freed, and how many nodes have each block that too few have.
         """
-        claims = await self._workers.run(Lane.DISK, self._offloaded.of_part, part.digest)
+        claims = await self._on_disk(self._offloaded.of_part, part.digest)
         sizes = freed_blocks(part, claims, self._config.page_size)
         wanted, keeping = await self._unneeded(list(sizes))
         if not wanted:
@@ -212,7 +202,7 @@ class Offloader:
         each; and these claims."""
         kept_by = await self._segments.claims_on(blocks, self._config.owner)
         claims = sorted(set[ClaimId]().union(*kept_by.values()))
-        whole = await self._workers.run(Lane.DISK, self._offloaded.whole, claims)
+        whole = await self._on_disk(self._offloaded.whole, claims)
         found = {block: nodes for block, some in kept_by.items() if (nodes := nodes_wanted(some, whole)) is not None}
         return found, set(whole)
 
@@ -237,7 +227,7 @@ class Offloader:
         if problems:
             raise problems[0]
         statuses = self._liveness.holders()
-        await self._workers.run(Lane.DISK, self._offloaded.remove, part.digest, sorted(claims), statuses)
+        await self._on_disk(self._offloaded.remove, part.digest, sorted(claims), statuses)
 
     # --- for what repairs this store
 
@@ -257,14 +247,14 @@ class Offloader:
         ask again.
         """
         refused = RefusedError("Too few other nodes have these blocks, which are not at home.", "Ask again later.")
-        if digest == self._relied_on or await self._workers.run(Lane.DISK, self._state.value, UNDER_WAY) == EMPTIED:
+        if digest == self._relied_on or await self._on_disk(self._state.value, UNDER_WAY) == EMPTIED:
             raise refused
-        claims = await self._workers.run(Lane.DISK, self._offloaded.of_part, digest)
+        claims = await self._on_disk(self._offloaded.of_part, digest)
         if not claims:
             await self._auditor.given_up(node, digest, indexes)
             return
         try:
-            part = await self._part(digest)
+            part = await self._storage.load_part(digest)
         except (IntegrityError, NotFoundError):
             raise refused from None
         await self._auditor.given_up(node, digest, indexes, at_once=False)
@@ -275,7 +265,7 @@ class Offloader:
 
     async def _prove(self, part: ClaimPart, indexes: Iterable[int], without: NodeId | None = None) -> Counter[int]:
         """Return how many other nodes prove now that they hold each of these blocks, by index."""
-        held = await self._workers.run(Lane.DISK, self._copies.held, part.digest)
+        held = await self._on_disk(self._copies.held, part.digest)
         statuses, asked = self._liveness.holders(), defaultdict[NodeId, list[int]](list)
         for index in indexes:
             for node, bits in held.items():

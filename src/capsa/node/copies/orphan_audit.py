@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Sequence
 
@@ -10,31 +9,29 @@ from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import GONE, HolderStatus
 from capsa.core.ids import NodeId, OwnerId
 from capsa.errors import CapsaError
-from capsa.node.copies.inventory_comparer import InventoryComparer
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.inventories import InventoryComparer
 from capsa.node.copies.orphans import OrphanRepair
 from capsa.node.copies.shortages import Shortages
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
+from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)
 
 
-class OrphanAuditor:
+class OrphanAuditor(Component):
     """Has the copies checked that other nodes should hold by placement, and by their own word do not."""
 
     def __init__(
         self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
+        context: NodeContext,
         peers: PeerStack,
         shortages: Shortages,
         comparer: InventoryComparer,
         repair: OrphanRepair,
     ) -> None:
-        self._config = config
-        self._store = storage.store
+        super().__init__(context)
+        self._store = context.storage.store
         self._members = peers.members
         self._liveness = peers.liveness
         self._shortages = shortages
@@ -43,12 +40,8 @@ class OrphanAuditor:
 
     async def run(self) -> None:
         """Watch until cancelled."""
-        while True:
-            await asyncio.sleep(self._config.timing.confirm)
-            try:
-                await self._look()
-            except CapsaError as error:
-                _log.warning("could not compare copies for absent homes: %s", error.message)
+        failure = "could not compare copies for absent homes"
+        await PeriodicWorker(self._look, pause=self._timing.confirm, log=_log, failure=failure).run()
 
     async def _look(self) -> None:
         statuses = self._liveness.holders()

@@ -15,7 +15,6 @@ import logging
 import math
 from collections import Counter
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Final
 
 from capsa.core.claims import ClaimPart
@@ -28,11 +27,10 @@ from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.progress import CopyProgress
 from capsa.node.blocks.receipts import Receipts
 from capsa.node.blocks.sender import BlockSender
+from capsa.node.context import Component, NodeContext
 from capsa.node.copies.shortages import Shortage, Shortages
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
-from capsa.runtime import Entropy, Lane, Workers
+from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)
 _MADE_UP: Final = "made up for"
@@ -43,26 +41,20 @@ _SAMPLED: Final = 8
 """Claim parts that are checked each time when nothing seems to lack copies."""
 
 
-class OrphanRepair:
+class OrphanRepair(Component):
     """Makes copies for homes that are gone."""
 
     def __init__(
         self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
+        context: NodeContext,
         peers: PeerStack,
         placement: Placement,
         sender: BlockSender,
         shortages: Shortages,
         receipts: Receipts,
-        entropy: Entropy,
-        workers: Workers,
     ) -> None:
-        self._config = config
-        self._store = storage.store
-        self._state = storage.state
-        self._workers = workers
+        super().__init__(context)
+        self._store = context.storage.store
         self._liveness = peers.liveness
         self._links = peers.links
         self._features = peers.features
@@ -70,7 +62,6 @@ class OrphanRepair:
         self._sender = sender
         self._shortages = shortages
         self._receipts = receipts
-        self._entropy = entropy
         self._lost: set[NodeId] = set()
         self._takers: set[NodeId] = set()
         """The nodes that were lost, and those that took blocks, when all parts were looked at last."""
@@ -92,48 +83,46 @@ class OrphanRepair:
         self.sent_for: Counter[OwnerId] = Counter()
         """Bytes of copies made since the node started, by owner."""
         self._repairing = asyncio.Lock()
-        self._wake = asyncio.Event()
+        self._worker = PeriodicWorker(
+            self._attend, pause=self._timing.replicate, log=_log, failure="copies for absent homes postponed"
+        )
         self._hurried: dict[OwnerId, asyncio.Event] = {}
         """Owners for whom `hurry` was called, and what to set afterwards."""
         self._in_a_hurry = False
 
     async def open(self) -> None:
         """Recall for which lost nodes all copies were made again."""
-        packed = await self._workers.run(Lane.DISK, self._state.value, _MADE_UP) or b""
+        packed = await self._on_disk(self._state.value, _MADE_UP) or b""
         self._lost = self._made_up = {NodeId(packed[at : at + ID_SIZE]) for at in range(0, len(packed), ID_SIZE)}
 
     async def hurry(self, owner: OwnerId) -> None:
         """Make the missing copies of an owner's blocks now, as far as this node has to; return afterwards."""
         if self._config.serving:  # else nothing runs that would do it
             done = self._hurried.setdefault(owner, asyncio.Event())
-            self._wake.set()
+            self._worker.wake()
             await done.wait()
 
     async def run(self) -> None:
         """Look after orphans until cancelled."""
-        while True:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(self._config.timing.replicate):
-                    await self._wake.wait()
-            self._wake.clear()
-            hurried, self._hurried = self._hurried, {}
-            self._in_a_hurry = bool(hurried)
-            try:
-                for owner in hurried:
-                    await self._repair(await self._store.parts(owner), as_first=True)
-                if not hurried:
-                    await self._look()
-            except CapsaError as error:
-                _log.warning("copies for absent homes postponed: %s", error.message)
-            finally:
-                for done in hurried.values():
-                    done.set()
+        await self._worker.run()
+
+    async def _attend(self) -> None:
+        hurried, self._hurried = self._hurried, {}
+        self._in_a_hurry = bool(hurried)
+        try:
+            for owner in hurried:
+                await self._repair(await self._store.parts(owner), as_first=True)
+            if not hurried:
+                await self._look()
+        finally:
+            for done in hurried.values():
+                done.set()
 
     async def _look(self) -> None:
         """Look at all parts when another node is lost, and when what lacked copies may get some; else at a sample."""
         lost = {node for node, status in self._liveness.holders().items() if status in GONE}
         takers, now = self._takers_now(), asyncio.get_running_loop().time()
-        is_time = now - self._looked_at >= self._config.timing.confirm
+        is_time = now - self._looked_at >= self._timing.confirm
         if lost - self._lost or (self._unfinished and is_time) or (self._waiting and takers - self._takers):
             self._looked_at, self._unfinished, self._waiting = now, True, False
             self._unfinished = not await self._repair(await self._store.parts(), as_first=True)
@@ -143,7 +132,7 @@ class OrphanRepair:
             self._unfinished = not await self._repair(self._sample(await self._store.parts()), as_first=False)
         self._lost = lost
         if lost != self._made_up and not (self._unfinished or self._waiting):
-            await self._workers.run(Lane.DISK, self._state.set_value, _MADE_UP, b"".join(sorted(lost)))
+            await self._on_disk(self._state.set_value, _MADE_UP, b"".join(sorted(lost)))
             self._made_up = lost
 
     async def check(self, parts: Sequence[bytes]) -> bool:
@@ -237,7 +226,7 @@ class OrphanRepair:
         self._failed[node] = self._later()
 
     def _later(self, times: int = 1) -> float:
-        return asyncio.get_running_loop().time() + times * self._config.timing.confirm
+        return asyncio.get_running_loop().time() + times * self._timing.confirm
 
     def _takers_now(self) -> set[NodeId]:
         """The nodes that take copies of all owners' blocks."""

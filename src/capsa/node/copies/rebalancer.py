@@ -8,7 +8,6 @@ delete. An index that is made anew from the segments may find such blocks again,
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Mapping, Sequence, Set
 from contextlib import suppress
@@ -30,11 +29,10 @@ from capsa.node.blocks.answers import PartBlock
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.receipts import Receipts
 from capsa.node.blocks.sender import BlockSender
+from capsa.node.context import Component, NodeContext
 from capsa.node.copies.shortages import Elsewhere, Shortages
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
-from capsa.runtime import Lane, Workers
+from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)
 _EVICTED: Final = "evicted"
@@ -62,30 +60,28 @@ class Backlog(Struct):
         return self.looked and not self.moving
 
 
-class Rebalancer:
+class Rebalancer(Component):
     """Frees space of others' blocks that other nodes hold."""
 
     def __init__(
         self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
+        context: NodeContext,
         peers: PeerStack,
         placement: Placement,
         sender: BlockSender,
         shortages: Shortages,
         receipts: Receipts,
-        workers: Workers,
     ) -> None:
-        self._config = config
-        self._storage = storage
+        super().__init__(context)
         self._peers = peers
         self._placement = placement
         self._sender = sender
         self._shortages = shortages
         self._receipts = receipts
-        self._workers = workers
-        self._wake = asyncio.Event()
+        pause = min(self._timing.confirm_returned, self._timing.collect)  # it may have been started with less space
+        self._worker = PeriodicWorker(
+            self._rebalance, pause=pause, log=_log, failure="moving copies to other nodes postponed"
+        )
         self._refused: set[tuple[NodeId, OwnerId]] = set()
         """Nodes that take nothing of an owner, such as others that evicted them, until all is looked at again."""
         self.leaving: set[BlockId] = set()
@@ -96,19 +92,19 @@ class Rebalancer:
 
     async def open(self) -> None:
         """Recall who was evicted."""
-        packed = await self._workers.run(Lane.DISK, self._storage.state.value, _EVICTED) or b""
+        packed = await self._on_disk(self._state.value, _EVICTED) or b""
         self.evicted |= {OwnerId(packed[at : at + ID_SIZE]) for at in range(0, len(packed), ID_SIZE)}
-        if await self._workers.run(Lane.DISK, self._storage.state.value, _LEAVING):
+        if await self._on_disk(self._state.value, _LEAVING):
             self.departure = Backlog()
 
     async def depart(self, *, undo: bool = False) -> None:
         """Take nothing more for others, and move everything away, also after a restart; or do so no longer."""
         if undo or self.departure is None:
-            await self._workers.run(Lane.DISK, self._storage.state.set_value, _LEAVING, b"" if undo else b"yes")
+            await self._on_disk(self._state.set_value, _LEAVING, b"" if undo else b"yes")
         # Others may have lost copies since all was looked at last.
         left_behind = self.departure.left_behind if self.departure else set[BlockId]()
         self.departure = None if undo else Backlog(left_behind=left_behind)
-        self._wake.set()
+        self._worker.wake()
 
     @property
     def handlers(self) -> Mapping[type[Message], MessageHandler]:
@@ -123,10 +119,10 @@ class Rebalancer:
             changed = self.evicted - owners if message.undo else self.evicted | owners
             if len(changed) > LIST_MAX:
                 raise RefusedError(f"At most {LIST_MAX} owners can be evicted.")
-            await self._workers.run(Lane.DISK, self._storage.state.set_value, _EVICTED, b"".join(sorted(changed)))
+            await self._on_disk(self._state.set_value, _EVICTED, b"".join(sorted(changed)))
             self.evicted.clear()
             self.evicted.update(changed)
-            self._wake.set()
+            self._worker.wake()
             if message.undo:
                 self._peers.links.renew(owners)
         held = (await self._storage.store.stats()).size_bytes
@@ -142,36 +138,28 @@ class Rebalancer:
 
     async def run(self) -> None:
         """Move copies away until cancelled."""
-        timing = self._config.timing
-        pause = min(timing.confirm_returned, timing.collect)  # it may have been started with less space
-        while True:
-            try:
-                async with asyncio.timeout(pause):
-                    await self._wake.wait()
-            except TimeoutError:
-                pass
-            pause = timing.collect
-            self._wake.clear()
-            self._refused.clear()
-            try:
-                if (departure := self.departure) is not None:
-                    pause = timing.replicate
-                    await self._move_everything(departure)
-                    pause = timing.replicate if departure.stuck else timing.confirm
-                    continue
-                for owner in sorted(self.evicted):
-                    await self._move_all(await self._storage.store.parts(owner), surplus=False)
-                if self._is_fuller_than(_CROWDED_PERCENT):
-                    await self._move_all(await self._storage.store.parts(), surplus=True)
-            except CapsaError as error:
-                _log.warning("moving copies to other nodes postponed: %s", error.message)
+        await self._worker.run()
+
+    async def _rebalance(self) -> None:
+        self._refused.clear()
+        if (departure := self.departure) is not None:
+            self._worker.pause = self._timing.replicate
+            await self._move_everything(departure)
+            if not departure.stuck:
+                self._worker.pause = self._timing.confirm
+            return
+        self._worker.pause = self._timing.collect
+        for owner in sorted(self.evicted):
+            await self._move_all(await self._storage.store.parts(owner), surplus=False)
+        if self._is_fuller_than(_CROWDED_PERCENT):
+            await self._move_all(await self._storage.store.parts(), surplus=True)
 
     async def _move_everything(self, departure: Backlog) -> None:
         """Move all that is here for others, as far as others take it, and count what only this node would keep."""
         sizes = dict[bytes, int]()
         for digest in await self._storage.store.parts():
             with suppress(IntegrityError, NotFoundError):  # the store repairs it; or all of it was released
-                part = ClaimPart.parse(await self._storage.store.part(digest), self._config.network)
+                part = await self._storage.load_part(digest)
                 is_own = part.owner == self._config.owner
                 if is_own or self._peers.members.roster.is_member(part.owner):  # no node takes a former one's
                     sizes[digest] = 0 if is_own else await self._shortages.size_here(part)
@@ -182,7 +170,7 @@ class Rebalancer:
             if self.departure is not departure:  # it was called off
                 return
             with suppress(IntegrityError, NotFoundError):
-                part = ClaimPart.parse(await self._storage.store.part(digest), self._config.network)
+                part = await self._storage.load_part(digest)
                 if size:
                     try:
                         await self._move(part, surplus=False)
@@ -240,7 +228,7 @@ class Rebalancer:
             if surplus and not self._is_fuller_than(_ROOMY_PERCENT):
                 break
             try:
-                part = ClaimPart.parse(await self._storage.store.part(digest), self._config.network)
+                part = await self._storage.load_part(digest)
                 if part.home == self._config.node or part.owner == self._config.owner:
                     continue
                 if size := await self._move(part, surplus=surplus):
@@ -281,7 +269,7 @@ class Rebalancer:
         parts, to_tell = [part], [part] if found.counts_home else []
         # Other claims of the owner may want more copies of the same blocks.
         for digest in await self._storage.segments.parts_sharing(part.digest, sorted(free)):
-            other = ClaimPart.parse(await self._storage.store.part(digest), self._config.network)
+            other = await self._storage.load_part(digest)
             if surplus and not self._can_tell(other.home):
                 return set()
             found = await self._shortages.find_elsewhere(other, takers, surplus=surplus, among=free)
@@ -304,7 +292,7 @@ class Rebalancer:
         """Raise what keeps it from agreeing, such as `RefusedError` for blocks that it offloaded."""
         session = await self._peers.links.session(part.home)
         if self._peers.features.can(part.home, REPAIR):  # an older one offloads nothing
-            await session.call(GivenUp(part.digest, tuple(indexes)), timeout=self._config.timing.ask)
+            await session.call(GivenUp(part.digest, tuple(indexes)), timeout=self._timing.ask)
 
     async def _send(self, node: NodeId, part: ClaimPart, indexes: Sequence[int]) -> bool:
         """Send a node blocks of a part; false if it did not take them all."""

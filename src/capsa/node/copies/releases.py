@@ -18,31 +18,29 @@ from capsa.core.ids import NodeId
 from capsa.core.messages import Release
 from capsa.errors import CapsaError, RefusedError
 from capsa.node.blocks.sender import BlockSender
+from capsa.node.context import Component, NodeContext
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
-from capsa.runtime import Lane, Workers
+from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)
 
 
-class PendingReleases:
+class PendingReleases(Component):
     """The releases that some node, this one included, has not confirmed yet."""
 
-    def __init__(
-        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, sender: BlockSender, workers: Workers
-    ) -> None:
-        self._config = config
-        self._store = storage.store
-        self._claims = storage.state.claims
+    def __init__(self, context: NodeContext, peers: PeerStack, sender: BlockSender) -> None:
+        super().__init__(context)
+        self._store = context.storage.store
+        self._claims = self._state.claims
         self._members = peers.members
         self._links = peers.links
         self._gossiper = peers.gossiper
         self._liveness = peers.liveness
         self._sender = sender
-        self._released = storage.released
-        self._workers = workers
-        self._wake = asyncio.Event()
+        self._released = context.storage.released
+        self._worker = PeriodicWorker(
+            self._hand_on, pause=self._timing.replicate, log=_log, failure="releases postponed"
+        )
         self._waiting_since = math.inf
         """Since when, by the event loop, releases have waited for pages to be copied."""
 
@@ -55,7 +53,7 @@ class PendingReleases:
 
     def wake(self) -> None:
         """Look at once for nodes that can be told."""
-        self._wake.set()
+        self._worker.wake()
 
     async def release(self, note: ReleaseNote) -> None:
         """Keep a release, and hand it to all members; those that are away get it when they are back.
@@ -63,7 +61,7 @@ class PendingReleases:
         This home is one of them, so that a crash between its journal and its store leaves nothing half released.
         """
         nodes = (*self._members.others(), self._config.node)
-        await self._workers.run(Lane.DISK, self._claims.release, note, nodes)
+        await self._on_disk(self._claims.release, note, nodes)
         await self._release_here(note)
         self.wake()
 
@@ -73,7 +71,7 @@ class PendingReleases:
         Whether nothing is withheld any more.
         """
         while True:
-            notes, only_here = await self._workers.run(Lane.DISK, self._read_withheld)
+            notes, only_here = await self._on_disk(self._read_withheld)
             if not notes:
                 self._waiting_since = math.inf
                 return True
@@ -99,29 +97,17 @@ class PendingReleases:
             return False
         if any(status in SILENT for status in self._liveness.holders().values()):
             return True  # until they count as lost
-        return bool(self._sender.takers(pages=True)) and now - self._waiting_since < self._config.timing.repair_after
+        return bool(self._sender.takers(pages=True)) and now - self._waiting_since < self._timing.repair_after
 
     async def ended(self, note: ReleaseNote) -> None:
         """Take note of a release that another node sent, and that is in the store already."""
         self._released.set()
         if note.owner == self._config.owner:  # another device may have released what this home claimed
-            await self._workers.run(Lane.DISK, self._claims.end, note.claims)
+            await self._on_disk(self._claims.end, note.claims)
 
     async def run(self) -> None:
         """Hand on releases, also those of an earlier start, until cancelled."""
-        while True:
-            try:
-                if await self._workers.run(Lane.DISK, self._claims.withheld):
-                    await self.release_withheld(told=await self._spread_head())
-                await self._hand_on()
-            except CapsaError as error:
-                _log.warning("releases postponed: %s", error.message)
-            try:
-                async with asyncio.timeout(self._config.timing.replicate):
-                    await self._wake.wait()
-            except TimeoutError:
-                pass
-            self._wake.clear()
+        await self._worker.run(at_once=True)
 
     async def _spread_head(self) -> int:
         """Spread this home's newest head once more; return how many members have it."""
@@ -131,23 +117,25 @@ class PendingReleases:
         return await self._gossiper.spread(news) if newest and self._links.connected() else 0
 
     async def _hand_on(self) -> None:
-        for _, signed in await self._workers.run(Lane.DISK, self._claims.queued_releases, self._config.node):
+        if await self._on_disk(self._claims.withheld):
+            await self.release_withheld(told=await self._spread_head())
+        for _, signed in await self._on_disk(self._claims.queued_releases, self._config.node):
             await self._release_here(ReleaseNote.parse(signed, self._config.network))
-        owed = await self._workers.run(Lane.DISK, self._claims.owed_releases)
+        owed = await self._on_disk(self._claims.owed_releases)
         for node in filter(owed.__contains__, self._links.within_reach()):
             await self._hand_to(node)
 
     async def _hand_to(self, node: NodeId) -> None:
-        for digest, signed in await self._workers.run(Lane.DISK, self._claims.queued_releases, node):
+        for digest, signed in await self._on_disk(self._claims.queued_releases, node):
             try:
                 session = await self._links.session(node)
-                await session.call(Release(signed), timeout=self._config.timing.ask)
+                await session.call(Release(signed), timeout=self._timing.ask)
             except CapsaError as error:
                 _log.debug("node %s did not accept a release: %s", node.hex()[:8], error.message)
                 return
-            await self._workers.run(Lane.DISK, self._claims.release_sent, digest, node)
+            await self._on_disk(self._claims.release_sent, digest, node)
 
     async def _release_here(self, note: ReleaseNote) -> None:
         await self._store.release(note)
         self._released.set()
-        await self._workers.run(Lane.DISK, self._claims.release_sent, note.digest, self._config.node)
+        await self._on_disk(self._claims.release_sent, note.digest, self._config.node)

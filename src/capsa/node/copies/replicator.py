@@ -29,41 +29,34 @@ from capsa.node.blocks.progress import CopyProgress
 from capsa.node.blocks.receipts import Receipts
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.blocks.transfers import TransferTotals
+from capsa.node.context import Component, NodeContext
 from capsa.node.copies.fickle import FickleHolders
 from capsa.node.copies.holder_search import HolderFinder
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
-from capsa.runtime import Clock, Entropy, Lane, Workers
+from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)
 
 _LOST: Final = HolderStatus.LOST
 
 
-class Replicator:
+class Replicator(Component):
     """Brings blocks to their holders, and knows which parts are worth another attempt."""
 
     def __init__(
         self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
+        context: NodeContext,
         peers: PeerStack,
         placement: Placement,
         fetcher: Fetcher,
         sender: BlockSender,
         arrivals: Arrivals,
         transfers: TransferTotals,
-        workers: Workers,
-        clock: Clock,
-        entropy: Entropy,
     ) -> None:
-        self._config = config
-        self._clock = clock
-        self._store = storage.puts
-        self._copies = storage.state.copies
-        self._offloaded = storage.state.offloaded
+        super().__init__(context)
+        self._store = context.storage.puts
+        self._copies = self._state.copies
+        self._offloaded = self._state.offloaded
         self._liveness = peers.liveness
         self._links = peers.links
         self._placement = placement
@@ -71,10 +64,11 @@ class Replicator:
         self._sender = sender
         self._arrivals = arrivals
         self._transfers = transfers
-        self._workers = workers
-        self._finder = HolderFinder(config, store=storage.store, peers=peers, placement=placement)
-        self._receipts = Receipts(config, sender=sender, entropy=entropy)
-        self._wake = asyncio.Event()
+        self._finder = HolderFinder(context.config, store=context.storage.store, peers=peers, placement=placement)
+        self._receipts = Receipts(context.config, sender=sender, entropy=context.entropy)
+        self._worker = PeriodicWorker(
+            self._complete, pause=self._timing.replicate, log=_log, failure="copying to other nodes postponed"
+        )
         self._replicating: set[bytes] = set()
         self._asked: dict[bytes, set[NodeId]] = {}
         """By part: the nodes that were there at the last attempt, and did not fail. The next one waits for others."""
@@ -91,7 +85,7 @@ class Replicator:
 
     def wake(self) -> None:
         """Look at once whether missing copies can be made."""
-        self._wake.set()
+        self._worker.wake()
 
     def check(self, parts: Iterable[bytes], *, at_once: bool = True) -> None:
         """Try these parts again if they are under-replicated, now or with the next ones: copies were lost, or count
@@ -135,7 +129,7 @@ class Replicator:
         self._replicating.add(part.digest)
         try:
             await self._arrivals.wait(block for block, _, _ in part.blocks)
-            await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._liveness.holders())
+            await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders())
             self._asked[part.digest] = set()
             copies = await self._replicate(part, dict.fromkeys(item.claim for item in part.items), {}, elsewhere)
             return [min(copies[item.claim].durable, Redundancy(item.copies).wanted) for item in part.items]
@@ -144,7 +138,7 @@ class Replicator:
 
     async def replicate_later(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:
         """Leave a part, which is in this store already, to `run`, also of a later start; return the copies as above."""
-        await self._workers.run(Lane.DISK, self._offloaded.expect, part, elsewhere, self._liveness.holders())
+        await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders())
         self.wake()
         return [int(item.claim not in elsewhere) for item in part.items]
 
@@ -153,7 +147,7 @@ class Replicator:
         self._replicating.add(part.digest)
         try:
             self._asked[part.digest] = set()
-            held = await self._workers.run(Lane.DISK, self._copies.held, part.digest)
+            held = await self._on_disk(self._copies.held, part.digest)
             await self._replicate(part, claims, held, offloaded=claims)
         finally:
             self._replicating.discard(part.digest)
@@ -179,8 +173,8 @@ class Replicator:
         share = 1.0 if in_a_hurry else self._config.repair_share
         with self.fickle.collecting(part.digest, answers):
             asked = await self._collect_receipts(part, claims, counting, answers, share, offloaded)
-        copies = await self._workers.run(
-            Lane.DISK, self._copies.note, part.digest, answers.noted(), self._liveness.holders(), self._clock.now()
+        copies = await self._on_disk(
+            self._copies.note, part.digest, answers.noted(), self._liveness.holders(), self._clock.now()
         )
         still_there = self._sender.takers(pages=pages)
         if part.digest in self._asked:  # else copies were lost meanwhile: everybody is asked again
@@ -280,27 +274,17 @@ class Replicator:
 
     async def run(self) -> None:
         """Make missing copies, until cancelled."""
-        while True:
-            try:
-                async with asyncio.timeout(self._config.timing.replicate):
-                    await self._wake.wait()
-            except TimeoutError:
-                pass
-            self._wake.clear()
-            try:
-                await self._complete()
-            except CapsaError as error:
-                _log.warning("copying to other nodes postponed: %s", error.message)
+        await self._worker.run()
 
     async def _complete(self) -> None:
-        self._counted = self._counted or await self._workers.run(Lane.DISK, self._copies.are_counted)
+        self._counted = self._counted or await self._on_disk(self._copies.are_counted)
         if not self._counted:
-            return  # `HolderWatch` wakes us
+            return  # the auditor wakes this worker afterwards
         hurried = self._hurried.copy()
-        parts = await self._workers.run(Lane.DISK, self._copies.under_replicated_parts)
-        self._of_pages = await self._workers.run(Lane.DISK, self._copies.under_replicated_pages) if parts else set()
+        parts = await self._on_disk(self._copies.under_replicated_parts)
+        self._of_pages = await self._on_disk(self._copies.under_replicated_pages) if parts else set()
         if self._liveness.vanished():  # if it is this node that is cut off, the others have all that they had
-            waiting = await self._workers.run(Lane.DISK, self._copies.parts_that_can_wait, self._liveness.holders())
+            waiting = await self._on_disk(self._copies.parts_that_can_wait, self._liveness.holders())
             parts = [digest for digest in parts if digest in self._hurried or digest not in waiting]
         self._asked = {digest: self._asked[digest] for digest in parts if digest in self._asked}
         self._gave = {digest: self._gave[digest] for digest in parts if digest in self._gave}
@@ -323,15 +307,13 @@ class Replicator:
 
     async def _missing_size(self, digest: bytes) -> int:
         """Return how much is to be sent for a part; 0 if that cannot be told."""
-        try:
-            part = ClaimPart.parse(await self._store.part(digest), self._config.network)
-        except (IntegrityError, NotFoundError):
+        if (part := await self._storage.readable_part(digest)) is None:
             return 0
-        claims = await self._workers.run(Lane.DISK, self._copies.under_replicated_claims, digest)
-        held = await self._workers.run(Lane.DISK, self._copies.held, digest)
+        claims = await self._on_disk(self._copies.under_replicated_claims, digest)
+        held = await self._on_disk(self._copies.held, digest)
         statuses = self._liveness.holders()
         counting = [bits for node, bits in held.items() if statuses.get(node, _LOST) is not _LOST]
-        offloaded = await self._workers.run(Lane.DISK, self._offloaded.of_part, digest)
+        offloaded = await self._on_disk(self._offloaded.of_part, digest)
         return missing_size(part, claims, counting, takers=len(self._placement.takers()), offloaded=offloaded)
 
     def _attended(self, digest: bytes, times: int) -> None:
@@ -346,17 +328,17 @@ class Replicator:
 
     async def _complete_part(self, digest: bytes) -> None:
         try:
-            part = ClaimPart.parse(await self._store.part(digest), self._config.network)
+            part = await self._storage.load_part(digest)
         except NotFoundError:
             return  # a home that lost its segments gets the part back when it refills
         except IntegrityError as error:
             _log.warning("missing copies of a claim part cannot be made: %s", error.message)
             return
         self._asked[digest] = set()  # first: `check` removes it when more is lost meanwhile
-        claims = await self._workers.run(Lane.DISK, self._copies.under_replicated_claims, digest)
-        if await self._workers.run(Lane.DISK, self._copies.unknown, [digest]):  # it was lost when copies were counted
+        claims = await self._on_disk(self._copies.under_replicated_claims, digest)
+        if await self._on_disk(self._copies.unknown, [digest]):  # it was lost when copies were counted
             released = {item.claim for item in part.items} - set(claims)
-            await self._workers.run(Lane.DISK, self._copies.expect, part, self._liveness.holders(), released)
-        held = await self._workers.run(Lane.DISK, self._copies.held, digest)
-        offloaded = await self._workers.run(Lane.DISK, self._offloaded.of_part, digest)
+            await self._on_disk(self._copies.expect, part, self._liveness.holders(), released)
+        held = await self._on_disk(self._copies.held, digest)
+        offloaded = await self._on_disk(self._offloaded.of_part, digest)
         await self._replicate(part, dict.fromkeys(claims), held, offloaded)

@@ -23,11 +23,9 @@ from capsa.core.messages import RELEASES_MAX, GetReleases, Releases
 from capsa.errors import CapsaError, NoSpaceError, ProtocolError
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.prover import Prover
+from capsa.node.context import Component, NodeContext
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
-from capsa.runtime import Clock
 
 _log = logging.getLogger(__name__)
 SPARE: Final = 2
@@ -94,25 +92,16 @@ class _Asked(Struct):
     silent: set[NodeId]
 
 
-class Shortages:
+class Shortages(Component):
     """Compares what is here with what other holders prove."""
 
     def __init__(
-        self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
-        peers: PeerStack,
-        placement: Placement,
-        prover: Prover,
-        releases: PendingReleases,
-        clock: Clock,
+        self, context: NodeContext, peers: PeerStack, placement: Placement, prover: Prover, releases: PendingReleases
     ) -> None:
-        self._config = config
-        self._clock = clock
-        self._store = storage.store
-        self._released = storage.segments.released_in
-        self._retained = storage.segments.retained
+        super().__init__(context)
+        self._store = context.storage.store
+        self._released = context.storage.segments.released_in
+        self._retained = context.storage.segments.retained
         self._members = peers.members
         self._liveness = peers.liveness
         self._links = peers.links
@@ -129,7 +118,7 @@ class Shortages:
         Raises `IntegrityError` or `NotFoundError` if the part is damaged or gone. With `as_first`, blocks are left to
         holders that come earlier in placement order.
         """
-        part = ClaimPart.parse(await self._store.part(digest), self._config.network)
+        part = await self._storage.load_part(digest)
         nodes = self._nodes(part.home)
         if not self._members.roster.is_member(part.owner):
             return None
@@ -366,7 +355,7 @@ class Shortages:
         """Add those of the claims to `ended` that a node has releases for, and keep these."""
         session = await self._links.session(node)
         while left := claims - ended:
-            reply = await session.call(GetReleases(owner, tuple(sorted(left))), timeout=self._config.timing.ask)
+            reply = await session.call(GetReleases(owner, tuple(sorted(left))), timeout=self._timing.ask)
             if not isinstance(reply.body, Releases):
                 raise ProtocolError("A node sent an unexpected answer when asked for releases.")
             for signed in reply.body.releases:

@@ -12,8 +12,8 @@ from msgspec import Struct
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId
 from capsa.errors import CapsaError, DiskError, NoSpaceError
 from capsa.node.blocks.fetcher import Fetcher
-from capsa.node.settings import NodeConfig
-from capsa.stores.base import BlockStore
+from capsa.node.context import Component, NodeContext
+from capsa.node.periodic import PeriodicWorker
 
 RATE: Final = 4 * 1024 * 1024
 """Bytes a second, at most."""
@@ -34,44 +34,32 @@ class _Pause(Struct, frozen=True):
     seconds: float
 
 
-class BlockRepairer:
-    """Puts right what is damaged and still `wanted` here. `mended` is told when something was put back."""
+class BlockRepairer(Component):
+    """Replaces the damaged blocks that are still `wanted` here."""
 
     def __init__(
         self,
-        config: NodeConfig,
-        *,
-        store: BlockStore,
+        context: NodeContext,
         fetcher: Fetcher,
         wanted: Callable[[Sequence[BlockId]], Awaitable[Sequence[BlockId]]],
-        mended: Callable[[], Awaitable[None]],
     ) -> None:
-        self._config = config
-        self._store = store
+        super().__init__(context)
+        self._store = context.storage.store
         self._fetcher = fetcher
         self._wanted = wanted
-        self._mended = mended
-        self._found = asyncio.Event()
+        self._worker = PeriodicWorker(
+            self._mend, pause=self._timing.mend, log=_log, failure="repair of damaged blocks postponed"
+        )
         self._known = 0
         self._pauses: dict[BlockId, _Pause] = {}
 
     def wake(self) -> None:
-        """Damage was found."""
-        self._found.set()
+        """Look for damaged blocks at once."""
+        self._worker.wake()
 
     async def run(self) -> None:
-        """Mend until cancelled."""
-        while True:
-            try:
-                async with asyncio.timeout(self._config.timing.mend):
-                    await self._found.wait()
-            except TimeoutError:
-                pass
-            self._found.clear()
-            try:
-                await self._mend()
-            except CapsaError as error:
-                _log.warning("repair of damaged blocks postponed: %s", error.message)
+        """Repair until cancelled."""
+        await self._worker.run()
 
     async def _mend(self) -> None:
         damaged = await self._wanted((await self._store.damaged())[:_AT_ONCE_MAX])
@@ -86,12 +74,12 @@ class BlockRepairer:
             self._known = len(damaged) - mended
             if mended:
                 _log.warning("%d damaged blocks on this disk were repaired", mended)
-                await self._mended()
+                await self._storage.guests.measure()
 
     async def _mend_one(self, block: BlockId) -> bool:
         """Whether the block is whole again. Raises `NoSpaceError` and `DiskError`: others would fare no better."""
         loop = asyncio.get_running_loop()
-        pause = self._pauses.get(block, _Pause(0.0, self._config.timing.mend))
+        pause = self._pauses.get(block, _Pause(0.0, self._timing.mend))
         if loop.time() < pause.until:
             return False
         try:

@@ -13,11 +13,11 @@ import asyncio
 import logging
 import math
 from collections import Counter
-from collections.abc import Callable, Container, Sequence
-from contextlib import AbstractAsyncContextManager, suppress
+from collections.abc import Container, Sequence
+from contextlib import suppress
 
 from capsa.core.claims import ClaimPart
-from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
+from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import GetPart
 from capsa.errors import (
     CapsaError,
@@ -28,16 +28,12 @@ from capsa.errors import (
     UnreachableError,
 )
 from capsa.net.session import Session
-from capsa.node.blocks.fetcher import Fetcher
-from capsa.node.blocks.placement import Placement
-from capsa.node.copies.claim_recovery import ClaimRecovery
-from capsa.node.copies.inventory import list_parts
-from capsa.node.members.membership import Members
-from capsa.node.peers.links import Links
-from capsa.node.settings import NodeConfig
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.inventories import list_parts
+from capsa.node.copies.stack import ReplicationStack
+from capsa.node.peers.stack import PeerStack
+from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.emptied import UNDER_WAY
-from capsa.node.state.tables import State
-from capsa.runtime import Lane, Workers
 from capsa.stores.base import BlockStore, StoreStats
 
 _log = logging.getLogger(__name__)
@@ -59,38 +55,21 @@ _DAMAGED_MAX = 64
 """Claims that a node may list and not have; with more of them it is not worth asking on."""
 
 
-class Refiller:
+class Refiller(Component):
     """Brings an empty store back to what it should hold, however often it is interrupted."""
 
-    def __init__(
-        self,
-        config: NodeConfig,
-        *,
-        store: BlockStore,
-        guests: BlockStore,
-        state: State,
-        members: Members,
-        links: Links,
-        placement: Placement,
-        fetcher: Fetcher,
-        evicted: Container[OwnerId],
-        fetching: Callable[[OwnerId, int], AbstractAsyncContextManager[bool]],
-        claim_recovery: ClaimRecovery,
-        workers: Workers,
-    ) -> None:
-        """`evicted` are owners for whom this node stores nothing; `fetching` is `OwnerLimits.fetching`."""
-        self._config = config
-        self._evicted = evicted
-        self._fetching = fetching
-        self._claim_recovery = claim_recovery
-        self._store = store
-        self._guests = guests
-        self._state = state
-        self._members = members
-        self._links = links
-        self._placement = placement
-        self._fetcher = fetcher
-        self._workers = workers
+    def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
+        super().__init__(context)
+        self._store = context.storage.store
+        self._members = peers.members
+        self._links = peers.links
+        self._placement = replication.placement
+        self._fetcher = replication.fetcher
+        self._evicted = replication.rebalancer.evicted
+        self._limits = replication.limits
+        self._claim_recovery = replication.claim_recovery
+        failure = "refilling was interrupted, and will continue"
+        self._worker = PeriodicWorker(self._refill_if_due, pause=self._timing.mend, log=_log, failure=failure)
         self._opened = False
         self._sought: dict[bytes, float] = {}
         self._left_out_at = -math.inf
@@ -102,38 +81,34 @@ class Refiller:
 
         Before that, find the blocks that a recovery may have forgotten.
         """
-        while True:
-            pause = self._config.timing.mend
-            try:
-                await self._look_over()
-                if await self._is_due():
-                    await self._refill()
-            except CapsaError as error:
-                _log.warning("refilling was interrupted, and will continue: %s", error.message)
-                pause = self._config.timing.replicate
-            await asyncio.sleep(pause)
+        await self._worker.run(at_once=True)
+
+    async def _refill_if_due(self) -> None:
+        self._worker.pause = self._timing.replicate  # should this fail
+        await self._look_over()
+        if await self._is_due():
+            await self._refill()
+        self._worker.pause = self._timing.mend
 
     async def _look_over(self) -> None:
         """After a recovery that may have forgotten blocks: what should be here by the claims here is, or is damaged."""
         recovered = (stats := await self._store.stats()).recovered and _noted(stats)
-        if not recovered or await self._workers.run(Lane.DISK, self._state.value, _LOOKED_OVER) == recovered:
+        if not recovered or await self._on_disk(self._state.value, _LOOKED_OVER) == recovered:
             return
         for digest in await self._store.parts():
-            try:
-                part = ClaimPart.parse(await self._store.part(digest), self._config.network)
-            except (IntegrityError, NotFoundError):  # lost meanwhile: others give it back
-                continue
+            if (part := await self._storage.readable_part(digest)) is None:
+                continue  # lost meanwhile: others give it back
             if missing := await self._store.missing([block for block, _ in await self._wanted(part)]):
                 await self._store.quarantine(missing)
-        await self._workers.run(Lane.DISK, self._state.set_value, _LOOKED_OVER, recovered)
+        await self._on_disk(self._state.set_value, _LOOKED_OVER, recovered)
 
     async def _wanted(self, part: ClaimPart) -> list[tuple[BlockId, ClaimId]]:
         """The blocks of a part that belong here: all of one's own but what is offloaded, and those of which this node
         is a pick."""
         node = self._config.node
         if part.home == node:
-            offloaded = await self._workers.run(Lane.DISK, self._state.offloaded.of_part, part.digest)
-            adopted = await self._workers.run(Lane.DISK, self._state.offloaded.adopted, part.digest)
+            offloaded = await self._on_disk(self._state.offloaded.of_part, part.digest)
+            adopted = await self._on_disk(self._state.offloaded.adopted, part.digest)
             return [
                 (block, item.claim)
                 for block, size, item in part.blocks
@@ -150,27 +125,27 @@ class Refiller:
         if not self._opened and not stats.blocks:
             return True
         self._opened = True
-        if await self._workers.run(Lane.DISK, self._state.value, UNDER_WAY):
+        if await self._on_disk(self._state.value, UNDER_WAY):
             return True
         if not self._members.others():
             return False
-        if stats.recovered and await self._workers.run(Lane.DISK, self._state.value, _RECOVERED) != _noted(stats):
+        if stats.recovered and await self._on_disk(self._state.value, _RECOVERED) != _noted(stats):
             return True
         if await self._new_foreign_heads():
             return True
         lost, now = await self._store.lost_parts(), asyncio.get_running_loop().time()
         if any(now >= self._sought.get(digest, -math.inf) + _AGAIN_SECONDS for digest in lost):
             return True
-        left_out = await self._workers.run(Lane.DISK, self._state.value, _LEFT_OUT) or b""
+        left_out = await self._on_disk(self._state.value, _LEFT_OUT) or b""
         return now >= self._left_out_at + _AGAIN_SECONDS and any(map(left_out.count, self._there()))
 
     async def _refill(self) -> None:
-        if not await self._workers.run(Lane.DISK, self._state.value, UNDER_WAY):
-            await self._workers.run(Lane.DISK, self._state.set_value, UNDER_WAY, b"yes")
+        if not await self._on_disk(self._state.value, UNDER_WAY):
+            await self._on_disk(self._state.set_value, UNDER_WAY, b"yes")
         recovered, lost = _noted(await self._store.stats()), await self._store.lost_parts()
         heads = await self._new_foreign_heads()
         asked, tries = set[NodeId](), Counter[NodeId]()
-        pause, left_out = self._config.timing.dial_retry, set[NodeId]()
+        pause, left_out = self._timing.dial_retry, set[NodeId]()
         self._crowded.clear()
         while not asked or self._there() - asked:
             connected = self._links.within_reach()
@@ -180,7 +155,7 @@ class Refiller:
                     if await self._take_from(node):
                         asked.add(node)
                         continue
-                    pause = min(2 * pause, self._config.timing.dial_retry_max)
+                    pause = min(2 * pause, self._timing.dial_retry_max)
                 if tries[node] >= _TRIES_MAX:
                     _log.warning("node %s is skipped for now: it does not send its claims", node.hex()[:8])
                     asked.add(node)
@@ -193,26 +168,26 @@ class Refiller:
         self._opened = True
         self._left_out_at = asyncio.get_running_loop().time()
         self._sought = dict.fromkeys(lost, self._left_out_at)
-        await self._workers.run(Lane.DISK, self._state.set_value, _LEFT_OUT, b"".join(sorted(left_out)))
-        await self._workers.run(Lane.DISK, self._state.set_value, _RECOVERED, recovered)
+        await self._on_disk(self._state.set_value, _LEFT_OUT, b"".join(sorted(left_out)))
+        await self._on_disk(self._state.set_value, _RECOVERED, recovered)
         if heads:
             await self._claim_recovery.review()
-            await self._workers.run(Lane.DISK, self._state.set_value, _RESTORED, heads)
+            await self._on_disk(self._state.set_value, _RESTORED, heads)
         await self._forget_lost()
-        await self._workers.run(Lane.DISK, self._state.set_value, UNDER_WAY, b"")
+        await self._on_disk(self._state.set_value, UNDER_WAY, b"")
 
     async def _forget_lost(self) -> None:
         """Count no more what was put from here and did not come back: from now on, the members are asked for it."""
         # In this order: a put stores its part before it counts the copies, and may do both meanwhile.
-        known = await self._workers.run(Lane.DISK, self._state.copies.known_parts)
+        known = await self._on_disk(self._state.copies.known_parts)
         here = {*await self._store.parts(), *await self._store.lost_parts()}
         if gone := [digest for digest in known if digest not in here]:
-            await self._workers.run(Lane.DISK, self._state.copies.forget, gone)
+            await self._on_disk(self._state.copies.forget, gone)
 
     async def _new_foreign_heads(self) -> bytes:
         """Return how many heads other copies of this home signed, as the state notes it; empty if none is new."""
         heads = str(len(self._members.chain.foreign) or "").encode()
-        return heads if heads and await self._workers.run(Lane.DISK, self._state.value, _RESTORED) != heads else b""
+        return heads if heads and await self._on_disk(self._state.value, _RESTORED) != heads else b""
 
     def _there(self) -> set[NodeId]:
         """The members that are to be asked."""
@@ -228,7 +203,7 @@ class Refiller:
         try:
             session = await self._links.session(node)
             known, lost = set(await self._store.parts()), set(await self._store.lost_parts())
-            async for digest in list_parts(session, timeout=self._config.timing.ask):
+            async for digest in list_parts(session, timeout=self._timing.ask):
                 if digest in known:
                     continue
                 try:
@@ -248,13 +223,13 @@ class Refiller:
 
         One that was `lost` is taken whatever it covers; so is one that claims what is here and seems unclaimed.
         """
-        reply = await session.call(GetPart(digest), timeout=self._config.timing.ask)
+        reply = await session.call(GetPart(digest), timeout=self._timing.ask)
         part = ClaimPart.parse(reply.payload, self._config.network)
         if part.digest != digest:
             raise ProtocolError("A node sent another claim part than it was asked for.")
         if part.owner in self._evicted or not self._members.roster.is_member(part.owner):
             return True  # its owner was revoked: others may still have what it claimed, and this node need not take it
-        store = self._store if part.home == self._config.node else self._guests
+        store = self._store if part.home == self._config.node else self._storage.guests
         try:
             async with self._claim_recovery.taking(part) as ended:
                 return await self._keep(part, store, ended, lost=lost)
@@ -280,7 +255,7 @@ class Refiller:
             await self._claim_unclaimed(part, store)
             return True
         size = sum({block: size for block, size, _ in part.blocks if block in missing}.values())
-        async with self._fetching(part.owner, size) as has_room:
+        async with self._limits.fetching(part.owner, size) as has_room:
             if has_room:
                 return await self._fetch(part, store, wanted, missing)
         await self._claim_unclaimed(part, store)

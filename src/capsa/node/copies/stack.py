@@ -1,4 +1,4 @@
-"""What copies blocks to other nodes and back, and keeps the copies of this home's claims complete."""
+"""Put together the components that move blocks and keep copies complete, and run their jobs."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from capsa.node.blocks.sender import BlockSender
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import NodeContext
 from capsa.node.copies.audit import Auditor
-from capsa.node.copies.inventory_comparer import InventoryComparer
-from capsa.node.copies.inventory_sums import InventorySums
+from capsa.node.copies.claim_recovery import ClaimRecovery
+from capsa.node.copies.inventories import InventoryComparer, InventorySums
 from capsa.node.copies.last_copies import LastCopies
 from capsa.node.copies.offload import Offloader
 from capsa.node.copies.orphan_audit import OrphanAuditor
@@ -32,7 +32,7 @@ from capsa.node.store.former_members import FormerMemberClaims
 from capsa.node.store.owner_limits import OwnerLimits
 
 
-class Replication:
+class ReplicationStack:
     """The parts that move blocks, and those that know where they are."""
 
     def __init__(self, context: NodeContext, peers: PeerStack) -> None:
@@ -41,111 +41,31 @@ class Replication:
         store, members, links = storage.store, peers.members, peers.links
         self.transfers = transfers = TransferTotals()
         self.placement = placement = Placement(members, links)
-        self.fetcher = Fetcher(store, members, links, placement, transfers, config.timing)
-        self.uplink = uplink = Uplink(period_size=config.uplink_period)
-        self.sender = BlockSender(
-            config,
-            links=links,
-            placement=placement,
-            reputations=peers.reputations,
-            transfers=transfers,
-            uplink=uplink,
-        )
-        self.arrivals = Arrivals(config, storage=storage, sender=self.sender, transfers=transfers)
-        self.replicator = Replicator(
-            config,
-            storage=storage,
-            peers=peers,
-            placement=placement,
-            fetcher=self.fetcher,
-            sender=self.sender,
-            arrivals=self.arrivals,
-            transfers=transfers,
-            workers=workers,
-            clock=clock,
-            entropy=entropy,
-        )
+        self.fetcher = fetcher = Fetcher(store, members, links, placement, transfers, config.timing)
+        self.uplink = Uplink(period_size=config.uplink_period)
+        self.sender = sender = BlockSender(context, links, placement, peers.reputations, transfers, self.uplink)
+        self.arrivals = Arrivals(config, storage=storage, sender=sender, transfers=transfers)
+        self.replicator = Replicator(context, peers, placement, fetcher, sender, self.arrivals, transfers)
         self.prover = Prover(store=store, links=links, entropy=entropy, timing=config.timing)
-        self.sums = InventorySums(config, storage=storage)
+        self.sums = InventorySums(context)
         self.auditor = Auditor(
-            config,
-            storage=storage,
-            peers=peers,
-            placement=placement,
-            prover=self.prover,
-            replicator=self.replicator,
-            comparer=InventoryComparer(config, storage=storage, peers=peers),
-            workers=workers,
-            clock=clock,
-            entropy=entropy,
+            context, peers, placement, self.prover, self.replicator, InventoryComparer(context, peers)
         )
-        self.offloader = Offloader(
-            config,
-            storage=storage,
-            peers=peers,
-            prover=self.prover,
-            fetcher=self.fetcher,
-            replicator=self.replicator,
-            auditor=self.auditor,
-            workers=workers,
-        )
-        self.releases = PendingReleases(config, storage=storage, peers=peers, sender=self.sender, workers=workers)
-        self.shortages = shortages = Shortages(
-            config,
-            storage=storage,
-            peers=peers,
-            placement=placement,
-            prover=self.prover,
-            releases=self.releases,
-            clock=clock,
-        )
-        receipts = Receipts(config, sender=self.sender, entropy=entropy)
-        self.orphans = OrphanRepair(
-            config,
-            storage=storage,
-            peers=peers,
-            placement=placement,
-            sender=self.sender,
-            shortages=shortages,
-            receipts=receipts,
-            entropy=entropy,
-            workers=workers,
-        )
-        self._orphan_auditor = OrphanAuditor(
-            config,
-            storage=storage,
-            peers=peers,
-            shortages=shortages,
-            comparer=InventoryComparer(config, storage=storage, peers=peers),
-            repair=self.orphans,
-        )
-        self.rebalancer = Rebalancer(
-            config,
-            storage=storage,
-            peers=peers,
-            placement=placement,
-            sender=self.sender,
-            shortages=shortages,
-            receipts=receipts,
-            workers=workers,
-        )
+        self.offloader = Offloader(context, peers, self.prover, fetcher, self.replicator, self.auditor)
+        self.releases = PendingReleases(context, peers, sender)
+        shortages = Shortages(context, peers, placement, self.prover, self.releases)
+        receipts = Receipts(config, sender=sender, entropy=entropy)
+        self.orphans = OrphanRepair(context, peers, placement, sender, shortages, receipts)
+        self._orphan_auditor = OrphanAuditor(context, peers, shortages, InventoryComparer(context, peers), self.orphans)
+        self.rebalancer = Rebalancer(context, peers, placement, sender, shortages, receipts)
+        self.last_copies = LastCopies(context, peers, placement, sender, shortages, receipts)
+        self.claim_recovery = ClaimRecovery(context, peers, placement, shortages)
         self.balances = Balances(config, storage=storage, peers=peers, workers=workers)
         self.former_members = FormerMemberClaims(
             config, storage=storage, members=peers.members, workers=workers, clock=clock
         )
         self.allowance = PageAllowance(storage, workers)
         self.limits = OwnerLimits(config, storage=storage, balances=self.balances)
-        self.last_copies = LastCopies(
-            config,
-            storage=storage,
-            peers=peers,
-            placement=placement,
-            sender=self.sender,
-            shortages=shortages,
-            receipts=receipts,
-            workers=workers,
-            clock=clock,
-        )
         self._serving = config.serving
         self._listeners = peers.listeners
 

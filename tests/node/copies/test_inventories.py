@@ -13,11 +13,11 @@ from capsa.core.claims import ClaimPart
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import GetPartSums, GetSums, Message, PartSums, Pong, Sums
 from capsa.errors import ProtocolError
-from capsa.node.copies.inventory_comparer import InventoryComparer
-from capsa.node.copies.inventory_sums import InventorySums
+from capsa.node.copies.inventories import InventoryComparer, InventorySums
 from capsa.node.settings import Timing
 from capsa.stores.segments import SegmentStore
 from capsa.testing.store_cast import NETWORK, claim_id, claim_part, ids_of, make_blocks, release_of, running
+from tests.node.stubs import stub_context
 from tests.stores.rigs import InlineWorkers, SegmentRig, sim_disk
 
 BLOCKS = make_blocks(*range(100, 120))
@@ -30,13 +30,10 @@ class Pair:
 
     def __init__(self, segments: SegmentStore, *, seen_max: int = 10) -> None:
         config = cast(Any, SimpleNamespace(network=NETWORK, timing=Timing()))
-        storage, peers = (
-            cast(Any, SimpleNamespace(store=self, segments=self)),
-            SimpleNamespace(links=self, features=self),
-        )
-        self.holder = InventorySums(config, storage=cast(Any, SimpleNamespace(segments=segments)), rate=math.inf)
+        peers: Any = SimpleNamespace(links=self, features=self)
+        self.holder = InventorySums(stub_context(config, segments=segments), rate=math.inf)
         self._comparing = InventoryComparer(
-            config, storage=storage, peers=cast(Any, peers), rate=math.inf, seen_max=seen_max
+            stub_context(config, store=self, segments=self), peers, rate=math.inf, seen_max=seen_max
         )
         self.answers: dict[type[Message], Message] = {}
         """What the holder answers in place of the truth."""
