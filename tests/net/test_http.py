@@ -154,6 +154,11 @@ async def test_other_visitors_learn_nothing_of_the_node(request_: bytes) -> None
         _request("send 0", more="Content-Length: 5\r\n"),
         _request("send 0", more="Transfer-Encoding: chunked\r\n"),
         _request("send 0").replace(b"Length: 0", b"Length: -1"),
+        _request("send 0", more=f"X: {'x' * HEAD_SIZE_MAX}\r\n"),
+        _request("send 0", more="X: folded\r\n line\r\n"),
+        _request("send 0", more="X: bare\nY: line feed\r\n"),
+        _request("send 0", more="X: \x01\r\n"),
+        _request("send 0").replace(b"HTTP/1.1", b"HTTP/2.0"),
     ],
 )
 async def test_what_is_no_request_ends_the_stream(data: bytes) -> None:
@@ -171,6 +176,29 @@ async def test_data_that_comes_again_is_passed_over() -> None:
             for _ in range(2):
                 assert (await up.readuntil(b"\r\n\r\n")).startswith(b"HTTP/1.1 204 ")
         assert server.accepted[0].data == b"0123456789abc"
+
+
+@pytest.mark.parametrize(
+    ("chunks", "answer"),
+    [
+        (b"2 ;odd\r\nab\r\n0\r\n\r\n", b"HTTP/1.1 204"),
+        (b"2\r\nabXX0\r\n\r\n", b""),
+        (b"2\nab\r\n0\r\n\r\n", b""),
+        (b"-2\r\nab\r\n0\r\n\r\n", b""),
+        (b"2;" + b"x" * 300, b""),
+        (b"100000000\r\nab", b""),
+        (b"2\r\nab\r\n0\r\nX: behind the body\r\n\r\n", b""),
+    ],
+    ids=["valid", "no end", "line feed", "sign", "long line", "huge", "trailer"],
+)
+async def test_malformed_chunks_end_the_stream(chunks: bytes, answer: bytes) -> None:
+    head = _request("send 0", more="Connection: close\r\n").replace(b"Content-Length: 0", b"Transfer-Encoding: chunked")
+    async with (
+        opened(HttpTransport(), "http://127.0.0.1:0/capsa") as server,
+        _asking(server),
+        _visiting(server, head + chunks) as (up, _),
+    ):
+        assert (await _rest(up))[:12] == answer
 
 
 async def test_a_cut_answer_ends_the_connection() -> None:

@@ -38,9 +38,6 @@ class _Reader(MessageStream):
         self.broken = False
         self.connected(_Nothing())
 
-    def _may_begin(self, data: bytes) -> bool:
-        return data[:1].isupper()
-
     def _take_head(self, head: Head) -> None:
         self.messages.append((head, bytearray()))
 

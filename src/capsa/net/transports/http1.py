@@ -1,12 +1,20 @@
-"""HTTP/1.1 (RFC 9112), as far as `http` and proxies need it: every part has a limit, and what is unclear is refused."""
+"""Read HTTP/1.1 messages (RFC 9112), for the `http` transport and for proxies. Every part has a limit.
+
+h11 parses and checks each head. It also accepts heads that a web server on the way may read differently, by which
+requests can be smuggled: these are refused here. Bodies do not pass through h11, which copies each byte three times,
+and refuses a space before a chunk's extension: they land in the receiver's buffer.
+"""
 
 from __future__ import annotations
 
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
+from contextlib import suppress
 from enum import Enum, auto
 from typing import Final, NamedTuple
+
+import h11
 
 from capsa.errors import ProtocolError
 from capsa.net.base import Connection
@@ -16,59 +24,47 @@ HEAD_SIZE_MAX: Final = 16 * 1024
 _LINE_END: Final = b"\r\n"
 HEAD_END: Final = b"\r\n\r\n"
 """The end of a head: an empty line."""
+_LENGTH_DIGITS_MAX: Final = 15
 _CHUNK_LINE_MAX: Final = 256
 _CHUNK_LINE: Final = re.compile(rb"([0-9A-Fa-f]{1,8})[ \t]*(;[^\r\n]*)?")
-_FIELD: Final = re.compile(r"([!#$%&'*+\-.^_`|~0-9A-Za-z]+):[ \t]*([^\x00-\x08\x0a-\x1f\x7f]*?)[ \t]*")
-_LENGTH: Final = re.compile(r"[0-9]{1,15}")
+_HEAD_LINES: Final = re.compile(rb"(?:[!-~][\t -~\x80-\xff]*\r\n)+")
+"""No folded line, bare line feed or control character."""
 _ENDLESS: Final = 1 << 62
 
 
 class Head(NamedTuple):
-    """The first line of a message in its three parts, and its fields by their names in lower case."""
+    """The head of a request, with `method` and `target`, or of an answer, with `status`. Field names are lower case."""
 
-    start: tuple[str, str, str]
+    version: str
     fields: Mapping[str, str]
+    method: str = ""
+    target: str = ""
+    status: str = ""
 
     @property
     def ends_stream(self) -> bool:
         """Whether the sender takes or sends nothing after this message."""
-        version = self.start[0] if self.start[0].startswith("HTTP/") else self.start[2]
         connection = {word.strip() for word in self.fields.get("connection", "").lower().split(",")}
-        return "close" in connection or (version == "HTTP/1.0" and "keep-alive" not in connection)
+        return "close" in connection or (self.version == "1.0" and "keep-alive" not in connection)
 
 
-def parse_head(data: bytes) -> Head:
-    """Return the parts of a head without its empty line; raises `ProtocolError`."""
-    first, *lines = data.decode("latin-1").split("\r\n")
-    start = first.split(" ", 2)
+def parse_head(data: bytes, *, answer: bool) -> Head:
+    """Return the parts of a head without its empty line; raises `ProtocolError`, also for an answer with status 1xx."""
+    parser = h11.Connection(h11.CLIENT if answer else h11.SERVER)
+    parser.receive_data(data + HEAD_END)
+    event = None
+    if _HEAD_LINES.fullmatch(data + _LINE_END):
+        with suppress(h11.RemoteProtocolError):
+            event = parser.next_event()
+    if not isinstance(event, h11.Request | h11.Response) or event.http_version[:1] != b"1":
+        raise ProtocolError("The other side sent no valid HTTP/1 head.")
     fields: dict[str, str] = {}
-    for line in lines:
-        match = _FIELD.fullmatch(line)
-        if match is None:
-            raise ProtocolError("The other side sent a malformed HTTP field.")
-        name = match[1].lower()
-        fields[name] = f"{fields[name]}, {match[2]}" if name in fields else match[2]
-    if len(start) == 2:  # an answer without a reason
-        start.append("")
-    if len(start) != 3 or not (start[0].startswith("HTTP/1.") or start[2].startswith("HTTP/1.")):
-        raise ProtocolError("The other side does not speak HTTP/1.")
-    return Head((start[0], start[1], start[2]), fields)
-
-
-def explain_status(status: str) -> tuple[str, str]:
-    """Return what an HTTP status that no node sent means, and what to do about it."""
-    if status == "404":
-        return "the web server has no node at this path", "Compare the path with the node's, and with its proxy's."
-    if status == "413":
-        return "the web server there takes no requests of 512 KiB", "Raise its limit (nginx: client_max_body_size)."
-    if status in {"502", "503", "504"}:
-        return "the web server there does not reach the node behind it", "Start the node, or correct the proxy."
-    if status[:1] in {"2", "3"} or status == "511":
-        return (
-            "a web page answered in place of the node",
-            "If this network has a login page, log in with a browser first. Otherwise check the address.",
-        )
-    return f"the web server there refused, with status {status}", "Check the address, and the proxy's settings."
+    for pair in event.headers:
+        name, value = (part.decode("latin-1") for part in pair)
+        fields[name] = f"{fields[name]}, {value}" if name in fields else value
+    if isinstance(event, h11.Request):
+        return Head(event.http_version.decode(), fields, event.method.decode(), event.target.decode())
+    return Head(event.http_version.decode(), fields, status=str(event.status_code))
 
 
 class _Part(Enum):
@@ -83,7 +79,7 @@ class _Part(Enum):
 
 
 class MessageStream(ABC):
-    """Takes apart the messages that come over a connection, and is the receiver of its bytes.
+    """The receiver of a connection that carries HTTP messages; a subclass takes their parts.
 
     The bytes of a body land in the buffer that `_room` gives. While that is empty, or `_held` is set, little is read.
     """
@@ -108,10 +104,6 @@ class MessageStream(ABC):
     # --- for the two sides -----------------------------------------------------------------------
 
     @abstractmethod
-    def _may_begin(self, data: bytes) -> bool:
-        """Whether a head can begin with these bytes."""
-
-    @abstractmethod
     def _take_head(self, head: Head) -> None: ...
 
     @abstractmethod
@@ -128,7 +120,7 @@ class MessageStream(ABC):
 
     @abstractmethod
     def _fail(self, error: ProtocolError) -> None:
-        """Take that what came is no message."""
+        """Handle bytes that are no valid message."""
 
     def write(self, data: bytes) -> None:
         self.clogged = not self._stream.write(memoryview(data))
@@ -233,27 +225,26 @@ class MessageStream(ABC):
         return True
 
     def _take_whole_head(self) -> bool:
-        if not self._may_begin(bytes(self._data[self._start : min(self._end, self._start + 8)])):
+        start = bytes(self._data[self._start : min(self._end, self._start + 7)])
+        if not (b"HTTP/1.".startswith(start) if self._answers else start[:1].isupper()):  # TLS, SSH: no head will end
             raise ProtocolError("The other side does not speak HTTP/1.")
         data = self._cut(HEAD_END, HEAD_SIZE_MAX - len(HEAD_END))
         if data is None:
             return False
-        head = parse_head(data)
+        head = parse_head(data, answer=self._answers)
         self._left = self._body_size(head)
         self._next = _Part.CHUNK_LINE if self._chunked else _Part.BODY
         self._take_head(head)
         return True
 
     def _body_size(self, head: Head) -> int:
-        coding, length = head.fields.get("transfer-encoding"), head.fields.get("content-length")
-        self._chunked = coding is not None
-        if self._answers and (head.start[1] in {"204", "304"} or head.start[1][:1] == "1"):
+        length = head.fields.get("content-length")
+        self._chunked = "transfer-encoding" in head.fields
+        if self._answers and head.status in {"204", "304"}:
             self._chunked = False
             return 0
-        if coding is not None and (coding.lower() != "chunked" or length is not None):
-            raise ProtocolError("The other side sent an HTTP body of an unclear length.")
-        if length is not None:
-            if _LENGTH.fullmatch(length) is None:
+        if length is not None:  # h11 has checked it, and knows no coding but chunked
+            if self._chunked or len(length) > _LENGTH_DIGITS_MAX:
                 raise ProtocolError("The other side sent an HTTP body of an unclear length.")
             return int(length)
         return _ENDLESS if self._answers and not self._chunked else 0

@@ -143,19 +143,15 @@ class Visit(MessageStream):
 
     # --- MessageStream ---------------------------------------------------------------------------
 
-    def _may_begin(self, data: bytes) -> bool:
-        return data[:1].isupper()  # TLS does not
-
     def _take_head(self, head: Head) -> None:
         self._site.leave(self)
-        method, target, version = head.start
         order = _ORDER.fullmatch(head.fields.get(FIELD.lower(), ""))
-        if method != "POST" or order is None or self._site.path not in {"", target.partition("?")[0]}:
+        if head.method != "POST" or order is None or self._site.path not in {"", head.target.partition("?")[0]}:
             self._refuse()
             return
         name, self._order, number = order[1], order[2], int(order[3])
         self._last = head.ends_stream
-        self._chunks = version != "HTTP/1.0"
+        self._chunks = head.version != "1.0"
         connection = self._site.connections.get(name)
         asks = self._order in {"receive", "fetch"}
         if connection is None and asks and not number:

@@ -7,9 +7,9 @@ from typing import Final
 
 from capsa.errors import ProtocolError, UnreachableError
 from capsa.net.base import Connection, Receiver
-from capsa.net.transports.http1 import explain_status
 from capsa.net.transports.http_accepted import FIELD
 from capsa.net.transports.http_rows import Asks, Connect, RefusedStatusError, Sends
+from capsa.net.transports.proxies import explain_status
 from capsa.net.transports.urls import Url
 
 BODY_SIZE_MAX: Final = 512 * 1024

@@ -10,8 +10,9 @@ from typing import Final, Protocol
 
 from capsa.errors import CapsaError, LostConnectionError, ProtocolError
 from capsa.net.base import Connection, Receiver
-from capsa.net.transports.http1 import Head, MessageStream, explain_status
+from capsa.net.transports.http1 import Head, MessageStream
 from capsa.net.transports.http_accepted import FIELD, GREETING
+from capsa.net.transports.proxies import explain_status
 
 AT_ONCE: Final = 8
 """How many requests with data may be under way: more than a line of 50 ms and 300 Mbit/s holds."""
@@ -303,13 +304,10 @@ class _Stream(MessageStream):
     def fall_silent(self) -> None:
         self.over = True
 
-    def _may_begin(self, data: bytes) -> bool:
-        return b"HTTP/1.".startswith(data[:7])
-
     def _take_head(self, head: Head) -> None:
         self.answering = True
         self._last = head.ends_stream
-        self._row.take_head(head.start[1], from_node=FIELD.lower() in head.fields)
+        self._row.take_head(head.status, from_node=FIELD.lower() in head.fields)
 
     def _room(self) -> memoryview:
         return self._row.room()

@@ -1,4 +1,4 @@
-"""Forward proxies, for roads of web traffic: `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` say when to use which.
+"""Forward proxies, for the web transports: `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` say when to use which.
 
 The connection is a tunnel through the proxy (CONNECT, RFC 9110, section 9.3.6), which sees no more than host and port.
 """
@@ -71,6 +71,22 @@ async def connect_to_web(url: Url, receiver: Receiver, tls: ssl.SSLContext | Non
     return await connect_to(url, receiver, tls, tunnel=await _open_tunnel(url, proxy))
 
 
+def explain_status(status: str) -> tuple[str, str]:
+    """Return what an HTTP status that no node sent means, and what to do about it."""
+    if status == "404":
+        return "the web server has no node at this path", "Compare the path with the node's, and with its proxy's."
+    if status == "413":
+        return "the web server there takes no requests of 512 KiB", "Raise its limit (nginx: client_max_body_size)."
+    if status in {"502", "503", "504"}:
+        return "the web server there does not reach the node behind it", "Start the node, or correct the proxy."
+    if status[:1] in {"2", "3"} or status == "511":
+        return (
+            "a web page answered in place of the node",
+            "If this network has a login page, log in with a browser first. Otherwise check the address.",
+        )
+    return f"the web server there refused, with status {status}", "Check the address, and the proxy's settings."
+
+
 async def _open_tunnel(url: Url, proxy: Proxy) -> socket.socket:
     """Return a socket whose other end is the host and port of the URL."""
     try:
@@ -131,7 +147,7 @@ async def _ask(tunnel: socket.socket, authority: str, login: str) -> str:
             raise ProtocolError("The proxy ended the connection, or does not end its answer.")
         head += data
     head, _, rest = head.partition(HEAD_END)
-    status = parse_head(head).start[1]
+    status = parse_head(head, answer=True).status
     if rest and status[:1] == "2":  # a node says nothing before it was asked
         raise ProtocolError("The proxy sent more than an answer.")
     return status

@@ -15,7 +15,7 @@ from capsa.errors import ProtocolError, UnreachableError, UsageError
 from capsa.installation import how_to_add
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory
 from capsa.net.tls import TlsFiles, client_context, server_context
-from capsa.net.transports.proxies import connect_to_web
+from capsa.net.transports.proxies import connect_to_web, explain_status
 from capsa.net.transports.tcp import Connect, Listen, listen_at
 from capsa.net.transports.urls import Url, parse_web_address
 
@@ -370,8 +370,6 @@ class _Dialled(_WebSocket):
             self._client.receive_data(head)
             self._client.events_received()
         if status != b"101" or self._client.handshake_exc is not None:
-            from capsa.net.transports.http1 import explain_status
-
             self._fail(*explain_status(status.decode("ascii", "replace")))
             return False
         self._open = True
