@@ -1,6 +1,6 @@
 """What surroundings give to a node: time, randomness and threads. The real ones are in `capsa.api.runtime`.
 
-Intervals and deadlines come from the event loop (`loop.time()`, `asyncio.timeout`), which the simulated world replaces;
+Intervals and deadlines come from the event loop (`loop_time`, `asyncio.timeout`), which the simulated world replaces;
 `Clock` is only the wall clock. `capsa.stores.disk` has the disk.
 """
 
@@ -55,6 +55,11 @@ class Workers(Protocol):
     async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a synchronous `fn`, which uses no loop object, on a lane. Cancelling the caller does not stop `fn`."""
         ...
+
+
+def loop_time() -> float:
+    """Return the event loop's time in seconds, which never jumps: for intervals, not for dates."""
+    return asyncio.get_running_loop().time()
 
 
 class TaskOwner:

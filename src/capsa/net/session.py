@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
 from capsa.core.ids import Buffer
@@ -49,6 +49,7 @@ raises; other errors are logged, and reach the caller as a plain failure."""
 
 MessageHandler: TypeAlias = "Callable[[Session, Any, memoryview], Awaitable[Answer]]"
 """The same for one type of message."""
+Handlers: TypeAlias = "Mapping[type[Message], MessageHandler]"
 
 
 class _Call:

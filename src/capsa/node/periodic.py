@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from capsa.errors import CapsaError
 
 
-async def wait_at_most(seconds: float, event: asyncio.Event) -> bool:
+async def wait_at_most(seconds: float | None, event: asyncio.Event) -> bool:
     """Wait until `event` is set, for `seconds` at most; return whether it came in time."""
     try:
         async with asyncio.timeout(seconds):
@@ -22,10 +22,12 @@ async def wait_at_most(seconds: float, event: asyncio.Event) -> bool:
 class PeriodicWorker:
     """Runs a job again and again, one run at a time. A run that fails is logged as a warning, and the next follows."""
 
-    def __init__(self, job: Callable[[], Awaitable[None]], *, pause: float, log: logging.Logger, failure: str) -> None:
+    def __init__(
+        self, job: Callable[[], Awaitable[None]], *, pause: float | None, log: logging.Logger, failure: str
+    ) -> None:
         """`failure` begins the line that `log` gets when the job raises a `CapsaError`."""
         self.pause = pause
-        """Seconds from the end of one run to the next; the job may change it."""
+        """Seconds from the end of one run to the next, or None to run only when woken; the job may change it."""
         self._job = job
         self._log = log
         self._failure = failure

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable, Container, Sequence
 
 from capsa.core.ids import NodeId, OwnerId
+from capsa.core.messages import Message
 from capsa.core.peers.failure_detector import NodeState
 from capsa.core.peers.relays import is_relayed
 from capsa.errors import DeadlineError
@@ -53,6 +54,11 @@ class Links:
                 return await self._pool.session(node, (*self._members.addresses(node), *self._relayed(node)))
         except TimeoutError:
             raise DeadlineError(f"The node was not reached within {patience:g} seconds.") from None
+
+    async def ask(self, node: NodeId, request: Message) -> Message:
+        """Send a small request to a node and return its reply; raises as `session` and `Session.call`."""
+        session = await self.session(node)
+        return (await session.call(request, timeout=self._timing.ask)).body
 
     def connected(self) -> list[NodeId]:
         """Nodes with an open session, by id."""
