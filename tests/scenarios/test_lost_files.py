@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from capsa.api.home.node_status import find_troubles
 from capsa.core.control.status import Status, StatusReply
+from capsa.core.health.status import find_troubles
 from capsa.errors import DiskError
 from capsa.testing.world.members import Circle
 from capsa.testing.world.world import simulate

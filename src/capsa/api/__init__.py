@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from capsa.api.blocking_client import Client
     from capsa.api.files.open_file import AsyncStoredFile
     from capsa.api.files.put import NewFile, PutArguments
-    from capsa.api.health.own_status import Status
+    from capsa.api.health.status import Status
     from capsa.api.home.create import create_home, join, recover
     from capsa.api.members.roster import Member, MemberDevice, Revocation
     from capsa.api.members.rotation import Rotation

@@ -13,10 +13,8 @@ from typing import Self, Unpack
 from capsa.api.catalog.gaps import OnIncomplete, may_be_incomplete
 from capsa.api.copies import eviction, what_if
 from capsa.api.copies.departure import Departure, leave
-from capsa.api.health.figures import Figures, ask_figures, check_room, find_failure
-from capsa.api.health.own_status import Status
-from capsa.api.health.own_status import ask_status as ask_own_status
-from capsa.api.health.traffic import Flow, watch_traffic
+from capsa.api.health.figures import Figures, Flow, ask_figures, check_room, find_failure, watch_traffic
+from capsa.api.health.status import Status, read_status, watch_events
 from capsa.api.health.verdict import FileCounter, Health, ask_health
 from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home
 from capsa.api.home.folder import home_folder
@@ -125,7 +123,7 @@ class OpenHome:
 
     async def status(self) -> Status:
         """Return the health and the figures of this computer's node."""
-        return await ask_own_status(self._open)
+        return await read_status(self._open)
 
     async def health(self) -> Health:
         """Return whether the files are safe, in a sentence, with the figures; uncounted while the keys are locked."""
@@ -164,7 +162,7 @@ class OpenHome:
 
     @may_be_incomplete
     async def what_if(self, *names: str) -> Loss:
-        """Return what losing some nodes for good would do to this owner's files; a name as `losing.predict` says."""
+        """Return what losing some nodes for good would do to this owner's files; a name as `capsa peers` shows it."""
         return await what_if.predict(await self._unlocked(), names)
 
     async def evict(self, *names: str, undo: bool = False) -> list[EvictedOwner]:
@@ -182,7 +180,7 @@ class OpenHome:
 
     async def events(self, *, interval: float = 1.0, begin: bool = False) -> AsyncIterator[Event]:
         """Report what changes from now on, looking every `interval` seconds; to `begin`, tell the health as it is."""
-        async for event in network.watch(self._open, interval, begin=begin):
+        async for event in watch_events(self._open, interval, begin=begin):
             yield event
 
     async def traffic(self, *, interval: float = 1.0) -> AsyncIterator[tuple[Flow, ...]]:

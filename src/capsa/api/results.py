@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import UTC, datetime
 
 from msgspec import Struct, field
@@ -10,6 +11,7 @@ from capsa.client.catalog.versions import version_id
 from capsa.client.copies.counts import VersionCopies
 from capsa.client.puts.jobs import Stored
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.control import status
 from capsa.core.control.status import AwayLine, PeerLine
 from capsa.core.files.caps import format_cap
 from capsa.core.ids import format_id
@@ -180,6 +182,14 @@ class Verification(Struct, frozen=True):
     repaired: int
     lost: int
     lacking: tuple[str, ...] = ()
+
+
+class NamedNode(Struct, frozen=True):
+    """A node, its owner, and its name."""
+
+    node: str
+    owner: str
+    name: str
 
 
 class NodeOffline(Struct, frozen=True):
@@ -389,9 +399,9 @@ def stored_file_of(stored: Stored) -> StoredFile:
     )
 
 
-def offline_of(line: AwayLine, node: str, now: float) -> NodeOffline:
+def offline_of(line: AwayLine, now: float) -> NodeOffline:
     """Return a node that does not answer as programs see it."""
-    return NodeOffline(node, line.name, moment(now - line.seconds) if line.seconds >= 0 else None)
+    return NodeOffline(format_id(line.node), line.name, moment(now - line.seconds) if line.seconds >= 0 else None)
 
 
 def peer_of(line: PeerLine, now: float) -> Peer:
@@ -408,3 +418,8 @@ def peer_of(line: PeerLine, now: float) -> Peer:
         moment(now - line.seen_seconds_ago) if line.seen_seconds_ago >= 0 else None,
         moment_if(line.away_until),
     )
+
+
+def named_nodes_of(nodes: Iterable[status.NamedNode]) -> tuple[NamedNode, ...]:
+    """Return nodes as programs see them."""
+    return tuple(NamedNode(format_id(one.node), format_id(one.owner), one.name) for one in nodes)

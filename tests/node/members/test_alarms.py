@@ -9,9 +9,9 @@ import apsw
 import pytest
 from msgspec.structs import replace
 
-from capsa.api.home.node_status import judge_health
 from capsa.api.runtime import ThreadWorkers
 from capsa.core.catalog.heads import make_head
+from capsa.core.health.status import judge_health
 from capsa.core.members import statements as st
 from capsa.core.signatures import encode_signed
 from capsa.node.members.membership import Members

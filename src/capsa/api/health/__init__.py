@@ -1,1 +1,4 @@
-"""Health: the node's status, the `verdict` on the owner's files, figures for monitoring, and `doctor`."""
+"""Health: the node's `status`, the `verdict` on the owner's files, `figures` for monitoring, and `doctor`.
+
+These ask the node; `capsa.core.health` judges its replies.
+"""

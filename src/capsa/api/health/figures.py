@@ -1,15 +1,19 @@
-"""The figures of a node for programs that watch it, and whether it can serve."""
+"""Samples of a running node, and the figures that `top`, `/metrics` and the page make of them."""
 
 from __future__ import annotations
 
+import asyncio
 import os
+from collections.abc import AsyncIterator, Iterable
 
 from msgspec import Struct
 
-from capsa.api.home import node_status
 from capsa.api.home.connection import HomeConnection
-from capsa.core.control.status import Examine, Examined
+from capsa.api.home.node_status import ask_peers, ask_status, ask_transfers, ask_unfinished
+from capsa.core.control.status import Examine, Examined, NodeTransfers, PeerLine, ShortLine, StatusReply
+from capsa.core.health.status import judge_health
 from capsa.core.ids import format_id
+from capsa.core.meters import Meter
 from capsa.errors import NoSpaceError
 from capsa.runtime import Lane
 
@@ -50,50 +54,149 @@ class Figures(Struct, frozen=True):
     nodes: tuple[NodeFigures, ...]
 
 
+class Flow(Struct, frozen=True):
+    """Bytes of files a second to a node and from it, in the last seconds."""
+
+    node: str
+    sending: int
+    receiving: int
+
+
+class Traffic(Struct, frozen=True):
+    """Bytes of blocks that were received from a node and sent to it since this one started.
+
+    The rates, in bytes a second, are None in the first sample.
+    """
+
+    received: int = 0
+    sent: int = 0
+    receiving: float | None = None
+    sending: float | None = None
+    copies: int = 0
+    """Blocks of files stored from this home that were sent to it."""
+    under_way: int = 0
+
+
+class Sample(Struct, frozen=True):
+    """This node and its network at one moment."""
+
+    at: float
+    node: bytes
+    peers: tuple[PeerLine, ...]
+    status: StatusReply
+    short: tuple[ShortLine, ...]
+    refilling: bool
+    traffic: dict[bytes, Traffic]
+    disk_free: int
+    disk_size: int
+
+    @property
+    def health(self) -> tuple[str, list[str]]:
+        """Return `ok`, `degraded` or `alone`, and the reasons."""
+        return judge_health(self.status)
+
+    def of(self, node: bytes) -> Traffic:
+        """Return what was exchanged with one node."""
+        return self.traffic.get(node, Traffic())
+
+
+class Sampler:
+    """Takes samples of a home's node; rates come from the samples before."""
+
+    def __init__(self, connection: HomeConnection) -> None:
+        self._connection = connection
+        self._meters: dict[bytes, tuple[Meter, Meter]] = {}
+        self._asked = False
+
+    async def take(self) -> Sample:
+        """Ask the node."""
+        connection, link = self._connection, self._connection.link
+        status, peers, unfinished = await ask_status(link), await ask_peers(link), await ask_unfinished(link)
+        traffic = await self.measure(line.node for line in peers)
+        disk = await connection.workers.run(Lane.READ, os.statvfs, connection.home.root)
+        return Sample(
+            at=connection.clock.now(),
+            node=connection.home.node,
+            peers=tuple(peers),
+            status=status,
+            short=unfinished.short,
+            refilling=unfinished.refilling,
+            traffic=traffic,
+            disk_free=disk.f_bavail * disk.f_frsize,
+            disk_size=disk.f_blocks * disk.f_frsize,
+        )
+
+    async def measure(self, nodes: Iterable[bytes] = ()) -> dict[bytes, Traffic]:
+        """Return the traffic with all nodes that had some, and with these."""
+        lines = {node: NodeTransfers(node, 0, 0, 0, 0, 0, 0, 0, 0) for node in nodes}
+        lines |= {line.node: line for line in await ask_transfers(self._connection.link)}
+        now = asyncio.get_running_loop().time()
+        traffic = {node: self._note(now, line) for node, line in lines.items()}
+        self._asked = True
+        return traffic
+
+    def _note(self, now: float, line: NodeTransfers) -> Traffic:
+        received, sent = line.taken_size + line.fetched_size, line.copies_size + line.served_size
+        if line.node == self._connection.home.node:
+            received = sent = 0  # its own copies are not sent
+        if line.node not in self._meters:  # one that was not known at the first sample began with nothing
+            self._meters[line.node] = (Meter(), Meter()) if self._asked else (Meter(received), Meter(sent))
+        inward, outward = self._meters[line.node]
+        inward.note(now, received)
+        outward.note(now, sent)
+        receiving, sending = (inward.rate, outward.rate) if self._asked else (None, None)
+        return Traffic(received, sent, receiving, sending, line.copies, line.under_way)
+
+
 async def ask_figures(connection: HomeConnection) -> Figures:
     """Return the figures of the home's node."""
-    link, home = connection.link, connection.home
-    status = await node_status.ask_status(link)
-    examined = await link.ask(Examine(), Examined)
-    short = (await node_status.ask_unfinished(link)).short
-    transfers = {line.node: line for line in await node_status.ask_transfers(link)}
-    nodes = []
-    for peer in await node_status.ask_peers(link):
-        if peer.node != home.node:
-            line, silent = transfers.get(peer.node), peer.seen_seconds_ago
-            sent, received = (0, 0) if line is None else (line.copies_size + line.served_size, _received(line))
-            told = (format_id(peer.node), peer.name, peer.state, silent if silent >= 0 else None)
-            nodes.append(NodeFigures(*told, sent, received))
-    disk = await connection.workers.run(Lane.READ, os.statvfs, home.root)
+    sample = await Sampler(connection).take()
+    status, examined = sample.status, await connection.link.ask(Examine(), Examined)
     return Figures(
-        health=node_status.judge_health(status)[0],
+        health=sample.health[0],
         failure=status.failure,
         full=status.full,
         blocks=status.blocks,
         bytes=status.size_bytes,
         damaged=status.damaged,
-        missing_copies=sum((line.wanted - line.durable) * line.claims for line in short),
+        missing_copies=sum((line.wanted - line.durable) * line.claims for line in sample.short),
         missing_bytes=status.repair_size,
         capacity=examined.capacity,
         used=examined.used,
-        disk_size=disk.f_blocks * disk.f_frsize,
-        disk_free=disk.f_bavail * disk.f_frsize,
-        nodes=tuple(nodes),
+        disk_size=sample.disk_size,
+        disk_free=sample.disk_free,
+        nodes=tuple(_figures_of(peer, sample.of(peer.node)) for peer in sample.peers if peer.node != sample.node),
     )
 
 
-def _received(line: node_status.NodeTransfers) -> int:
-    return line.taken_size + line.fetched_size
+def _figures_of(peer: PeerLine, traffic: Traffic) -> NodeFigures:
+    silent = peer.seen_seconds_ago if peer.seen_seconds_ago >= 0 else None
+    return NodeFigures(format_id(peer.node), peer.name, peer.state, silent, traffic.sent, traffic.received)
+
+
+async def watch_traffic(connection: HomeConnection, interval: float) -> AsyncIterator[tuple[Flow, ...]]:
+    """Yield the flows whenever they changed, looking every `interval` seconds: first none, and none once all rest."""
+    sampler, before = Sampler(connection), None
+    while True:
+        flows = tuple(
+            Flow(format_id(node), round(traffic.sending or 0), round(traffic.receiving or 0))
+            for node, traffic in sorted((await sampler.measure()).items())
+            if traffic.sending or traffic.receiving
+        )
+        if flows != before:
+            before = flows
+            yield flows
+        await asyncio.sleep(interval)
 
 
 async def find_failure(connection: HomeConnection) -> str:
     """Return in a sentence why the home's node cannot serve; nothing if it can."""
-    return (await node_status.ask_status(connection.link)).failure
+    return (await ask_status(connection.link)).failure
 
 
 async def check_room(connection: HomeConnection, size: int) -> None:
     """Raise `NoSpaceError` if this computer's disk certainly has no room for a new file of so many bytes."""
-    status = await node_status.ask_status(connection.link)
+    status = await ask_status(connection.link)
     disk = await connection.workers.run(Lane.READ, os.statvfs, connection.home.root)
     if status.full or size > disk.f_bavail * disk.f_frsize:
         raise NoSpaceError("The disk of this computer has no room for this file.", "Free space, then try again.")

@@ -12,19 +12,12 @@ from msgspec.structs import replace
 
 from capsa.api.catalog.gaps import find_gaps
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.node_status import (
-    NodeStatus,
-    PeerLine,
-    UnfinishedWork,
-    ask_peers,
-    ask_status,
-    ask_unfinished,
-    find_troubles,
-)
+from capsa.api.home.node_status import NodeStatus, PeerLine, UnfinishedWork, ask_peers, ask_status, ask_unfinished
 from capsa.api.results import moment
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.counts import ask_copies, each_copies
 from capsa.core.catalog.gaps import describe
+from capsa.core.health.status import find_troubles
 from capsa.core.health.verdict import FileCounts, HealthFacts, Safety, tell_health
 from capsa.core.text.quantities import count_of
 
@@ -74,25 +67,25 @@ class FileCounter:
         self._settled = False
         self._ended = self._took = self._others_due = 0.0
 
-    async def count(self, connection: HomeConnection, told: NodeStatus, unfinished: UnfinishedWork) -> FileCounts:
+    async def count(self, connection: HomeConnection, reply: NodeStatus, unfinished: UnfinishedWork) -> FileCounts:
         """Return the counts of all current files; they may be a little old where counting takes long."""
         contents, home = await connection.contents(), connection.home.node
         heads = {device: head.digest for device, head in contents.newest.items()}
         heads |= {device: root.id for device, root in contents.roots.items() if root and contents.partial}
-        marks = (heads, unfinished, told.keepers, told.alive, tuple(line.node for line in told.away))
+        marks = (heads, unfinished, reply.keepers, reply.alive, tuple(line.node for line in reply.away))
         loop = asyncio.get_running_loop()
-        settled = not told.underreplicated
+        settled = not reply.underreplicated
         share = _SHARE_SETTLED if settled and not self._settled else _SHARE
         pause = self._took * share if self._took > _QUICK_SECONDS else 0
         if marks == self._marks or (self._marks is not None and loop.time() < self._ended + pause):
             return self._counted
         began = loop.time()
         own, others, self.wanted = await _count_own(connection, contents)
-        of_others = (others, {device: digest for device, digest in heads.items() if device != home}, told.alive)
+        of_others = (others, {device: digest for device, digest in heads.items() if device != home}, reply.alive)
         if not others:
             self._of_others = FileCounts(0, 0, 0)
         elif of_others != self._others_marks or began >= self._others_due:
-            all_answer = not told.suspect and not told.gone
+            all_answer = not reply.suspect and not reply.gone
             self._of_others = await _prove_others(connection, contents, all_answer=all_answer)
             self._others_marks, self._others_due = of_others, loop.time() + _PROOF_SECONDS
         self._counted = own + self._of_others
@@ -146,13 +139,13 @@ async def _prove_others(connection: HomeConnection, contents: CurrentContents, *
 
 async def ask_health(connection: HomeConnection, counter: FileCounter) -> Health:
     """Return how safe the files are. While the keys are locked, they are not counted."""
-    told, unfinished = await ask_status(connection.link), await ask_unfinished(connection.link)
+    reply, unfinished = await ask_status(connection.link), await ask_unfinished(connection.link)
     peers = await ask_peers(connection.link)
     counts = None
     if connection.opened is not None:
-        counts = await counter.count(connection, told, unfinished)
+        counts = await counter.count(connection, reply, unfinished)
     now = datetime.fromtimestamp(connection.clock.now(), UTC).astimezone()
-    facts = _find_facts(connection, told, peers, counts, now, refilling=unfinished.refilling, wanted=counter.wanted)
+    facts = _find_facts(connection, reply, peers, counts, now, refilling=unfinished.refilling, wanted=counter.wanted)
     if gaps := await find_gaps(connection):
         facts = replace(facts, trouble=", and ".join(filter(None, (describe(gaps), facts.trouble))))
     safety, sentence = tell_health(facts, now)
@@ -164,7 +157,7 @@ async def ask_health(connection: HomeConnection, counter: FileCounter) -> Health
         None if counts is None else counts.complete,
         None if counts is None else counts.lost,
         None if counts is None else counts.unknown,
-        told.repair_size,
+        reply.repair_size,
         facts.seconds_left,
         facts.keepers,
         facts.others,
@@ -174,7 +167,7 @@ async def ask_health(connection: HomeConnection, counter: FileCounter) -> Health
 
 def _find_facts(
     connection: HomeConnection,
-    told: NodeStatus,
+    reply: NodeStatus,
     peers: Sequence[PeerLine],
     counts: FileCounts | None,
     now: datetime,
@@ -184,23 +177,23 @@ def _find_facts(
 ) -> HealthFacts:
     home, owner = connection.home.node, connection.home.owner
     seen = [line.seen_seconds_ago for line in peers if line.node != home and line.seen_seconds_ago >= 0]
-    troubles = find_troubles(told) if told.admitted else ["no member has let this computer in yet"]
-    if told.damaged:
-        troubles.append(f"data on this disk is damaged ({count_of(told.damaged, 'block')})")
-    if told.missed:
+    troubles = find_troubles(reply) if reply.admitted else ["no member has let this computer in yet"]
+    if reply.damaged:
+        troubles.append(f"data on this disk is damaged ({count_of(reply.damaged, 'block')})")
+    if reply.missed:
         troubles.append("another computer misses data that was stored here: check the disk")
     off = [line for line in peers if line.node != home and line.state != "alive"]
-    all_away = bool(off) and not told.alive and all(line.away_until for line in off)
+    all_away = bool(off) and not reply.alive and all(line.away_until for line in off)
     return HealthFacts(
         counts=counts,
-        lacking=bool(told.underreplicated or (refilling and told.keepers)),  # a new home looks for what it had, too
-        keepers=tuple(dict.fromkeys(one.name for one in told.keepers if one.owner != owner)),
-        own_keeper=any(one.owner == owner for one in told.keepers),
-        others=told.alive + told.suspect + told.gone,
-        answering=told.alive,
+        lacking=bool(reply.underreplicated or (refilling and reply.keepers)),  # a new home looks for what it had, too
+        keepers=tuple(dict.fromkeys(one.name for one in reply.keepers if one.owner != owner)),
+        own_keeper=any(one.owner == owner for one in reply.keepers),
+        others=reply.alive + reply.suspect + reply.gone,
+        answering=reply.alive,
         heard=now - timedelta(seconds=min(seen)) if seen else None,
-        seconds_left=told.repair_seconds or None,
-        full=tuple(dict.fromkeys(one.name for one in told.refusing)),
+        seconds_left=reply.repair_seconds or None,
+        full=tuple(dict.fromkeys(one.name for one in reply.refusing)),
         wanted=wanted,
         trouble=troubles[0] if troubles else "",
         away=tuple(dict.fromkeys(line.name for line in off)) if all_away else (),

@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import AsyncIterator
-
-from capsa.api.health.own_status import ask_status
 from capsa.api.home import node_status
 from capsa.api.home.connection import HomeConnection
 from capsa.api.members.rotation import newest_secret
-from capsa.api.results import Balance, Event, Invitation, OwnerBalance, Peer, moment, peer_of
-from capsa.client.catalog.current import ask_heads
+from capsa.api.results import Balance, Invitation, OwnerBalance, Peer, moment, peer_of
 from capsa.core.control.status import Balance as AskBalance
 from capsa.core.control.status import BalanceReply, Contacts, ContactsReply
 from capsa.core.ids import format_id
@@ -40,33 +35,6 @@ async def ask_balance(connection: HomeConnection) -> Balance:
             for line in sorted(lines, key=lambda line: (-line.kept_for - line.kept_by, line.name))
         ),
     )
-
-
-async def watch(connection: HomeConnection, interval: float, *, begin: bool) -> AsyncIterator[Event]:
-    """Report what changes from now on: files, nodes that come and go, missing copies, the health of this node.
-
-    To `begin`, the first event is `status`, with the health as it is.
-    """
-    states = {peer.node: peer.state for peer in await ask_peers(connection)}
-    before, heads = await ask_status(connection), await ask_heads(connection.link)
-    if begin:
-        yield Event("status", moment(connection.clock.now()), state=before.health)
-    while True:
-        await asyncio.sleep(interval)
-        at = moment(connection.clock.now())
-        if (found := await ask_heads(connection.link)) != heads:
-            heads = found
-            yield Event("files", at)
-        for peer in await ask_peers(connection):
-            if states.get(peer.node) != peer.state:
-                states[peer.node] = peer.state
-                yield Event("node", at, peer.name or peer.node, peer.state)
-        now = await ask_status(connection)
-        if now.underreplicated != before.underreplicated:
-            yield Event("copies", at, missing=now.underreplicated)
-        if now.health != before.health:
-            yield Event("health", at, state=now.health)
-        before = now
 
 
 async def make_contact_card(connection: HomeConnection) -> ContactCard:

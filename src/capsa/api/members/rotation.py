@@ -6,8 +6,8 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
-from capsa.api.health.own_status import NamedNode
 from capsa.api.home.connection import HomeConnection
+from capsa.api.results import NamedNode, named_nodes_of
 from capsa.client.members import read_statements
 from capsa.core.ids import OwnerId, format_id
 from capsa.core.members.roster import Roster
@@ -54,7 +54,7 @@ async def newest_secret(connection: HomeConnection) -> bytes:
 
 async def find_outdated(connection: HomeConnection) -> tuple[NamedNode, ...]:
     """Return the members' nodes that cannot take a new secret, as far as is known."""
-    return _named(await connection.link.ask(ChangeSecret(), SecretChanged))
+    return named_nodes_of((await connection.link.ask(ChangeSecret(), SecretChanged)).outdated)
 
 
 async def rotate(connection: HomeConnection, *, finish: bool = False) -> Rotation:
@@ -84,8 +84,8 @@ async def rotate(connection: HomeConnection, *, finish: bool = False) -> Rotatio
         after = newest_revocations(roster, connection.home.owner)[:AFTER_MAX]
         change = SecretChange(number + 1, commit(network, secret), commit(network, before), now, after)
     signed = change_secret(connection.keys.signing, network, change)
-    told = await link.ask(ChangeSecret(encode_signed(signed), secret), SecretChanged)
-    return Rotation(change.number, told.taken, _named(told), finish)
+    reply = await link.ask(ChangeSecret(encode_signed(signed), secret), SecretChanged)
+    return Rotation(change.number, reply.taken, named_nodes_of(reply.outdated), finish)
 
 
 def newest_revocations(roster: Roster, owner: OwnerId) -> tuple[bytes, ...]:
@@ -107,7 +107,3 @@ def _check_bounds(connection: HomeConnection, roster: Roster, order: SecretOrder
         owners = {owner for change, owner in changes if change and change.number >= _NUMBER_MAX}
         names = ", ".join(sorted(roster.name_of(owner) or format_id(owner)[:12] for owner in owners))
         raise RefusedError(f"{names} used up the numbers of the network's secrets.", "Revoke that member first.")
-
-
-def _named(told: SecretChanged) -> tuple[NamedNode, ...]:
-    return tuple(NamedNode(format_id(one.node), format_id(one.owner), one.name) for one in told.outdated)

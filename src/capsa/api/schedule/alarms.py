@@ -15,13 +15,13 @@ from typing import Final
 import msgspec
 
 from capsa.api.home.folder import Home
-from capsa.api.home.node_status import NodeStatus, ask_status
+from capsa.api.home.node_status import ask_status
 from capsa.api.home.running_node import link_to_node
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.status import kept_folders, read_troubles, write_troubles
 from capsa.core.health.alarms import Alarm, Problem, judge, unheard
-from capsa.core.text.quantities import count_of
+from capsa.core.health.status import find_problems
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError
 from capsa.runtime import Lane, Workers
@@ -52,10 +52,10 @@ class Alarms:
         try:
             while True:
                 try:
-                    told = await ask_status(link)
+                    reply = await ask_status(link)
                     _, overdue = await self._workers.run(Lane.DISK, kept_folders, self._root, self._clock.now())
                     now = loop.time()
-                    await self.look(find_problems(told, overdue), now - before)
+                    await self.look(find_problems(reply, overdue), now - before)
                     before = now
                 except CapsaError as error:
                     _log.info("the node did not say how it is: %s", error.message)
@@ -109,20 +109,3 @@ class Alarms:
         if process.returncode:
             _log.warning("on_problem failed with exit code %d", process.returncode)
         return not process.returncode
-
-
-def find_problems(told: NodeStatus, overdue: Sequence[str]) -> dict[Problem, str]:
-    """Return what is wrong with a node and the folders that it keeps, in words."""
-    problems = {}
-    if told.failure:
-        problems[Problem.DISK] = "The disk failed, so nothing new is stored: check it, then restart the node."
-    if told.full:
-        problems[Problem.FULL] = "The disk is full: nothing new is stored on it."
-    if told.damaged or told.missed:
-        blocks = count_of(told.damaged + told.missed, "block")
-        problems[Problem.DAMAGE] = f"Data on this disk is damaged or missing ({blocks}): check the disk."
-    if told.underreplicated:
-        problems[Problem.COPIES] = "Some files lack copies on other computers: 'capsa status' says why."
-    if overdue:
-        problems[Problem.BACKUP] = "; ".join(overdue)
-    return problems

@@ -110,11 +110,6 @@ def kept_folders(root: Path, now: float) -> tuple[list[KeptFolder], list[str]]:
     return folders, [gap for gap in gaps if gap]
 
 
-def with_overdue(health: str, reasons: list[str], overdue: list[str]) -> tuple[str, list[str]]:
-    """Return a node's health, and the reasons, with the folders that are overdue."""
-    return ("degraded" if overdue and health == "ok" else health), [*reasons, *overdue]
-
-
 class WatchNote(Protocol):
     """Notes of a folder why it is stored `slower`, or the `problem` that keeps it from being stored; empty: no more."""
 
@@ -176,8 +171,3 @@ def watched_folders(root: Path) -> list[WatchedFolder]:
             except BlockingIOError:
                 folders += msgspec.json.decode(file.read(), type=list[WatchedFolder])
     return folders
-
-
-def describe_unstored(watched: Sequence[WatchedFolder]) -> list[str]:
-    """Return in words which of these folders are not being stored, and why."""
-    return [f"{one.folder} is not being stored: {one.problem}" for one in watched if one.problem]

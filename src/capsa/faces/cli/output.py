@@ -127,6 +127,16 @@ def safe_line(text: str) -> str:
     return one_line(printable(text))
 
 
+def show_name(name: str, identifier: str) -> str:
+    """Return what a member or a node is called on the screen: its name, else the beginning of its id."""
+    return safe_line(name) or identifier[:12]
+
+
+def and_more(number: int) -> str:
+    """Return ` and 2 more`; nothing for none."""
+    return f" and {number:,} more" if number > 0 else ""
+
+
 def is_terminal(stream: TextIO | None) -> bool:
     """Whether this stream is a terminal."""
     return stream is not None and stream.isatty()

@@ -6,9 +6,8 @@ import sys
 from argparse import Namespace
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from pathlib import Path
 
-from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home, watch_node
+from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home
 from capsa.api.publications.renewal import renewing
 from capsa.errors import HomeInUseError
 from capsa.faces.cli.homes import home_root
@@ -35,13 +34,6 @@ async def at_home(options: Namespace, *, keys: bool = False, members: bool = Fal
         options.gaps = context.link.gaps  # for the exit code
         async with renewing(context):
             yield context
-
-
-@asynccontextmanager
-async def beside_node(root: Path) -> AsyncIterator[HomeConnection]:
-    """Connect to a running node, as `watch_node`; one that does not answer is named."""
-    async with watch_node(root, tell_of_silence) as context:
-        yield context
 
 
 def tell_of_silence(silent: HomeInUseError) -> None:

@@ -9,7 +9,7 @@ import msgspec
 from msgspec import Struct
 from starlette.responses import Response
 
-from capsa.api.health.own_status import Status
+from capsa.api.health.status import Status
 from capsa.api.health.verdict import Health
 from capsa.api.results import Balance, Invitation, Loss, Peer
 from capsa.faces.http.event_stream import follow

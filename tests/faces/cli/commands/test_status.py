@@ -9,7 +9,11 @@ from typing import cast
 import pytest
 from msgspec.structs import replace
 
-from capsa.api.home.node_status import ask_peers, judge_health
+from capsa.api.health.status import StatusReport, status_of
+from capsa.api.health.verdict import Health
+from capsa.api.home.folder import Home
+from capsa.api.home.node_status import ask_peers
+from capsa.api.results import KeysState, peer_of
 from capsa.client.link import HomeLink
 from capsa.core.control.status import (
     MISPLACED,
@@ -22,6 +26,8 @@ from capsa.core.control.status import (
     SlowedOwner,
     StatusReply,
 )
+from capsa.core.health.status import judge_health
+from capsa.core.ids import format_id
 from capsa.faces.cli.commands.peers import peer_lines
 from capsa.faces.cli.commands.status import status_lines
 from capsa.faces.cli.drawing.cells import cells
@@ -56,19 +62,31 @@ ok
   keys       locked
   listens    tcp://0.0.0.0:4747
 """
+OPEN, LOCKED = KeysState(passphrase=False, unlocked=True), KeysState(passphrase=True, unlocked=False)
+NOW = 1_767_400_000.5
+
+
+def lines_of(reply: StatusReply, care: CareReply, keys: KeysState, width: int) -> list[str]:
+    status = status_of(reply, Home(Path("home"), NODE, NODE, NODE, "Ann"), NOW)
+    files = Health("empty", "", 0, 0, 0, 0, 0, 0, None, (), 0, 0)
+    return status_lines(StatusReport(status, files, keys, care, reply.away), width)
+
+
+def lines_of_peers(lines: list[PeerLine], here: bytes, width: int) -> list[str]:
+    return peer_lines([peer_of(line, NOW) for line in lines], format_id(here), NOW, width)
 
 
 def test_a_node_takes_two_lines() -> None:
-    assert peer_lines([ANN, BEN, CLEO], NODE, 80) == PEERS.splitlines()
+    assert lines_of_peers([ANN, BEN, CLEO], NODE, 80) == PEERS.splitlines()
 
 
 def test_a_home_that_never_ran_is_not_taken_for_the_first_node() -> None:
-    assert "(here)" not in "".join(peer_lines([BEN, CLEO], NODE, 80))
+    assert "(here)" not in "".join(lines_of_peers([BEN, CLEO], NODE, 80))
 
 
 def test_the_space_of_a_node_is_told_whole_or_not_at_all() -> None:
-    assert peer_lines([BEN], BEN.node, 50)[0] == "Ben (here)  alive    seen 42 s ago"
-    assert peer_lines([BEN], BEN.node, 59)[0] == "Ben (here)  alive    seen 42 s ago  1.0 GB of 1.0 TB free"
+    assert lines_of_peers([BEN], BEN.node, 50)[0] == "Ben (here)  alive    seen 42 s ago"
+    assert lines_of_peers([BEN], BEN.node, 59)[0] == "Ben (here)  alive    seen 42 s ago  1.0 GB of 1.0 TB free"
 
 
 async def test_this_node_comes_first_and_the_others_by_name() -> None:
@@ -85,20 +103,20 @@ async def test_this_node_comes_first_and_the_others_by_name() -> None:
 def test_no_line_is_wider_than_the_terminal(width: int) -> None:
     long = replace(BEN, name="n" * 300, addresses=("tcp://" + "a" * 300, "tcp://b:1"), zone="z" * 300)
     for lines in (
-        peer_lines([ANN, long, CLEO], NODE, width),
-        status_lines(replace(FINE, alive=0, gone=3), CARED, NODE, "open", width),
+        lines_of_peers([ANN, long, CLEO], NODE, width),
+        lines_of(replace(FINE, alive=0, gone=3), CARED, OPEN, width),
     ):
         assert max(map(cells, lines)) <= width
 
 
 def test_a_status_that_is_fine() -> None:
-    assert status_lines(FINE, CARED, NODE, "locked", 80) == STATUS.splitlines()
+    assert lines_of(FINE, CARED, LOCKED, 80) == STATUS.splitlines()
 
 
 def test_a_status_names_whose_capsa_is_too_old() -> None:
     older = tuple(NamedNode(NODE, NODE, name) for name in ("Ben", "東京\nCleo", "", "Dora", "Eve"))
-    lines = status_lines(replace(FINE, outdated=older), CARED, NODE, "locked", 200)
-    assert lines[:-1] == status_lines(FINE, CARED, NODE, "locked", 200)
+    lines = lines_of(replace(FINE, outdated=older), CARED, LOCKED, 200)
+    assert lines[:-1] == lines_of(FINE, CARED, LOCKED, 200)
     assert lines[-1] == (
         "  waits for  Ben (aaaqeayeauda), 東京\\x0aCleo (aaaqeayeauda), - (aaaqeayeauda) and 2 more to run a current"
         " capsa; until then no newer formats are used"
@@ -107,21 +125,21 @@ def test_a_status_names_whose_capsa_is_too_old() -> None:
 
 def test_a_status_names_the_holders_that_are_offline() -> None:
     away = (AwayLine(BEN.node, "Ben", 7200.0, 12),)
-    lines = status_lines(replace(FINE, away=away, underreplicated=2), CARED, NODE, "locked", 200)
+    lines = lines_of(replace(FINE, away=away, underreplicated=2), CARED, LOCKED, 200)
     copies = "some are missing ('capsa verify' names the files); 1 node with copies is offline for 2 h (Ben)"
     assert f"  copies     {copies}" in lines
 
 
 def test_a_status_tells_of_missing_copies_that_are_made() -> None:
     told = replace(FINE, repair_size=3_000_000_000, repair_seconds=7200, distrusted=(NamedNode(NODE, NODE, "Ben"),))
-    lines = status_lines(told, CARED, NODE, "locked", 100)
+    lines = lines_of(told, CARED, LOCKED, 100)
     assert "  repair     making missing copies: 3.0 GB to send, about 2 h 0 min left" in lines
     assert "  distrusts  Ben (aaaqeayeauda)" in lines
 
 
 def test_a_status_names_who_floods_this_node_and_what_to_do() -> None:
     told = replace(FINE, slowed=(SlowedOwner(NODE, "Ben\n", ("requests",)), SlowedOwner(NODE, "", ("heads",))))
-    [line] = [line for line in status_lines(told, CARED, NODE, "locked", 200) if "slowed" in line]
+    [line] = [line for line in lines_of(told, CARED, LOCKED, 200) if "slowed" in line]
     names = "Ben\\x0a, aaaqeayeauda"
     assert line == f"  slowed     {names}: asks too much of this computer; 'capsa revoke NAME' ends a membership"
 
@@ -170,7 +188,13 @@ class Amiss:
 def test_what_is_amiss_is_told_in_words(amiss: Amiss) -> None:
     health, reasons = judge_health(replace(FINE, **amiss.changes))
     assert (health, reasons) == (amiss.health, [amiss.reason])
-    assert status_lines(replace(FINE, **amiss.changes), CARED, NODE, "open", 80)[0] == f"{amiss.health}: {amiss.reason}"
+    assert lines_of(replace(FINE, **amiss.changes), CARED, OPEN, 80)[0] == f"{amiss.health}: {amiss.reason}"
+
+
+@pytest.mark.parametrize(("alive", "health"), [(2, "degraded"), (0, "alone")])
+def test_problems_that_the_node_does_not_know_come_last(alive: int, health: str) -> None:
+    reply = replace(FINE, alive=alive)
+    assert judge_health(reply, ["overdue"]) == (health, [*judge_health(reply)[1], "overdue"])
 
 
 @pytest.mark.parametrize(
@@ -188,7 +212,7 @@ def test_what_is_amiss_is_told_in_words(amiss: Amiss) -> None:
     ],
 )
 def test_how_the_store_is_cared_for(changes: dict[str, object], line: str) -> None:
-    assert line in status_lines(FINE, replace(CARED, **changes), NODE, "open", 80)
+    assert line in lines_of(FINE, replace(CARED, **changes), OPEN, 80)
 
 
 @pytest.mark.gate
@@ -200,5 +224,5 @@ def test_a_home_whose_node_does_not_run_keeps_no_folders(alone: Capsa, tmp_path:
 
 
 def test_copies_are_not_called_complete_without_the_store():
-    lines = status_lines(replace(FINE, failure=f"The home's store {MISPLACED}."), CARED, NODE, "open", 200)
+    lines = lines_of(replace(FINE, failure=f"The home's store {MISPLACED}."), CARED, OPEN, 200)
     assert "  copies     not known until the node is restarted" in lines

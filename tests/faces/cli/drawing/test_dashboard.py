@@ -1,18 +1,18 @@
-"""What `top` draws, from snapshots."""
+"""What `top` draws, from samples."""
 
 from __future__ import annotations
 
 import pytest
 
+from capsa.api.health.figures import Sample, Traffic
 from capsa.core.control.status import PeerLine, ShortLine, StatusReply
 from capsa.core.ids import NodeId
 from capsa.faces.cli.drawing.cells import cells
-from capsa.faces.cli.drawing.dashboard import Window, dashboard
-from capsa.faces.cli.drawing.samples import Sample, Traffic, snapshot_as_json
+from capsa.faces.cli.drawing.dashboard import Window, dashboard, sample_as_json
 from capsa.faces.cli.drawing.style import Style, plain
 
 ANN, BEN, CLEO = (NodeId(bytes([number]) * 32) for number in (1, 2, 3))
-SNAPSHOT = Sample(
+SAMPLE = Sample(
     at=1_700_000_000.0,
     node=ANN,
     peers=(
@@ -46,7 +46,7 @@ fetching data that this node lost from other nodes
 
 @pytest.mark.parametrize("colour", [True, False])
 def test_the_network_at_80_columns(*, colour: bool) -> None:
-    lines = dashboard(SNAPSHOT, Window(79), Style(colour=colour))
+    lines = dashboard(SAMPLE, Window(79), Style(colour=colour))
     assert [plain(line).rstrip() for line in lines] == AT_80.splitlines()
     assert ("\x1b" in "".join(lines)) is colour
 
@@ -55,32 +55,32 @@ def test_the_network_at_80_columns(*, colour: bool) -> None:
 @pytest.mark.parametrize("height", [1, 4, 10, 24])
 def test_it_fits_whatever_the_window(width: int, height: int) -> None:
     for lost in (True, False):
-        lines = dashboard(SNAPSHOT, Window(width, height, keys=True), Style(), lost=lost)
+        lines = dashboard(SAMPLE, Window(width, height, keys=True), Style(), lost=lost)
         assert len(lines) <= height
         assert max(map(cells, lines)) <= width
 
 
 def test_where_there_is_no_room_for_all_nodes_the_rest_is_counted() -> None:
-    lines = dashboard(SNAPSHOT, Window(79, 12), Style())
+    lines = dashboard(SAMPLE, Window(79, 12), Style())
     assert "and 2 more nodes" in lines
     assert not any("Ben" in line for line in lines)
 
 
 def test_the_busiest_come_first_on_demand() -> None:
     def first(window: Window) -> str:
-        lines = dashboard(SNAPSHOT, window, Style())
+        lines = dashboard(SAMPLE, window, Style())
         return lines[lines.index("") + 2].split()[0]
 
     assert (first(Window(79)), first(Window(79, by_traffic=True))) == ("Ann", "Ben")
 
 
 def test_a_lost_node_is_told() -> None:
-    lines = dashboard(SNAPSHOT, Window(79), Style(), lost=True)
+    lines = dashboard(SAMPLE, Window(79), Style(), lost=True)
     assert lines[1] == "the node does not answer; trying again"
 
 
 def test_a_snapshot_as_json() -> None:
-    told = snapshot_as_json(SNAPSHOT)
+    told = sample_as_json(SAMPLE)
     assert (told["as_of"], told["running"], told["health"]) == ("2023-11-14T22:13:20Z", True, "degraded")
     assert told["short"] == [{"durable": 1, "wanted": 4, "claims": 2}, {"durable": 3, "wanted": 4, "claims": 10}]
     nodes = told["nodes"]

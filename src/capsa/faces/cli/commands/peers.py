@@ -5,15 +5,17 @@ from __future__ import annotations
 import sys
 from argparse import Namespace
 from collections.abc import Sequence
+from datetime import datetime
 from typing import Final
 
-from capsa.api.home.node_status import PeerLine, ask_peers
+from capsa.api.members.network import ask_peers
+from capsa.api.results import Peer
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import show_age, show_size
 from capsa.core.text.times import rfc3339
 from capsa.faces.cli.drawing.cells import cells, cut, left
 from capsa.faces.cli.drawing.terminal import columns_of
-from capsa.faces.cli.output import Screen, safe_line
+from capsa.faces.cli.output import Screen, and_more, safe_line
 from capsa.faces.cli.start import at_home
 
 NO_NODE: Final = "No node runs in this home: start it with 'capsa up'."
@@ -31,51 +33,43 @@ EXAMPLES: Final = (
 async def main(options: Namespace, screen: Screen) -> None:
     """List every node that this one knows, itself first if it listens."""
     async with at_home(options, members=True) as context:
-        lines = await ask_peers(context.link)
         now, serving = context.clock.now(), context.facts.serving
-    nodes = [
-        {
-            "node": format_id(line.node),
-            "owner": format_id(line.owner),
-            "name": line.name,
-            "zone": line.zone,
-            "state": line.state,
-            "addresses": list(line.addresses),
-            "free": line.free,
-            "capacity": line.capacity,
-            "seen": rfc3339(now - line.seen_seconds_ago) if line.seen_seconds_ago >= 0 else None,
-            "away_until": rfc3339(line.away_until) if line.away_until else None,
-        }
-        for line in lines
-    ]
-    screen.document({"nodes": nodes, "as_of": rfc3339(now)})
-    screen.result("\n".join(peer_lines(lines, context.home.node, columns_of(sys.stdout))))
+        peers = await ask_peers(context)
+    screen.document({"nodes": peers, "as_of": rfc3339(now)})
+    screen.result("\n".join(peer_lines(peers, format_id(context.home.node), now, columns_of(sys.stdout))))
     if not serving:
         screen.note(NO_NODE)
 
 
-def peer_lines(peers: Sequence[PeerLine], here: bytes, width: int) -> list[str]:
+def peer_lines(peers: Sequence[Peer], here: str, now: float, width: int) -> list[str]:
     """Format two lines for each node: how it is, and where. Its space is left out on a narrow terminal."""
-    names = [(safe_line(line.name) or "-") + (" (here)" if line.node == here else "") for line in peers]
+    names = [(safe_line(peer.name) or "-") + (" (here)" if peer.node == here else "") for peer in peers]
     name_width = min(max(map(cells, names), default=0), width // 3)
-    seen_width = max((cells(_seen(line)) for line in peers), default=0)
+    seen_width = max((cells(_seen(peer, now)) for peer in peers), default=0)
     lines = []
-    for name, line in zip(names, peers, strict=True):
-        known = f"{left(name, name_width)}  {line.state:7}  {left(_seen(line), seen_width)}"
-        free = f"{show_size(line.free)} of {show_size(line.capacity)} free"
-        room = f"  {free if line.capacity else 'keeps nothing for others'}"
+    for name, peer in zip(names, peers, strict=True):
+        known = f"{left(name, name_width)}  {peer.state:7}  {left(_seen(peer, now), seen_width)}"
+        free = f"{show_size(peer.free)} of {show_size(peer.capacity)} free"
+        room = f"  {free if peer.capacity else 'keeps nothing for others'}"
         lines.append(cut(known + room if cells(known + room) <= width else known.rstrip(), width))
-        zone = f"  zone {safe_line(line.zone)}" if line.zone else ""
-        where = f"  {format_id(line.node)[:12]}{zone}  "
-        lines.append(cut(where + _addresses(line.addresses, width - cells(where)), width))
+        zone = f"  zone {safe_line(peer.zone)}" if peer.zone else ""
+        where = f"  {peer.node[:12]}{zone}  "
+        lines.append(cut(where + _addresses(peer.addresses, width - cells(where)), width))
     return lines
 
 
-def _seen(line: PeerLine) -> str:
-    if line.away_until:
-        return f"away until {rfc3339(line.away_until)[:10]}"
-    age = show_age(line.seen_seconds_ago)
-    return f"{age} seen" if age == "never" else f"seen {age}{'' if age == 'now' else ' ago'}"
+def _seen(peer: Peer, now: float) -> str:
+    if peer.away_until:
+        return f"away until {peer.away_until:%Y-%m-%d}"
+    return show_seen(peer.seen, now)
+
+
+def show_seen(seen: datetime | None, now: float) -> str:
+    """Say how long ago a node answered."""
+    if seen is None:
+        return "never seen"
+    age = show_age(max(0, int(now) - seen.timestamp()))
+    return f"seen {age}{'' if age == 'now' else ' ago'}"
 
 
 def _addresses(addresses: Sequence[str], width: int) -> str:
@@ -88,8 +82,3 @@ def _addresses(addresses: Sequence[str], width: int) -> str:
             return text
     more = and_more(len(addresses) - 1)
     return cut(safe_line(addresses[0]), width - cells(more)) + more
-
-
-def and_more(number: int) -> str:
-    """Return ` and 2 more`; nothing for none."""
-    return f" and {number} more" if number else ""

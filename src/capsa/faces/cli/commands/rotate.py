@@ -6,9 +6,9 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.health.own_status import NamedNode
 from capsa.api.home.connection import HomeConnection
 from capsa.api.members.rotation import find_outdated, rotate
+from capsa.api.results import NamedNode
 from capsa.core.text.quantities import count_of
 from capsa.errors import RefusedError
 from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there

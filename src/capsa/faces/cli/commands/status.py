@@ -8,37 +8,28 @@ from argparse import Namespace
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.health.verdict import FileCounter, ask_health
-from capsa.api.home.folder import Home
-from capsa.api.home.node_status import (
-    NamedNode,
-    NodeCare,
-    NodeStatus,
-    SlowedOwner,
-    ask_care,
-    ask_status,
-    has_misplaced_files,
-    judge_health,
-)
-from capsa.api.keystore.unlock import ask_how_long
-from capsa.api.results import KeptFolder, WatchedFolder
-from capsa.api.schedule.status import describe_unstored, kept_folders, watched_folders, with_overdue
-from capsa.client.link import HomeLink
-from capsa.core.catalog.gaps import tell_gaps
+from msgspec.structs import asdict
+
+from capsa.api.health.status import RepairWork, SlowedMember, StatusReport, read_report
+from capsa.api.home.node_status import NodeCare
+from capsa.api.results import KeptFolder, KeysState, NamedNode, WatchedFolder, moment_if
 from capsa.core.health.diagnosis.network import describe_copies
-from capsa.core.ids import format_id
-from capsa.core.keystore.key_file import OpenKeystore
+from capsa.core.health.status import has_misplaced_files
 from capsa.core.schedule import describe_slower
 from capsa.core.text.quantities import count_of, show_seconds, show_size
 from capsa.core.text.times import rfc3339
-from capsa.errors import HomeError, LockedError
-from capsa.faces.cli.commands.peers import NO_NODE, and_more
+from capsa.faces.cli.commands.peers import NO_NODE
 from capsa.faces.cli.drawing.terminal import columns_of
-from capsa.faces.cli.output import Screen, safe_line
+from capsa.faces.cli.output import Json, Screen, and_more, safe_line, show_name
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import away_as_json, show_away
 
 _NODES_SHOWN: Final = 3
+_FIELDS: Final = (
+    "node owner network running admitted listening blocks bytes left peers underreplicated repair distrusted missed "
+    "offline damaged disk_failure bin scrub reachable waits_for keys health reasons as_of refusing version files kept "
+    "watched slowed copied"
+)
 
 EXAMPLES: Final = (
     ("capsa status", "show whether all is well, and why not"),
@@ -49,130 +40,66 @@ EXAMPLES: Final = (
 async def main(options: Namespace, screen: Screen) -> None:
     """Show how this node is."""
     async with at_home(options, members=True) as context:
-        told = await ask_status(context.link)
-        care = await ask_care(context.link)
-        now = context.clock.now()
-        home = context.home
-        keys = await _show_keys(home, context.link, now)
-        files = await ask_health(context, FileCounter())
-        kept, overdue = kept_folders(home.root, now)
-        if kept and not told.serving:
-            overdue = [f"no node runs, so {count_of(len(kept), 'folder is', 'folders are')} not kept", *overdue]
-        overdue = [*tell_gaps(context.link.gaps.since()), *overdue]  # `ask_health` has looked
-    watched = watched_folders(home.root)
-    overdue += describe_unstored(watched)
-    health, reasons = with_overdue(*judge_health(told), overdue)
-    screen.document(
-        {
-            "node": format_id(home.node),
-            "owner": format_id(home.owner),
-            "network": format_id(home.network),
-            "running": told.serving,
-            "admitted": told.admitted,
-            "listening": list(told.listening),
-            "blocks": told.blocks,
-            "bytes": told.size_bytes,
-            "left": told.left,
-            "peers": {"alive": told.alive, "suspect": told.suspect, "gone": told.gone},
-            "underreplicated": told.underreplicated,
-            "repair": {"bytes": told.repair_size, "seconds": told.repair_seconds or None},
-            "distrusted": [_as_json(one) for one in told.distrusted],
-            "missed": told.missed,
-            "offline": [away_as_json(line, now) for line in told.away],
-            "damaged": told.damaged,
-            "disk_failure": told.failure or None,
-            "bin": {"blocks": care.binned, "bytes": care.binned_size, "hindrance": care.hindrance or None},
-            "scrub": {
-                "done_percent": care.scrub_percent,
-                "since": rfc3339(care.scrub_since) if care.scrub_since else None,
-                "last_finished": rfc3339(care.scrub_finished) if care.scrub_finished else None,
-                "damaged": care.scrub_damaged,
-            },
-            "reachable": told.reachable,
-            "waits_for": [_as_json(one) for one in told.outdated],
-            "keys": keys,
-            "health": health,
-            "reasons": reasons,
-            "as_of": rfc3339(now),
-            "refusing": [_as_json(one) for one in told.refusing],
-            "version": context.facts.version or None,
-            "files": {"safety": files.safety, "sentence": files.sentence},
-            "kept": [_kept_as_json(folder) for folder in kept],
-            "watched": [
-                {"folder": one.folder, "slower": one.slower or None, "problem": one.problem or None} for one in watched
-            ],
-            "slowed": [
-                {"owner": format_id(one.owner), "name": one.name, "work": list(one.work)} for one in told.slowed
-            ],
-            "copied": {"joining": told.joining, "joined": rfc3339(told.joined) if told.joined else None},
-        }
-    )
-    width, sentence = columns_of(sys.stdout), safe_line(files.sentence)
-    copied = describe_copies(joining=told.joining, joined=told.joined, now=now)
-    lines = status_lines(
-        told, care, home.node, keys, width, sentence, kept=kept, watched=watched, overdue=overdue, copied=copied
-    )
-    screen.result("\n".join(lines))
-    if not told.serving:
+        report = await read_report(context)
+    screen.document(_as_json(report, context.clock.now()))
+    screen.result("\n".join(status_lines(report, columns_of(sys.stdout))))
+    if not report.status.running:
         screen.note(NO_NODE)
 
 
-def status_lines(
-    told: NodeStatus,
-    care: NodeCare,
-    node: bytes,
-    keys: str,
-    width: int,
-    files: str = "",
-    *,
-    kept: Sequence[KeptFolder] = (),
-    watched: Sequence[WatchedFolder] = (),
-    overdue: Sequence[str] = (),
-    copied: str = "",
-) -> list[str]:
+def _as_json(report: StatusReport, now: float) -> Json:
+    """Return the fields of the status and those of the report, in the order that `--json` has."""
+    status, care = report.status, report.care
+    fields = asdict(status) | {
+        "offline": [away_as_json(line, now) for line in report.away],
+        "bin": {"blocks": care.binned, "bytes": care.binned_size, "hindrance": care.hindrance or None},
+        "scrub": {
+            "done_percent": care.scrub_percent,
+            "since": moment_if(care.scrub_since),
+            "last_finished": moment_if(care.scrub_finished),
+            "damaged": care.scrub_damaged,
+        },
+        "keys": _keys(report.keys),
+        "files": {"safety": report.files.safety, "sentence": report.files.sentence},
+        "kept": [_folder_as_json(folder) for folder in status.kept],
+        "watched": [_folder_as_json(folder) for folder in status.watched],
+    }
+    return {name: fields[name] for name in _FIELDS.split()}
+
+
+def _folder_as_json(folder: KeptFolder | WatchedFolder) -> Json:
+    return asdict(folder) | {"problem": folder.problem or None, "slower": folder.slower or None}
+
+
+def status_lines(report: StatusReport, width: int) -> list[str]:
     """Format how a node is: in one word, what is wrong, and the figures."""
-    health, reasons = with_overdue(*judge_health(told), list(overdue))
+    status, peers = report.status, report.status.peers
+    joined = int(status.copied.joined.timestamp()) if status.copied.joined else 0
     facts = (
-        *([("files", files)] if files else []),
-        ("node", format_id(node)),
-        ("stored", f"{count_of(told.blocks, 'block')}, {show_size(told.size_bytes)}"),
-        ("copies", _copies(told)),
-        *([("repair", _repair(told))] if told.repair_size else []),
-        ("bin", _bin(care)),
-        ("checked", _scrub(care)),
-        ("peers", f"{told.alive} alive, {told.suspect} suspect, {told.gone} gone"),
-        ("reachable", f"{told.reachable}, from outside" if told.reachable == "yes" else told.reachable),
-        ("keys", keys),
-        *(("keeps", _kept(folder)) for folder in kept),
-        *(("watches", _watched(one)) for one in watched),
-        *([("copied", copied)] if copied else []),
-        ("listens", ", ".join(map(safe_line, told.listening)) or "nowhere"),
-        *([("distrusts", _names(told.distrusted))] if told.distrusted else []),
-        *([("no room", f"{_names(told.refusing)}: no more space there for your files")] if told.refusing else []),
-        *([("slowed", _slowed(told.slowed))] if told.slowed else []),
-        *([("waits for", _outdated(told.outdated))] if told.outdated else []),
+        ("files", safe_line(report.files.sentence)),
+        ("node", status.node),
+        ("stored", f"{count_of(status.blocks, 'block')}, {show_size(status.bytes)}"),
+        ("copies", _copies(report)),
+        ("repair", _repair(status.repair)),
+        ("bin", _bin(report.care)),
+        ("checked", _scrub(report.care)),
+        ("peers", f"{peers.alive} alive, {peers.suspect} suspect, {peers.gone} gone"),
+        ("reachable", "yes, from outside" if status.reachable == "yes" else status.reachable),
+        ("keys", _keys(report.keys)),
+        *(("keeps", _kept(folder)) for folder in status.kept),
+        *(("watches", _watched(folder)) for folder in status.watched),
+        ("copied", describe_copies(joining=status.copied.joining, joined=joined, now=status.as_of.timestamp())),
+        ("listens", ", ".join(map(safe_line, status.listening)) or "nowhere"),
+        ("distrusts", _nodes(status.distrusted)),
+        ("no room", _nodes(status.refusing, ": no more space there for your files")),
+        ("slowed", _slowed(status.slowed)),
+        ("waits for", _nodes(status.waits_for, " to run a current capsa; until then no newer formats are used")),
     )
-    verdict = safe_line(f"{health}: {'; '.join(reasons)}") if reasons else health
+    verdict = safe_line(f"{status.health}: {'; '.join(status.reasons)}") if status.reasons else status.health
     lines = textwrap.wrap(verdict, width, subsequent_indent="  ")
-    for name, fact in facts:
+    for name, fact in facts:  # an empty one gives no line
         lines += textwrap.wrap(fact, width, initial_indent=f"  {name:10} ", subsequent_indent=" " * 13)
     return lines
-
-
-def _as_json(one: NamedNode) -> dict[str, str]:
-    return {"node": format_id(one.node), "owner": format_id(one.owner), "name": one.name}
-
-
-def _kept_as_json(folder: KeptFolder) -> dict[str, object]:
-    return {
-        "folder": folder.folder,
-        "key": folder.key,
-        "last": rfc3339(folder.last.timestamp()) if folder.last else None,
-        "due": rfc3339(folder.due.timestamp()) if folder.due else None,
-        "failed": folder.failed,
-        "problem": folder.problem or None,
-        "slower": folder.slower or None,
-    }
 
 
 def _kept(folder: KeptFolder) -> str:
@@ -192,40 +119,34 @@ def _slower(reason: str) -> str:
     return f"; {describe_slower(reason)}" if reason else ""
 
 
-def _names(nodes: Sequence[NamedNode]) -> str:
-    shown = [f"{safe_line(one.name) or '-'} ({format_id(one.node)[:12]})" for one in nodes[:_NODES_SHOWN]]
-    return f"{', '.join(shown)}{and_more(len(nodes) - len(shown))}"
+def _nodes(nodes: Sequence[NamedNode], remark: str = "") -> str:
+    """Name the first of some nodes, followed by a remark; nothing if there are none."""
+    shown = [f"{safe_line(one.name) or '-'} ({one.node[:12]})" for one in nodes[:_NODES_SHOWN]]
+    return f"{', '.join(shown)}{and_more(len(nodes) - len(shown))}{remark}" if nodes else ""
 
 
-def _slowed(owners: Sequence[SlowedOwner]) -> str:
-    """Name the members who ask too much of this node, and what to do."""
-    shown = [safe_line(one.name) or format_id(one.owner)[:12] for one in owners[:_NODES_SHOWN]]
-    names = f"{', '.join(shown)}{and_more(len(owners) - len(shown))}"
-    return f"{names}: asks too much of this computer; 'capsa revoke NAME' ends a membership"
+def _slowed(members: Sequence[SlowedMember]) -> str:
+    """Name the members who ask too much of this node, and say what to do."""
+    shown = [show_name(one.name, one.owner) for one in members[:_NODES_SHOWN]]
+    names = f"{', '.join(shown)}{and_more(len(members) - len(shown))}"
+    return f"{names}: asks too much of this computer; 'capsa revoke NAME' ends a membership" if members else ""
 
 
-def _outdated(nodes: Sequence[NamedNode]) -> str:
-    """List the nodes that keep newer formats from being used: an older capsa, or one that has not run yet."""
-    return f"{_names(nodes)} to run a current capsa; until then no newer formats are used"
-
-
-def _repair(told: NodeStatus) -> str:
+def _repair(work: RepairWork) -> str:
     """Describe the missing copies that this node makes."""
-    time = f", about {show_seconds(told.repair_seconds)} left" if told.repair_seconds else ""
-    return f"making missing copies: {show_size(told.repair_size)} to send{time}"
+    time = f", about {show_seconds(work.seconds)} left" if work.seconds else ""
+    return f"making missing copies: {show_size(work.bytes)} to send{time}" if work.bytes else ""
 
 
-def _copies(told: NodeStatus) -> str:
+def _copies(report: StatusReport) -> str:
     """Say which copies are missing or offline, of all files that were put from this home."""
-    if has_misplaced_files(told):
+    if has_misplaced_files(report.status.disk_failure or ""):
         return "not known until the node is restarted"
-    short = "some are missing ('capsa verify' names the files)" if told.underreplicated else ""
-    offline = (
-        f"{count_of(len(told.away), 'node with copies is', 'nodes with copies are')} offline{show_away(told.away)}"
-        if told.away
-        else ""
-    )
-    return "; ".join(filter(None, (short, offline))) or "complete"
+    facts = ["some are missing ('capsa verify' names the files)"] if report.status.underreplicated else []
+    if report.away:
+        nodes = count_of(len(report.away), "node with copies is", "nodes with copies are")
+        facts.append(f"{nodes} offline{show_away(report.away)}")
+    return "; ".join(facts) or "complete"
 
 
 def _bin(care: NodeCare) -> str:
@@ -245,12 +166,9 @@ def _scrub(care: NodeCare) -> str:
     return f"{care.scrub_percent} % since {rfc3339(care.scrub_since)}{found}"
 
 
-async def _show_keys(home: Home, link: HomeLink, now: float) -> str:
-    """Return `open`, `locked`, `unlocked until` a time, or `unreadable`."""
-    try:
-        if isinstance(home.keystore(), OpenKeystore):
-            return "open"
-    except (HomeError, LockedError):
+def _keys(keys: KeysState | None) -> str:
+    if keys is None:
         return "unreadable"
-    seconds = await ask_how_long(link)
-    return f"unlocked until {rfc3339(now + seconds)}" if seconds else "locked"
+    if keys.until is not None:
+        return f"unlocked until {rfc3339(keys.until.timestamp())}"
+    return "locked" if keys.passphrase else "open"

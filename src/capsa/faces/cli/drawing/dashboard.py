@@ -1,4 +1,4 @@
-"""The dashboard of `top`, as lines of text made from a snapshot."""
+"""What `top` shows of a sample: a dashboard in lines of text, or JSON."""
 
 from __future__ import annotations
 
@@ -6,16 +6,18 @@ from collections.abc import Sequence
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import asdict
 
+from capsa.api.health.figures import Sample, Traffic
 from capsa.api.home.node_status import PeerLine
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_age, show_size
+from capsa.core.text.times import rfc3339
 from capsa.faces.cli.drawing.bars import show_rate
 from capsa.faces.cli.drawing.cells import cells, cut, left
-from capsa.faces.cli.drawing.samples import Sample, Traffic
 from capsa.faces.cli.drawing.style import Column, Paint, Style, beside, ends, fitting, width_of
-from capsa.faces.cli.output import safe_line
-from capsa.faces.cli.versions import show_away
+from capsa.faces.cli.output import Json, safe_line
+from capsa.faces.cli.versions import away_as_json, show_away
 
 _NAME_MAX: Final = 24
 _NAME_MIN: Final = 12
@@ -33,16 +35,16 @@ class Window(Struct, frozen=True):
     """Whether to name the keys."""
 
 
-def dashboard(snapshot: Sample, window: Window, style: Style, *, lost: bool = False) -> list[str]:
-    """Return the lines; `lost` says that the node does not answer, and that this is its last snapshot."""
-    head = _head(snapshot, window.width, style, lost=lost)
-    foot = _foot(snapshot, window, style)
-    nodes: Sequence[PeerLine] = snapshot.peers
+def dashboard(sample: Sample, window: Window, style: Style, *, lost: bool = False) -> list[str]:
+    """Return the lines; `lost` says that the node does not answer, and that this is its last sample."""
+    head = _head(sample, window.width, style, lost=lost)
+    foot = _foot(sample, window, style)
+    nodes: Sequence[PeerLine] = sample.peers
     if window.by_traffic:
-        nodes = sorted(nodes, key=lambda line: _rank(snapshot.of(line.node)))
+        nodes = sorted(nodes, key=lambda line: _rank(sample.of(line.node)))
     room = len(nodes) if window.height is None else max(1, window.height - len(head) - len(foot) - 1)
     shown = nodes if len(nodes) <= room else nodes[: max(0, room - 1)]
-    lines = [*head, *_table(snapshot, shown, window.width, style)]
+    lines = [*head, *_table(sample, shown, window.width, style)]
     if len(shown) < len(nodes):
         more = f"and {count_of(len(nodes) - len(shown), 'more node')}"
         lines.append(style.paint(cut(more, window.width), Paint.FAINT))
@@ -54,15 +56,15 @@ def _rank(traffic: Traffic) -> tuple[float, int]:
     return -((traffic.receiving or 0.0) + (traffic.sending or 0.0)), -(traffic.received + traffic.sent)
 
 
-def _head(snapshot: Sample, width: int, style: Style, *, lost: bool) -> list[str]:
-    health, reasons = snapshot.health
-    mine = next((line.name for line in snapshot.peers if line.node == snapshot.node), "")
-    title, node = ends(f"capsa top  {safe_line(mine)}".rstrip(), [f"node {format_id(snapshot.node)[:12]}"], width)
-    status = snapshot.status
+def _head(sample: Sample, width: int, style: Style, *, lost: bool) -> list[str]:
+    health, reasons = sample.health
+    mine = next((line.name for line in sample.peers if line.node == sample.node), "")
+    title, node = ends(f"capsa top  {safe_line(mine)}".rstrip(), [f"node {format_id(sample.node)[:12]}"], width)
+    status = sample.status
     states = [f"{status.alive} alive", f"{status.suspect} suspect", f"{status.gone} gone"]
     facts = [
         f"{count_of(status.blocks, 'block')}, {show_size(status.size_bytes)}",
-        f"disk {show_size(snapshot.disk_free)} of {show_size(snapshot.disk_size)} free",
+        f"disk {show_size(sample.disk_free)} of {show_size(sample.disk_size)} free",
         f"peers {', '.join(states)}",
     ]
     verdict = f"{health}: {'; '.join(reasons)}" if reasons else health
@@ -87,10 +89,10 @@ def _flowing(facts: Sequence[str], width: int) -> list[str]:
     return lines
 
 
-def _table(snapshot: Sample, nodes: Sequence[PeerLine], width: int, style: Style) -> list[str]:
-    names = ["NODE", *(_name(snapshot, line) for line in nodes)]
+def _table(sample: Sample, nodes: Sequence[PeerLine], width: int, style: Style) -> list[str]:
+    names = ["NODE", *(_name(sample, line) for line in nodes)]
     name_width = min(max(map(cells, names)), _NAME_MAX)
-    traffic = [snapshot.of(line.node) for line in nodes]
+    traffic = [sample.of(line.node) for line in nodes]
     zones = [safe_line(line.zone) for line in nodes]
     columns = fitting(
         [
@@ -115,22 +117,22 @@ def _table(snapshot: Sample, nodes: Sequence[PeerLine], width: int, style: Style
     return lines
 
 
-def _name(snapshot: Sample, line: PeerLine) -> str:
-    return safe_line(line.name or format_id(line.node)[:12]) + (" (here)" if line.node == snapshot.node else "")
+def _name(sample: Sample, line: PeerLine) -> str:
+    return safe_line(line.name or format_id(line.node)[:12]) + (" (here)" if line.node == sample.node else "")
 
 
-def _foot(snapshot: Sample, window: Window, style: Style) -> list[str]:
+def _foot(sample: Sample, window: Window, style: Style) -> list[str]:
     lines = [
         f"{count_of(line.claims, 'group')} of blocks with {line.durable} of {line.wanted} copies so far"
-        for line in snapshot.short[:4]
+        for line in sample.short[:4]
     ]
-    if len(snapshot.short) > len(lines):
+    if len(sample.short) > len(lines):
         lines.append(
-            f"{count_of(sum(line.claims for line in snapshot.short[4:]), 'group')} of blocks with too few copies"
+            f"{count_of(sum(line.claims for line in sample.short[4:]), 'group')} of blocks with too few copies"
         )
-    if snapshot.refilling:
+    if sample.refilling:
         lines.append("fetching data that this node lost from other nodes")
-    if away := snapshot.status.away:
+    if away := sample.status.away:
         lines.append(f"copies on {count_of(len(away), 'node')} offline{show_away(away)}")
     if not lines:
         lines.append("all copies exist")
@@ -147,3 +149,43 @@ def _space(line: PeerLine, size: int) -> str:
 
 def _total(size: int) -> str:
     return show_size(size) if size else ""
+
+
+def sample_as_json(sample: Sample) -> Json:
+    """Return a sample as `top --json` prints it."""
+    health, reasons = sample.health
+    status = sample.status
+    return {
+        "as_of": rfc3339(sample.at),
+        "running": True,
+        "node": format_id(sample.node),
+        "health": health,
+        "reasons": reasons,
+        "blocks": status.blocks,
+        "bytes": status.size_bytes,
+        "disk": {"free": sample.disk_free, "size": sample.disk_size},
+        "underreplicated": status.underreplicated,
+        "offline": [away_as_json(line, sample.at) for line in status.away],
+        "short": [asdict(line) for line in sample.short],
+        "refilling": sample.refilling,
+        "nodes": [_node_as_json(sample, line) for line in sample.peers],
+    }
+
+
+def _node_as_json(sample: Sample, line: PeerLine) -> Json:
+    traffic = sample.of(line.node)
+    return {
+        "node": format_id(line.node),
+        "name": line.name,
+        "zone": line.zone,
+        "state": line.state,
+        "seen": rfc3339(sample.at - line.seen_seconds_ago) if line.seen_seconds_ago >= 0 else None,
+        "free": line.free,
+        "capacity": line.capacity,
+        "received": traffic.received,
+        "sent": traffic.sent,
+        "receiving_per_second": None if traffic.receiving is None else round(traffic.receiving),
+        "sending_per_second": None if traffic.sending is None else round(traffic.sending),
+        "copies": traffic.copies,
+        "under_way": traffic.under_way,
+    }

@@ -13,12 +13,13 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from capsa.api.health.figures import Sample, Sampler
+from capsa.api.home.connection import watch_node
 from capsa.core.text.quantities import parse_duration
 from capsa.core.text.times import rfc3339
 from capsa.errors import UnreachableError, UsageError
-from capsa.faces.cli.drawing.dashboard import Window, dashboard
+from capsa.faces.cli.drawing.dashboard import Window, dashboard, sample_as_json
 from capsa.faces.cli.drawing.keyboard import keys
-from capsa.faces.cli.drawing.samples import Sample, SnapshotSource, snapshot_as_json
 from capsa.faces.cli.drawing.style import Style
 from capsa.faces.cli.drawing.terminal import Region, Terminal
 from capsa.faces.cli.exits import Exit
@@ -26,12 +27,14 @@ from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.inputs import whole_number
 from capsa.faces.cli.output import OutputClosedError, Screen
 from capsa.faces.cli.runner import run
-from capsa.faces.cli.start import beside_node
+from capsa.faces.cli.start import tell_of_silence
 
 _QUIT: Final = b"qQ\x03\x1b"
 """Keys that end it: q, Ctrl-C, Escape."""
 _SORT: Final = b"sS"
 _PLAIN_COLUMNS: Final = 79
+_PATIENCE_SECONDS: Final = 5.0
+"""A node that takes longer counts as one that does not answer."""
 
 
 def top(options: Namespace, screen: Screen) -> int:
@@ -44,35 +47,35 @@ def top(options: Namespace, screen: Screen) -> int:
 
 
 async def _top(root: Path, interval: int, count: int | None, screen: Screen) -> int:
-    async with beside_node(root) as context:
-        source = SnapshotSource(
-            context.link, context.home.node, root, clock=context.clock.now, steady=asyncio.get_running_loop().time
-        )
+    async with watch_node(root, tell_of_silence) as context:
+        sampler = Sampler(context)
         over = asyncio.Event()
         terminal = None if screen.json else Terminal.on(sys.stdout)
         if terminal is None:
-            await _show_each(source, partial(_print, screen), over, interval, count or 1)
+            await _show_each(sampler, partial(_print, screen), over, interval, count or 1)
         else:
             with _full_screen(terminal, over) as live:
-                await _show_each(source, live.show, over, interval, count)
+                await _show_each(sampler, live.show, over, interval, count)
     return Exit.DONE
 
 
 async def _show_each(
-    source: SnapshotSource,
+    sampler: Sampler,
     show: Callable[[Sample | None], None],
     over: asyncio.Event,
     interval: float,
     left: int | None,
 ) -> None:
-    """Show a snapshot now and every `interval` seconds, `left` times or until `over`; None if the node is silent."""
+    """Show a sample now and every `interval` seconds, `left` times or until `over`; None if the node is silent."""
     loop = asyncio.get_running_loop()
     due = loop.time()
     while not over.is_set():
         try:
-            show(await source.take())
-        except UnreachableError:
-            show(None)
+            async with asyncio.timeout(_PATIENCE_SECONDS):
+                sample = await sampler.take()
+        except (TimeoutError, UnreachableError):
+            sample = None
+        show(sample)
         left = None if left is None else left - 1
         if left == 0:
             return
@@ -82,14 +85,14 @@ async def _show_each(
                 await over.wait()
 
 
-def _print(screen: Screen, snapshot: Sample | None) -> None:
-    """Print a snapshot, for scripts and files."""
-    if snapshot is None:
+def _print(screen: Screen, sample: Sample | None) -> None:
+    """Print a sample, for scripts and files."""
+    if sample is None:
         screen.document({"as_of": rfc3339(time.time()), "running": False})
         screen.result("The node does not answer.\n")
         return
-    screen.document(snapshot_as_json(snapshot))
-    screen.result("\n".join(dashboard(snapshot, Window(_PLAIN_COLUMNS), Style())) + "\n")
+    screen.document(sample_as_json(sample))
+    screen.result("\n".join(dashboard(sample, Window(_PLAIN_COLUMNS), Style())) + "\n")
 
 
 @contextmanager
@@ -106,21 +109,21 @@ def _full_screen(terminal: Terminal, over: asyncio.Event) -> Iterator[_LiveDashb
 
 
 class _LiveDashboard:
-    """The last snapshot on the whole window, drawn again when a key is pressed or the window resized."""
+    """The last sample on the whole window, drawn again when a key is pressed or the window resized."""
 
     def __init__(self, terminal: Terminal, over: asyncio.Event) -> None:
         self.has_keys = False
         self._terminal = terminal
         self._region = Region(terminal)
         self._over = over
-        self._snapshot: Sample | None = None
+        self._sample: Sample | None = None
         self._lost = False
         self._by_traffic = False
 
-    def show(self, snapshot: Sample | None) -> None:
-        """Draw a snapshot, or the last one again if the node does not answer."""
-        self._lost = snapshot is None
-        self._snapshot = snapshot or self._snapshot
+    def show(self, sample: Sample | None) -> None:
+        """Draw a sample, or the last one again if the node does not answer."""
+        self._lost = sample is None
+        self._sample = sample or self._sample
         self.draw()
         if not self._terminal.open:
             raise OutputClosedError
@@ -135,8 +138,8 @@ class _LiveDashboard:
 
     def draw(self) -> None:
         """Draw for the window as it is now."""
-        if self._snapshot is None:
+        if self._sample is None:
             self._region.draw(["The node does not answer."] if self._lost else [])
             return
         window = Window(*self._region.room(), by_traffic=self._by_traffic, keys=self.has_keys)
-        self._region.draw(dashboard(self._snapshot, window, self._terminal.style, lost=self._lost))
+        self._region.draw(dashboard(self._sample, window, self._terminal.style, lost=self._lost))
