@@ -9,7 +9,7 @@ import pytest
 from capsa.client.members import publish
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.snapshots.lookup import read_snapshots
-from capsa.client.snapshots.service import SnapshotService
+from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.catalog.pages import fetch_root
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.members.statements import revoke

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from capsa.client.bin.listing import BinnedVersion, BinState, list_trashed
 from capsa.client.bin.restorer import RestoreRequest
 from capsa.client.catalog.versions import pick_removed
-from capsa.client.copies.proofs import block_ids
+from capsa.client.files.blocks import block_ids
 from capsa.client.puts.jobs import PutOptions, Stored
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView

@@ -10,7 +10,7 @@ import pytest
 
 from capsa.client.catalog import removal
 from capsa.client.catalog.removal import Removed
-from capsa.client.copies.proofs import block_ids
+from capsa.client.files.blocks import block_ids
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job, PutOptions
 from capsa.client.puts.sources import FileSource

@@ -9,9 +9,8 @@ from typing import Any
 
 import pytest
 
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
-from capsa.client.snapshots.service import SnapshotService
-from capsa.client.snapshots.shortfalls import recount
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots, recount
+from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.control.claims import BatchClaims, ClaimsOfBatch
 from capsa.core.control.commands import Copies
 from capsa.core.files.caps import Cap

@@ -53,7 +53,7 @@ SNAPSHOTS: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/snapshots/maker.py",
             """
-            claimed = await self._claimer.claim(wishes)
+            claimed = await self._claimer.claim(requests)
 """,
             """
             claimed = await self._claimer.claim(())
@@ -81,7 +81,8 @@ SNAPSHOTS: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/snapshots/forget.py",
             """
-            await self._release_batch(snapshot)
+            async for claims in claims_in(self._recorder, snapshot.record.batch):
+                await self._recorder.release(claims)
             return True
 """,
             """

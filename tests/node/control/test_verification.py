@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from capsa.client.catalog.current import Owner, read_contents
-from capsa.client.copies.proofs import block_ids
 from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
+from capsa.client.files.blocks import block_ids
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import ClaimPart
 from capsa.core.control.copies import Repairs, RepairsReply

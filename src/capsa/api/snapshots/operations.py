@@ -13,11 +13,9 @@ from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
 from capsa.client.catalog.contents import Contents
 from capsa.client.snapshots.forget import NOT_FORGOTTEN
 from capsa.client.snapshots.lookup import StoredSnapshot as Found
-from capsa.client.snapshots.lookup import read_snapshots
+from capsa.client.snapshots.lookup import open_snapshots, read_snapshots, recount
+from capsa.client.snapshots.maker import SnapshotService
 from capsa.client.snapshots.prune import find_shown_only_by, remove_superseded
-from capsa.client.snapshots.service import SnapshotService
-from capsa.client.snapshots.shortfalls import recount
-from capsa.client.snapshots.union import open_snapshots
 from capsa.core.files.caps import format_cap
 from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection

@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import Numbered, number_removed
-from capsa.client.copies.proofs import block_ids
+from capsa.client.files.blocks import block_ids
 from capsa.client.link import HomeLink
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView

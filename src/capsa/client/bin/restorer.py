@@ -239,7 +239,7 @@ class BinRestorer:
 
         batch: list[BlockInfo] = []
         try:
-            async with asyncio.TaskGroup() as group, aclosing(blocks_of(one.version, fetch, self._shape)) as infos:
+            async with asyncio.TaskGroup() as group, aclosing(blocks_of(one.version.cap, fetch, self._shape)) as infos:
                 async for info in infos:
                     if info.stop:
                         batch.append(info)
@@ -282,7 +282,7 @@ class BinRestorer:
         def item() -> ClaimItem:
             return ClaimItem(one.claim, one.version.copies, one.retain_until, tuple(ids), tuple(sizes))
 
-        async with aclosing(blocks_of(one.version, self._link.fetch, self._shape)) as infos:
+        async with aclosing(blocks_of(one.version.cap, self._link.fetch, self._shape)) as infos:
             async for info in infos:
                 if len(ids) == PART_BLOCKS_MAX:
                     one.durable = min(one.durable, *(await self._signer.commit(one.parts, [item()])))

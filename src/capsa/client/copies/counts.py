@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Collection, Sequence
 from typing import Final
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from capsa.client.catalog.contents import Contents
 from capsa.client.link import HomeLink
@@ -54,10 +54,10 @@ async def ask_copies(
     prove: bool = True,
     without: Collection[NodeId] = (),
 ) -> list[VersionCopies]:
-    """Return the copies of these versions, in order; those that would be left `without` some nodes.
+    """Return the copies of these versions, in order, not counting those on the nodes in `without`.
 
     For versions that this `home` put, the node knows the holders' receipts. For others, the members `prove` the first
-    block: to prove all blocks every day would keep their disks busy. Without `prove`, 0 copies of them are wanted.
+    block: to prove all blocks every day would keep their disks busy. Without `prove`, they count as 0 of 0.
     """
     found: dict[ClaimId, VersionCopies] = {}
     for batch in batched(versions, BATCH_MAX):
@@ -77,10 +77,10 @@ async def ask_copies(
             unknown[version.dot.device].append(version)
     for device, some in unknown.items():
         for batch in batched(some, BATCH_MAX):
-            held = await ask_holders(link, [version.root for version in batch], without=without)
-            own = device == home or device in held.nodes
-            for version, proven in zip(batch, held.proven, strict=True):
-                found[version.claim] = count_proven(version, proven, own=own)
+            roots = Holdings()
+            counts = await roots.ask(link, [version.root for version in batch], without=without)
+            for version, proven in zip(batch, counts, strict=True):
+                found[version.claim] = count_proven(version, proven, own=device == home or device in roots.holders)
     return [found[version.claim] for version in versions]
 
 
@@ -118,24 +118,26 @@ async def each_copies(
         yield copies
 
 
-class BlockHolders(Struct, frozen=True):
-    """How many nodes proved to have each of some blocks, and how many blocks each node proved."""
+class Holdings(Struct):
+    """What the members proved of some `blocks`: how many each node holds, and the copies of the worst one."""
 
-    proven: tuple[int, ...]
-    nodes: dict[NodeId, int]
+    blocks: int = 0
+    least: int = 0
+    holders: Counter[NodeId] = field(default_factory=Counter)
 
+    async def ask(
+        self, link: HomeLink, blocks: Sequence[BlockId], *, here_only: bool = False, without: Collection[NodeId] = ()
+    ) -> list[int]:
+        """Ask all members for proof of 1 to `LIST_MAX` more blocks; return the copies of each, `without` some nodes.
 
-async def ask_holders(
-    link: HomeLink, blocks: Sequence[BlockId], *, here_only: bool = False, without: Collection[NodeId] = ()
-) -> BlockHolders:
-    """Ask all members which of up to `LIST_MAX` blocks they hold; with `here_only`, ask the home's node alone.
-
-    What nodes in `without` hold is not among the `proven` copies.
-    """
-    proven, nodes = [0] * len(blocks), Counter[NodeId]()
-    for line in (await link.ask(Holders(tuple(blocks), here_only), HoldersReply)).nodes:
-        held = {index for index in line.indexes if index < len(blocks)}
-        nodes[NodeId(line.node)] += len(held)
-        for index in held if line.node not in without else ():
-            proven[index] += 1
-    return BlockHolders(tuple(proven), dict(nodes))
+        With `here_only`, ask the home's node alone.
+        """
+        proven = [0] * len(blocks)
+        for line in (await link.ask(Holders(tuple(blocks), here_only), HoldersReply)).nodes:
+            held = {index for index in line.indexes if index < len(blocks)}
+            self.holders[NodeId(line.node)] += len(held)
+            for index in held if line.node not in without else ():
+                proven[index] += 1
+        self.least = min(self.least, *proven) if self.blocks else min(proven)
+        self.blocks += len(blocks)
+        return proven

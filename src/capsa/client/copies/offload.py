@@ -11,7 +11,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from capsa.client.catalog.contents import Contents
-from capsa.client.copies.counts import ask_copies
+from capsa.client.copies.counts import BATCH_MAX, ask_copies
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
@@ -94,7 +94,7 @@ class FileOffloader:
         self._progress = progress
         self._small = small
 
-    async def offload(self, keys: Sequence[str]) -> AsyncIterator[Offloaded]:
+    def offload(self, keys: Sequence[str]) -> AsyncIterator[Offloaded]:
         """Offload all versions of each key; yield the outcomes. A key that fails does not stop the rest."""
 
         async def named() -> _Views:
@@ -102,10 +102,9 @@ class FileOffloader:
                 for view in (await self._contents.look_up_all(some)).values():
                     yield view
 
-        async for outcome in self._offload_all(named()):
-            yield outcome
+        return self._offload_all(named())
 
-    async def offload_under(self, selection: Selection) -> AsyncIterator[Offloaded]:
+    def offload_under(self, selection: Selection) -> AsyncIterator[Offloaded]:
         """Offload all files in a selection, as `offload` does; nothing is yielded if there are none."""
 
         async def selected() -> _Views:
@@ -114,8 +113,7 @@ class FileOffloader:
             async for view in self._contents.scan(selection.prefix):
                 yield view
 
-        async for outcome in self._offload_all(selected()):
-            yield outcome
+        return self._offload_all(selected())
 
     async def _offload_all(self, views: _Views) -> AsyncIterator[Offloaded]:
         batch: list[_File | Offloaded] = []
@@ -171,7 +169,7 @@ class FileOffloader:
         if self._undo:
             try:
                 await self._take(OffloadStep.RETURN, claims)
-            except (NotFoundError, UnreachableError) as error:  # one file of several: which one, each alone will show
+            except (NotFoundError, UnreachableError) as error:  # try each file alone, to find the one that fails
                 if len(files) == 1:
                     return [Offloaded(files[0].key, error=error)]
                 return [outcome for file in files for outcome in await self._carry_out([file])]
@@ -202,7 +200,7 @@ class FileOffloader:
     async def _take(self, step: OffloadStep, claims: Sequence[ClaimId]) -> _Short:
         """Have the node take a step with all parts of these claims."""
         short = _Short()
-        for some in batched(claims, 1024):
+        for some in batched(claims, BATCH_MAX):
             part = 0
             while True:
                 reply = await self._link.ask(Offload(tuple(some), step, part), OffloadReply)

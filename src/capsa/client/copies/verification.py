@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from typing import Final
+from typing import Self
 
 from msgspec import Struct
 
+from capsa.client.batches import abatched, map_concurrently
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.counts import BATCH_MAX
-from capsa.client.copies.proofs import block_ids
+from capsa.client.files.blocks import block_ids
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.pages import PageRef
 from capsa.core.control.copies import DEEP_MAX, Finding, Verified, Verify, VerifyBlocks
 from capsa.core.control.status import AwayLine
 from capsa.core.copies.redundancy import CopyStatus, worst
@@ -23,9 +22,6 @@ from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
-from capsa.runtime import flat_task_group
-
-_WALKED_AT_ONCE: Final = 16
 
 
 class VerifiedVersion(Struct):
@@ -41,8 +37,8 @@ class VerifiedVersion(Struct):
     lost: int = 0
     damaged: int = 0
 
-    def add(self, findings: Iterable[Finding]) -> None:
-        """Add the findings for some of its blocks."""
+    def add(self, findings: Iterable[Finding]) -> Self:
+        """Add the findings for some of its blocks, and return itself."""
         for found in findings:
             copies = CopyStatus(found.durable, found.wanted, found.offline)
             self.copies = worst((self.copies, copies)) if self.blocks else copies
@@ -50,10 +46,11 @@ class VerifiedVersion(Struct):
             self.missing += found.missing
             self.lost += found.lost
             self.damaged += found.damaged
+        return self
 
 
 class CopyVerifier:
-    """Verifies versions. `away` and `sampled` are nodes that were met: see `Verified`."""
+    """Verifies versions. `away` nodes did not answer, and `sampled` ones did not read whole blocks."""
 
     def __init__(
         self,
@@ -74,22 +71,21 @@ class CopyVerifier:
         self.sampled: dict[NodeId, AwayLine] = {}
 
     async def verify(self, versions: AsyncIterator[VersionEntry]) -> AsyncIterator[VerifiedVersion]:
-        """Yield what is found of each version, in order."""
-        batch: list[VersionEntry] = []
-        async for version in versions:
-            batch.append(version)
-            if len(batch) == BATCH_MAX:
-                for found in await self._verify(batch):
-                    yield found
-                batch.clear()
-        for found in await self._verify(batch) if batch else ():
-            yield found
+        """Yield the findings for each version, in order.
+
+        The node has records of the versions that this home stored; the trees of the others are walked.
+        """
+        async for batch in abatched(versions, BATCH_MAX):
+            known = await self._verify_claims([version.claim for version in batch])
+            unknown = [version for place, version in enumerate(batch) if place not in known]
+            walked = iter(await map_concurrently(self._walk, unknown))
+            for place, version in enumerate(batch):
+                yield VerifiedVersion(version.key).add(known[place]) if place in known else next(walked)
 
     async def verify_catalog(self, contents: CurrentContents) -> VerifiedVersion:
-        """Return what is found of all pages of the catalog."""
-        found, batch = VerifiedVersion(), list[tuple[NodeId, PageRef]]()
-
-        async def verify() -> None:
+        """Return the findings for all pages of the catalog."""
+        found = VerifiedVersion()
+        async for batch in abatched(contents.pages(), BATCH_MAX):
             known = await self._verify_claims([page.claim for _, page in batch])
             others: defaultdict[NodeId, list[BlockId]] = defaultdict(list)
             for place, (device, page) in enumerate(batch):
@@ -99,36 +95,10 @@ class CopyVerifier:
                     others[device].append(BlockId(page.id))
             for device, blocks in others.items():
                 await self._verify_blocks(found, blocks, device, contents.copies)
-            batch.clear()
-
-        async for page in contents.pages():
-            batch.append(page)
-            if len(batch) == BATCH_MAX:
-                await verify()
-        if batch:
-            await verify()
-        return found
-
-    async def _verify(self, versions: Sequence[VersionEntry]) -> list[VerifiedVersion]:
-        """Verify what this home stored by its node's records, and the rest by walking through the files."""
-        found = [VerifiedVersion(version.key) for version in versions]
-        known = await self._verify_claims([version.claim for version in versions])
-        slots = asyncio.Semaphore(_WALKED_AT_ONCE)
-
-        async def walk(place: int) -> None:
-            async with slots:
-                await self._walk(found[place], versions[place])
-
-        async with flat_task_group() as group:
-            for place, one in enumerate(found):
-                if place in known:
-                    one.add(known[place])
-                else:
-                    group.create_task(walk(place))
         return found
 
     async def _verify_claims(self, claims: Sequence[ClaimId]) -> dict[int, list[Finding]]:
-        """Return what is found of claims that this home made, by their places; its node must know all their parts."""
+        """Return the findings for those claims of which the home's node knows all parts, by their places."""
         found: defaultdict[int, list[Finding]] = defaultdict(list)
         damaged: set[int] = set()
         part = index = 0
@@ -144,9 +114,9 @@ class CopyVerifier:
             if not part:
                 return {place: one for place, one in found.items() if place not in damaged}
 
-    async def _walk(self, found: VerifiedVersion, version: VersionEntry) -> None:
+    async def _walk(self, version: VersionEntry) -> VerifiedVersion:
         """Verify all blocks of a version that can be found; below a lost page, none can."""
-        batch: list[BlockId] = []
+        found, batch = VerifiedVersion(version.key), list[BlockId]()
         try:
             async for block in block_ids(self._link, version.cap, shape=self._shape):
                 batch.append(block)
@@ -159,6 +129,7 @@ class CopyVerifier:
             pass  # the page is among the blocks that are asked for
         await self._verify_blocks(found, batch, version.dot.device, version.copies)
         self._progress(version.size)
+        return found
 
     async def _verify_blocks(
         self, found: VerifiedVersion, blocks: Sequence[BlockId], device: NodeId, copies: int

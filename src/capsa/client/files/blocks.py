@@ -1,17 +1,19 @@
-"""Walk through a stored version, and tell its blocks and their sizes."""
+"""Walk through the tree of a stored version, and list its blocks."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Awaitable, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 
 from msgspec import Struct
 
-from capsa.core.catalog.entries import VersionEntry
+from capsa.client.link import HomeLink
 from capsa.core.encryption import sealed_size, unseal
-from capsa.core.files.pages import Shape, parse_root
+from capsa.core.files.caps import Cap
+from capsa.core.files.pages import DEFAULT_SHAPE, Shape, parse_root
 from capsa.core.files.tree import TreeWalk, WantedPage
 from capsa.core.ids import BlockId
 from capsa.core.keys import Label
+from capsa.errors import CapsaError, FormatError
 
 
 class BlockInfo(Struct, frozen=True):
@@ -24,12 +26,12 @@ class BlockInfo(Struct, frozen=True):
 
 
 async def blocks_of(
-    version: VersionEntry, fetch: Callable[[BlockId], Awaitable[memoryview]], shape: Shape
+    cap: Cap, fetch: Callable[[BlockId], Awaitable[memoryview]], shape: Shape
 ) -> AsyncGenerator[BlockInfo, None]:
     """Yield the blocks of a version: its root, then pages and chunks in order. `fetch` gets the pages."""
-    block = await fetch(BlockId(version.root))
-    root = parse_root(unseal(version.root_key, Label.SEAL_PAGE, block), shape)
-    yield BlockInfo(BlockId(version.root), len(block))
+    block = await fetch(cap.root)
+    root = parse_root(unseal(cap.key, Label.SEAL_PAGE, block), shape)
+    yield BlockInfo(cap.root, len(block))
     walk = TreeWalk(root, shape=shape)
     while (wanted := walk.next()) is not None:
         entry = wanted.entry
@@ -40,3 +42,27 @@ async def blocks_of(
         else:
             size = sealed_size(entry.length)
             yield BlockInfo(entry.id, size, wanted.offset, wanted.offset + entry.length)
+
+
+async def block_ids(
+    link: HomeLink, cap: Cap, *, shape: Shape = DEFAULT_SHAPE, whole: bool = False
+) -> AsyncIterator[BlockId]:
+    """Yield the ids of `blocks_of`, some maybe repeated. A page that cannot be read comes last, before its error.
+
+    If a later capsa stored the file, yields only those that this one can find; with `whole`, raises `FormatError`.
+    """
+    unread: list[BlockId] = []
+
+    async def fetch(page: BlockId) -> memoryview:
+        unread.append(page)
+        return await link.fetch(page)
+
+    try:
+        async for info in blocks_of(cap, fetch, shape):
+            unread.clear()
+            yield info.block
+    except CapsaError as error:
+        for page in unread:
+            yield page
+        if whole or not isinstance(error, FormatError):
+            raise

@@ -324,7 +324,7 @@ class Mover:
 
         found = list(one.roots.items())
         if one.old.blocks > 1:
-            async with aclosing(blocks_of(one.new, fetch, self._shape)) as infos:
+            async with aclosing(blocks_of(one.new.cap, fetch, self._shape)) as infos:
                 await anext(infos)  # its root
                 async for info in infos:
                     if len(found) == PART_BLOCKS_MAX:

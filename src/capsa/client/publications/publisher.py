@@ -18,18 +18,21 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.recorder import Recorder
 from capsa.client.link import HomeLink
-from capsa.client.puts.sealer import Block
-from capsa.client.puts.upload import keep_small
+from capsa.client.snapshots.listings import (
+    Notes,
+    claims_in,
+    current_in,
+    find_changed,
+    new_claim_in,
+    note_name,
+    store_pages,
+)
 from capsa.client.snapshots.lookup import LISTING
-from capsa.client.snapshots.seen import Notes, find_changed
-from capsa.client.snapshots.spans import current_in, spans_of
-from capsa.core.catalog.pages import NewPage, PageRef, Place
-from capsa.core.claims import ClaimItem
-from capsa.core.control.claims import BATCH_SIZE, BatchClaims, ClaimsOfBatch
+from capsa.core.catalog.pages import PageRef, Place
+from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.encoding import decode, encode
 from capsa.core.files.restore_paths import Selection
-from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NetworkId
-from capsa.core.messages import LIST_MAX
+from capsa.core.ids import ClaimId, NetworkId
 from capsa.core.publications import (
     Folder,
     ListPublications,
@@ -42,11 +45,10 @@ from capsa.core.publications import (
     combine,
     sign_publication,
 )
-from capsa.core.snapshots.listing import ListingWriter, pages_of
+from capsa.core.snapshots.listing import ListingWriter, pages_of, spans_of
 from capsa.errors import ChangedError, FormatError, IntegrityError, NotFoundError, UnreachableError
 
 _TRIES: Final = 8
-_PAGES_TOGETHER: Final = 32
 _REF_SIZE: Final = 1 + 34 + 34 + 18
 """Bytes of an encoded reference to a page."""
 
@@ -75,7 +77,7 @@ class Publisher:
         self._owner = recorder.owner
         self._notes = notes
         self._batch = blake3(b"publications" + self._owner.device, key=self._owner.keys.catalog).digest(BATCH_SIZE)
-        """With this begin the ids of the claims on all listings that this home wrote."""
+        """The beginning of the claim ids of all listings that this home wrote."""
 
     async def published(self) -> Published:
         """Return what this owner publishes."""
@@ -145,7 +147,7 @@ class Publisher:
         changed, now_seen = await find_changed(contents, seen if base == noted else b"")
         leaves, known = await self._pages(contents, base)
         known = {block: page for block, page in known.items() if page.claim in own}
-        writer = ListingWriter(self._owner.keys.convergence, self._new_claim, known)
+        writer = ListingWriter(self._owner.keys.convergence, lambda: new_claim_in(self._recorder, self._batch), known)
         for span, leaf in spans_of(leaves):
             if leaf and writer.at_cut and leaf.child.page.id in known and not changed.within(span):
                 writer.take_over(leaf.child)
@@ -153,18 +155,17 @@ class Publisher:
             async for entries in current_in(contents, Selection(key), span):
                 for entry in entries:
                     writer.add(entry)
-            await self._store(writer.take_pages())
+            await store_pages(self._recorder, writer.take_pages())
         root = writer.finish()
-        await self._store(writer.take_pages())
-        self._notes.write(self._note_name(key), b"" if root is None else encode(root) + now_seen)
+        await store_pages(self._recorder, writer.take_pages())
+        self._notes.write(
+            note_name(self._recorder, f"published {key}"), b"" if root is None else encode(root) + now_seen
+        )
         return before if root and before and root.id == before.id else root
-
-    def _note_name(self, key: str) -> str:
-        return blake3(b"published " + key.encode(), key=self._owner.keys.catalog).hexdigest()[:32]
 
     def _noted(self, key: str) -> tuple[PageRef | None, bytes]:
         """Return where the last listing of a folder that this home wrote begins, and which leaves it had seen."""
-        noted = self._notes.read(self._note_name(key))
+        noted = self._notes.read(note_name(self._recorder, f"published {key}"))
         try:
             return decode(PageRef, noted[:_REF_SIZE], size_max=_REF_SIZE), noted[_REF_SIZE:]
         except FormatError:
@@ -176,18 +177,6 @@ class Publisher:
             return await contents.drive(pages_of(root))
         except (IntegrityError, NotFoundError, UnreachableError):
             return [], {}
-
-    async def _store(self, pages: Sequence[NewPage]) -> None:
-        copies = self._owner.copies
-        for place in range(0, len(pages), _PAGES_TOGETHER):
-            some = pages[place : place + _PAGES_TOGETHER]
-            blocks = [Block(page.id, memoryview(page.block)) for page in some]
-            await keep_small(self._link, some[0].claim, copies, blocks, record=True)
-            items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in some]
-            await self._recorder.signer.commit_all(items)
-
-    def _new_claim(self) -> ClaimId:
-        return ClaimId(self._batch + self._recorder.new_claim()[: CLAIM_ID_SIZE - BATCH_SIZE])
 
     async def _tidy(self, folders: Sequence[Folder]) -> None:
         """Release the pages that this home once wrote and no listing has, also those of a command that died.
@@ -206,10 +195,4 @@ class Publisher:
 
     async def claims(self) -> list[ClaimId]:
         """Return the claims on pages of listings that this home has not released."""
-        found: list[ClaimId] = []
-        while True:
-            asked = BatchClaims(self._batch, found[-1] if found else b"")
-            claims = (await self._link.ask(asked, ClaimsOfBatch)).claims
-            found += map(ClaimId, claims)
-            if len(claims) < LIST_MAX:
-                return found
+        return [claim async for claims in claims_in(self._recorder, self._batch) for claim in claims]

@@ -26,7 +26,7 @@ from capsa.core.snapshots.record import SnapshotRecord
 from capsa.errors import FormatError, NotFoundError, RefusedError, UsageError
 
 SIGN: Final = "@"
-"""With this begins the path of what a member publishes."""
+"""The first character of a published folder's path."""
 _ID_SHOWN: Final = 12
 
 E = TypeVar("E", bound=StoredEntry)

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Sequence
-from contextlib import aclosing
 from typing import Final
 
 from msgspec import Struct
 
+from capsa.client.batches import abatched
 from capsa.client.catalog.recorder import Recorder
 from capsa.client.files.blocks import blocks_of
-from capsa.client.link import HomeLink
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
 from capsa.core.control.claims import Adopt, ClaimBlocks, TakeBack, TakenBack, TellBlocks
@@ -34,7 +33,7 @@ class ClaimRequest(Struct, frozen=True):
 class ClaimResult(Struct, frozen=True):
     """How many versions lack copies, which the home's node makes once it can.
 
-    Not all blocks of some are known now: their claims `failed`, and were released.
+    Claims `failed`, and were released, if not all blocks of their versions could be listed.
     """
 
     lacking: int
@@ -44,7 +43,7 @@ class ClaimResult(Struct, frozen=True):
 class _Share(Struct, frozen=True):
     """Blocks of one version for its new claim; if they are `elsewhere`, other nodes have them."""
 
-    wish: ClaimRequest
+    request: ClaimRequest
     ids: tuple[BlockId, ...]
     sizes: tuple[int, ...]
     elsewhere: bool = False
@@ -52,7 +51,7 @@ class _Share(Struct, frozen=True):
     @property
     def item(self) -> ClaimItem:
         """Return what is to be signed."""
-        return ClaimItem(self.wish.claim, self.wish.version.copies, 0, self.ids, self.sizes)
+        return ClaimItem(self.request.claim, self.request.version.copies, 0, self.ids, self.sizes)
 
 
 class Claimer:
@@ -60,19 +59,19 @@ class Claimer:
 
     def __init__(self, recorder: Recorder, *, shape: Shape = DEFAULT_SHAPE) -> None:
         self._recorder = recorder
-        self._link: HomeLink = recorder.link
+        self._link = recorder.link
         self._owner = recorder.owner
         self._shape = shape
 
-    async def claim(self, wishes: Sequence[ClaimRequest]) -> ClaimResult:
+    async def claim(self, requests: Sequence[ClaimRequest]) -> ClaimResult:
         """Claim up to `TOGETHER` versions."""
         lacking: set[ClaimId] = set()
         failed: set[ClaimId] = set()
         numbers: defaultdict[ClaimId, int] = defaultdict(int)
         waiting: list[_Share] = []
         blocks = 0
-        async for share in self._shares(wishes, failed):
-            is_there = waiting and waiting[-1].wish is share.wish  # a part names a claim once
+        async for share in self._shares(requests, failed):
+            is_there = waiting and waiting[-1].request is share.request  # a part names a claim once
             if is_there or blocks + len(share.ids) > PART_BLOCKS_MAX:
                 lacking |= await self._sign(waiting, numbers)
                 waiting, blocks = [], 0
@@ -85,57 +84,50 @@ class Claimer:
 
     async def _sign(self, shares: Sequence[_Share], numbers: defaultdict[ClaimId, int]) -> set[ClaimId]:
         """Sign a part over these shares; return the claims that lack copies. A claim's parts have rising numbers."""
-        number = max(numbers[share.wish.claim] for share in shares)
+        number = max(numbers[share.request.claim] for share in shares)
         items = [share.item for share in shares]
         part = make_part(self._owner.keys.signing, self._owner.network, self._owner.device, number, items)
         elsewhere = tuple(index for index, share in enumerate(shares) if share.elsewhere)
         durable = (await self._link.ask(Adopt(part.signed, elsewhere), Committed)).durable
         for share in shares:
-            numbers[share.wish.claim] = number + 1
+            numbers[share.request.claim] = number + 1
         return {item.claim for item, count in zip(items, durable, strict=True) if count <= item.copies}
 
-    async def _shares(self, wishes: Sequence[ClaimRequest], failed: set[ClaimId]) -> AsyncIterator[_Share]:
+    async def _shares(self, requests: Sequence[ClaimRequest], failed: set[ClaimId]) -> AsyncIterator[_Share]:
         """Yield the blocks of all versions, of each at most `PART_BLOCKS_MAX` at once."""
-        told: set[int] = set()
+        listed: set[int] = set()
         part = first = 0
         while True:
-            asked = TellBlocks(tuple(wish.version.claim for wish in wishes), part, first)
+            asked = TellBlocks(tuple(request.version.claim for request in requests), part, first)
             reply = await self._link.ask(asked, ClaimBlocks)
             at = 0
             for place, count in zip(reply.claims, reply.blocks, strict=True):
                 ids = tuple(BlockId(block) for block in reply.ids[at : at + count])
-                yield _Share(wishes[place], ids, reply.sizes[at : at + count], place in reply.offloaded)
+                yield _Share(requests[place], ids, reply.sizes[at : at + count], place in reply.offloaded)
                 at += count
-            told.update(reply.claims)
-            failed |= {wishes[place].claim for place in reply.damaged}
+            listed.update(reply.claims)
+            failed |= {requests[place].claim for place in reply.damaged}
             part, first = reply.part, reply.first
             if not part:
                 break
-        for place, wish in enumerate(wishes):
-            if place not in told:  # another device stored it
+        for place, request in enumerate(requests):
+            if place not in listed:  # another device stored it
                 try:
-                    async for share in self._walk(wish):
+                    async for share in self._walk(request):
                         yield share
                 except (IntegrityError, NotFoundError, UnreachableError):
-                    failed.add(wish.claim)
+                    failed.add(request.claim)
 
-    async def _walk(self, wish: ClaimRequest) -> AsyncIterator[_Share]:
+    async def _walk(self, request: ClaimRequest) -> AsyncIterator[_Share]:
         """Yield the blocks of a version of another device. Its pages are kept here, too."""
 
         async def fetch(block: BlockId) -> memoryview:
-            taken = await self._link.ask(TakeBack(wish.claim, (block,)), TakenBack)
+            taken = await self._link.ask(TakeBack(request.claim, (block,)), TakenBack)
             if not taken.sizes[0]:
                 raise NotFoundError("A block of this version is lost, or no node that answers has it.")
             return await self._link.fetch(block)
 
-        ids: list[BlockId] = []
-        sizes: list[int] = []
-        elsewhere = wish.version.blocks > 1
-        async with aclosing(blocks_of(wish.version, fetch, self._shape)) as infos:
-            async for info in infos:
-                if len(ids) == PART_BLOCKS_MAX:
-                    yield _Share(wish, tuple(ids), tuple(sizes), elsewhere)
-                    ids, sizes = [], []
-                ids.append(info.block)
-                sizes.append(info.size)
-        yield _Share(wish, tuple(ids), tuple(sizes), elsewhere)
+        version = request.version
+        async for infos in abatched(blocks_of(version.cap, fetch, self._shape), PART_BLOCKS_MAX):
+            ids, sizes = tuple(info.block for info in infos), tuple(info.size for info in infos)
+            yield _Share(request, ids, sizes, elsewhere=version.blocks > 1)

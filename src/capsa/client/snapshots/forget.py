@@ -12,18 +12,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder
-from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
+from capsa.client.snapshots.listings import claims_in
+from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapshot, read_snapshots
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.batches import batched
-from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.pages import Leaf, PageRef, Place, fetch
-from capsa.core.control.claims import BatchClaims, ClaimsOfBatch
+from capsa.core.catalog.pages import PageRef, Place
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.listing import UNCLAIMED, pages_of
-from capsa.core.snapshots.record import BATCH_SIZE, VERSION, SnapshotRecord, SnapshotState
+from capsa.core.snapshots.listing import UNCLAIMED, pages_of, versions_on
+from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
 from capsa.errors import IncompleteError, IntegrityError, NotFoundError
 
 TOGETHER: Final = 256
@@ -34,16 +34,14 @@ NOT_FORGOTTEN: Final = "No snapshot can be forgotten now"
 class Forgetter:
     """Forgets snapshots from this home, one command at a time: the caller sees to that."""
 
-    def __init__(
-        self, recorder: Recorder, files: SnapshotFiles, *, is_gone: Callable[[NodeId], bool] = lambda _: False
-    ) -> None:
-        """`is_gone` tells of another device whether it will never come back, as if it was revoked."""
+    def __init__(self, recorder: Recorder, files: SnapshotFiles, is_gone: Callable[[NodeId], bool]) -> None:
+        """`is_gone` says whether another device will never come back, as if it was revoked."""
         self._recorder = recorder
         self._files = files
         self._is_gone = is_gone
 
     async def forget(self, snapshots: Sequence[StoredSnapshot]) -> None:
-        """Forget these snapshots: they are hidden from now on, and what only they show goes as soon as may be."""
+        """Hide these snapshots at once, and release the versions that only they show as soon as possible."""
         await self.check_whole()
         for some in batched(snapshots, TOGETHER):
             await self._files.write_all([(replace(one.record, state=SnapshotState.ENDING), one) for one in some])
@@ -54,7 +52,7 @@ class Forgetter:
         await self._read()
 
     async def tidy(self) -> None:
-        """Finish what was begun: let go of what forgotten snapshots showed, and of what a maker that died claimed.
+        """Release the claims of forgotten snapshots, and of those whose maker died.
 
         While the catalog has gaps, that is left to a later call.
         """
@@ -70,7 +68,7 @@ class Forgetter:
             written, withheld = await self._files.write_all([*((one.record, one) for one in some), *marks])
             if withheld or sum(one.record.state is SnapshotState.RELEASED for one in written) < len(marks):
                 return
-            # And others may have told a home that was restored what it had made of them.
+            # A home that was restored from a backup may have learnt of its own later changes just now.
             found = await self._read()
             ending = {one.entry.key for one in written} & {one.entry.key for one in found if _is_pending(one)}
             left = [one for one in found if one.record.state in (SnapshotState.WHOLE, SnapshotState.ENDING)]
@@ -100,46 +98,22 @@ class Forgetter:
         """
         devices = dict.fromkeys(one.device for one in some if one.device != self._recorder.owner.device)
         marks = {one.device: one for one in found if one.record.state is SnapshotState.RELEASED}
-        return [
-            (
-                SnapshotRecord(
-                    version=VERSION,
-                    state=SnapshotState.RELEASED,
-                    device=device,
-                    number=0,
-                    created=int(self._recorder.clock.now()),
-                    name="",
-                    prefix="",
-                    batch=self._recorder.new_claim()[:BATCH_SIZE],
-                ),
-                marks.get(device),
-            )
-            for device in devices
-        ]
+        return [(self._files.new_record(SnapshotState.RELEASED, device), marks.get(device)) for device in devices]
 
     async def _end(self, snapshot: StoredSnapshot, left: list[StoredSnapshot]) -> bool:
         """Release what nothing else shows; whether that could be found out."""
         if snapshot.record.state is SnapshotState.BEGUN:
-            await self._release_batch(snapshot)
+            async for claims in claims_in(self._recorder, snapshot.record.batch):
+                await self._recorder.release(claims)
             return True
         left.remove(snapshot)
-        return await self._let_go(snapshot, left)
+        return await self._release_unshared(snapshot, left)
 
-    async def _release_batch(self, snapshot: StoredSnapshot) -> None:
-        after = b""
-        while True:
-            asked = BatchClaims(snapshot.record.batch, after)
-            claims = [ClaimId(claim) for claim in (await self._recorder.link.ask(asked, ClaimsOfBatch)).claims]
-            await self._recorder.release(claims)
-            if len(claims) < LIST_MAX:
-                return
-            after = claims[-1]
+    async def _release_unshared(self, snapshot: StoredSnapshot, left: Sequence[StoredSnapshot]) -> bool:
+        """Release the claims of a snapshot that its neighbours do not have; return whether these could be read.
 
-    async def _let_go(self, snapshot: StoredSnapshot, left: Sequence[StoredSnapshot]) -> bool:
-        """Release the claims of a snapshot that those next to it do not have: so no other one has them.
-
-        A snapshot takes its claims from the last one that was whole. So of those, the nearest tell for all; and the
-        nearest that are being forgotten need their pages until it is their turn.
+        A snapshot takes its claims from the last whole one. So if its whole neighbours lack a claim, all others do.
+        Neighbours that are being forgotten count, too: they need their pages until it is their turn.
         """
         link, beside, shared = self._recorder.link, list[Contents](), set[bytes]()
         for other in _nearest(snapshot, left):
@@ -151,13 +125,8 @@ class Forgetter:
                     return False  # what it shows is unknown
             else:
                 beside.append(contents)
-        claims: list[ClaimId] = []
-        async for claim in self._unshared(open_snapshot(link, snapshot), beside, shared):
-            claims.append(claim)
-            if len(claims) == LIST_MAX:
-                await self._recorder.release(claims)
-                claims = []
-        await self._recorder.release(claims)
+        async for claims in abatched(self._unshared(open_snapshot(link, snapshot), beside, shared), LIST_MAX):
+            await self._recorder.release(claims)
         return True
 
     async def _unshared(
@@ -175,18 +144,17 @@ class Forgetter:
             if leaf.child.page.claim in shared:
                 continue
             try:
-                page = await contents.drive(fetch(leaf))
+                versions = await contents.drive(versions_on(leaf))
             except (IntegrityError, NotFoundError):  # it is lost: what it named stays claimed
                 continue
-            assert isinstance(page, Leaf)
             kept = {
                 entry.claim
                 for one in beside
-                for view in (await one.look_up_all(entry.key for entry in page.items)).values()
+                for view in (await one.look_up_all(entry.key for entry in versions)).values()
                 for entry in (*view.versions, *view.metadata)
             }
-            for entry in page.items:
-                if isinstance(entry, VersionEntry) and entry.claim not in kept and entry.claim != UNCLAIMED:
+            for entry in versions:
+                if entry.claim not in kept and entry.claim != UNCLAIMED:
                     yield entry.claim
         for page_ref in pages.values():
             if page_ref.claim not in shared:
@@ -207,15 +175,11 @@ def _nearest(snapshot: StoredSnapshot, left: Sequence[StoredSnapshot]) -> list[S
     found = []
     for state in (SnapshotState.WHOLE, SnapshotState.ENDING):
         some = [one for one in left if one.record.state is state]
-        found.append(max((one for one in some if one.is_before(snapshot)), key=_number, default=None))
-        found.append(min((one for one in some if snapshot.is_before(one)), key=_number, default=None))
+        found.append(max((one for one in some if one.is_before(snapshot)), key=by_number, default=None))
+        found.append(min((one for one in some if snapshot.is_before(one)), key=by_number, default=None))
     return [one for one in found if one is not None]
 
 
 async def _pages(contents: Contents) -> tuple[list[Place], dict[bytes, PageRef]]:
     [root] = contents.roots.values()
     return await contents.drive(pages_of(root))
-
-
-def _number(snapshot: StoredSnapshot) -> int:
-    return snapshot.record.number

@@ -1,13 +1,17 @@
-"""Find the snapshots in an owner's catalog."""
+"""Find the snapshots in an owner's catalog, open what they show, and count the copies that they lack."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
+from capsa.client.copies.counts import BATCH_MAX, ask_copies
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry
@@ -18,19 +22,23 @@ from capsa.core.files.pages import parse_root
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.layers import layers
+from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, pages_of, spans_of, versions_on
 from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
-from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
+from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 FOLDER: Final = ".capsa-snapshots"
 """Where the files of snapshots lie: devices of capsa 0.1.0 list them."""
 LISTING: Final = NodeId(bytes(32))
 """Stands for the device that wrote a listing."""
+_IN_MEMORY: Final = bytes(32)
+"""A key for pages that are never stored."""
 
 
 class StoredSnapshot(Struct, frozen=True):
     """A snapshot, and the entry of its file in the catalog.
 
-    If devices wrote that at once, `others` are the entries that say less: the device that forgets it has the last word.
+    If several devices wrote that file at once, the entry with the latest state counts, and `others` are the rest.
     """
 
     entry: VersionEntry
@@ -39,7 +47,7 @@ class StoredSnapshot(Struct, frozen=True):
 
     @property
     def dots(self) -> frozenset[Dot]:
-        """Return which entries said this: those that take its place replace no others."""
+        """Return the dots of all these entries: a new entry replaces only them."""
         return frozenset(entry.dot for entry in (self.entry, *self.others))
 
     @property
@@ -67,9 +75,40 @@ class StoredSnapshot(Struct, frozen=True):
         return (self.device, self.prefix) == (other.device, other.prefix) and self.record.number < other.record.number
 
 
+def by_number(snapshot: StoredSnapshot) -> int:
+    """Sort the snapshots of one device and folder in the order in which they were made."""
+    return snapshot.number
+
+
 def open_snapshot(link: HomeLink, snapshot: StoredSnapshot, pages: dict[BlockId, Page] | None = None) -> Contents:
     """Return what a snapshot shows; `pages` is a cache to share with others."""
     return Contents(link, {LISTING: snapshot.record.listing}, pages)
+
+
+async def open_snapshots(link: HomeLink, snapshots: Sequence[StoredSnapshot]) -> Contents:
+    """Return what snapshots, given the oldest first, show together: each key as the newest that covers it has it.
+
+    Makes a listing in memory that shares their leaves.
+    """
+    if len(snapshots) == 1:
+        return open_snapshot(link, snapshots[0])
+    writer = ListingWriter(_IN_MEMORY, lambda: UNCLAIMED, {})
+    pages: dict[BlockId, Page] = {}
+    for keys, place in layers([one.prefix for one in snapshots]):
+        contents = open_snapshot(link, snapshots[place], pages)
+        leaves, _ = await contents.drive(pages_of(snapshots[place].record.listing))
+        for span, leaf in spans_of(leaves):
+            if leaf is None or keys.common(span) is None:
+                continue
+            ends_inside = leaf.below is not None and (keys.high is None or leaf.below[0] <= keys.high)
+            if leaf.child.key in keys and ends_inside and writer.at_cut:
+                writer.take_over(leaf.child)
+                continue
+            for entry in await contents.drive(versions_on(leaf)):
+                if entry.key in keys:
+                    writer.add(entry)
+    root = writer.finish()
+    return Contents(link, {LISTING: root}, made={page.id: page.block for page in writer.take_pages()})
 
 
 async def read_snapshots(
@@ -121,3 +160,32 @@ async def _fetch(
                 if not await contents.do_without(entry.dot.device, lost=False):
                     raise
     return blocks
+
+
+async def recount(link: HomeLink, snapshots: Sequence[StoredSnapshot], home: NodeId) -> list[StoredSnapshot]:
+    """Return these snapshots, each with the number of versions that lack copies now: missing copies come later.
+
+    Counts only those that this `home` made.
+    """
+    pages: dict[BlockId, Page] = {}
+    lacking_on: dict[BlockId, int] = {}  # by leaf, since snapshots share most of them
+
+    async def count(snapshot: StoredSnapshot) -> int:
+        contents = open_snapshot(link, snapshot, pages)
+        leaves, _ = await contents.drive(pages_of(snapshot.record.listing))
+        new = {leaf.child.page.id: leaf for leaf in leaves if leaf.child.page.id not in lacking_on}
+        versions = ((name, entry) for name, leaf in new.items() for entry in await contents.drive(versions_on(leaf)))
+        counts = dict.fromkeys(new, 0)
+        async for batch in abatched(versions, BATCH_MAX):
+            found = await ask_copies(link, [entry for _, entry in batch], home=home, prove=False)
+            for (name, _), copies in zip(batch, found, strict=True):
+                counts[name] += copies.under_replicated or not copies.wanted  # none are wanted if it was never claimed
+        lacking_on.update(counts)
+        return sum(lacking_on[leaf.child.page.id] for leaf in leaves)
+
+    counted = list(snapshots)
+    for place, one in enumerate(snapshots):
+        if one.record.lacking and one.record.state is SnapshotState.WHOLE and one.device == home:
+            with suppress(IntegrityError, NotFoundError, UnreachableError):  # some of its own pages are not there
+                counted[place] = replace(one, record=replace(one.record, lacking=await count(one)))
+    return counted

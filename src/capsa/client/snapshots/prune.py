@@ -1,4 +1,4 @@
-"""Take versions out of the catalog that only forgotten snapshots showed: else what changes every night never goes."""
+"""Remove the older versions that only forgotten snapshots showed: else a file that changes nightly grows for ever."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder
 from capsa.client.catalog.removal import VERSIONS_MAX
 from capsa.client.link import HomeLink
-from capsa.client.snapshots.lookup import LISTING, StoredSnapshot
+from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapshot
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import REMOVES_MAX, Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.pages import Page
@@ -26,17 +26,17 @@ from capsa.errors import IntegrityError, NotFoundError
 async def find_shown_only_by(
     link: HomeLink, contents: Contents, going: Collection[StoredSnapshot], staying: Sequence[StoredSnapshot]
 ) -> list[VersionEntry]:
-    """Return the versions, by key, that snapshots show which are `going`, and none that is `staying`.
+    """Return the versions, sorted by key, that a `going` snapshot shows and no `staying` one does.
 
-    Reads what differs between each and the next one; of the newest of a folder, and `contents`, which are those of now.
-    Where a page is lost, what it named is not returned: so it stays.
+    Compares each with the next one, and the newest of a folder with the current `contents`. Versions on a lost page are
+    not returned, and so stay.
     """
     pages: dict[BlockId, Page] = {}
-    opened = {one.entry.key: Contents(link, {LISTING: one.record.listing}, pages) for one in (*going, *staying)}
+    opened = {one.entry.key: open_snapshot(link, one, pages) for one in (*going, *staying)}
     found: dict[Dot, VersionEntry] = {}
     for snapshot in going:
         later = [one for one in (*going, *staying) if snapshot.is_before(one)]
-        after = opened[min(later, key=_number).entry.key] if later else contents
+        after = opened[min(later, key=by_number).entry.key] if later else contents
         differences = Differences(
             [*opened[snapshot.entry.key].roots.values()],
             [*after.roots.values()],
@@ -76,16 +76,12 @@ def _nearest(snapshot: StoredSnapshot, staying: Sequence[StoredSnapshot]) -> Ite
         yield from sorted(earlier, key=_age)[-1:]
         yield from sorted(later, key=_age)[:1]
         # Of the same device and folder, the numbers tell, too: the clock may have jumped.
-        yield from sorted((one for one in group if one.is_before(snapshot)), key=_number)[-1:]
-        yield from sorted((one for one in group if snapshot.is_before(one)), key=_number)[:1]
+        yield from sorted((one for one in group if one.is_before(snapshot)), key=by_number)[-1:]
+        yield from sorted((one for one in group if snapshot.is_before(one)), key=by_number)[:1]
 
 
 def _age(snapshot: StoredSnapshot) -> tuple[int, int]:
     return snapshot.created, snapshot.number
-
-
-def _number(snapshot: StoredSnapshot) -> int:
-    return snapshot.number
 
 
 def superseded(view: KeyView, dots: Collection[Dot], now: float) -> list[VersionEntry]:

@@ -21,8 +21,8 @@ from capsa.core.claims import ClaimItem
 from capsa.core.files.names import last_part
 from capsa.core.files.pages import DEFAULT_SHAPE, MEDIA_TYPE_SNAPSHOT, ROOT_VERSION, Kind, Root
 from capsa.core.files.tree import seal_page
-from capsa.core.ids import format_id
-from capsa.core.snapshots.record import SnapshotRecord
+from capsa.core.ids import NodeId, format_id
+from capsa.core.snapshots.record import BATCH_SIZE, VERSION, SnapshotRecord, SnapshotState
 from capsa.core.text.times import rfc3339
 from capsa.errors import ChangedError
 
@@ -35,6 +35,21 @@ class SnapshotFiles:
     def __init__(self, recorder: Recorder, journal: Journal) -> None:
         self._recorder = recorder
         self._journal = journal
+
+    def new_record(
+        self, state: SnapshotState, device: NodeId, number: int = 0, name: str = "", prefix: str = ""
+    ) -> SnapshotRecord:
+        """Return a record of this moment, with a new batch of claims."""
+        return SnapshotRecord(
+            version=VERSION,
+            state=state,
+            device=device,
+            number=number,
+            created=int(self._recorder.clock.now()),
+            name=name,
+            prefix=prefix,
+            batch=self._recorder.new_claim()[:BATCH_SIZE],
+        )
 
     async def write(self, record: SnapshotRecord, before: StoredSnapshot | None = None) -> StoredSnapshot:
         """Record what a snapshot says now, in place of what was there `before`.
@@ -52,7 +67,7 @@ class SnapshotFiles:
     async def write_all(
         self, records: Sequence[tuple[SnapshotRecord, StoredSnapshot | None]]
     ) -> tuple[list[StoredSnapshot], bool]:
-        """Record several at once, without those of which what was there before is gone.
+        """Record several at once, except those whose earlier file was removed meanwhile.
 
         Also return whether no other node may know of it yet.
         """
@@ -113,22 +128,19 @@ class SnapshotFiles:
         return written, withheld
 
     async def remove(self, snapshots: Sequence[StoredSnapshot]) -> None:
-        """Take the files of snapshots out of the catalog, as far as they say what they said; a repeat does nothing."""
+        """Remove the files of snapshots from the catalog, unless they changed since; a repeat does nothing."""
         seen = {snapshot.entry.key: snapshot.dots for snapshot in snapshots}
 
         async def take_out(transaction: CatalogTransaction) -> None:
             there = await _there(transaction, seen)
-            await _publish(
-                transaction,
-                [],
-                {key: [entry for entry in some if entry.dot in seen[key]] for key, some in there.items()},
-            )
+            old = {key: [entry for entry in some if entry.dot in seen[key]] for key, some in there.items()}
+            await _publish(transaction, [], old)
 
         await self._recorder.transact(take_out)
 
 
 async def _there(transaction: CatalogTransaction, keys: Iterable[str]) -> dict[str, Sequence[VersionEntry]]:
-    """Return what the files under these keys say by now."""
+    """Return the current entries of the snapshot files under these keys."""
     return {key: view.snapshots for key, view in (await transaction.before.look_up_all(keys)).items()}
 
 

@@ -7,7 +7,7 @@ all others are shared with the listing before, whatever the history of both.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from capsa.core.catalog.entries import VersionEntry
@@ -21,11 +21,13 @@ from capsa.core.catalog.pages import (
     PageRef,
     Place,
     Steps,
+    fetch,
     fetch_root,
     page_size,
     places_in,
     seal_page,
 )
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.encoding import encode
 from capsa.core.files.names import KEY_SIZE_MAX
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
@@ -164,3 +166,20 @@ def pages_of(root: PageRef | None) -> Steps[tuple[list[Place], dict[bytes, PageR
         assert isinstance(page, Inner)
         ahead += places_in(page, place.below)[::-1]
     return leaves, pages
+
+
+def spans_of(leaves: Sequence[Place]) -> list[tuple[KeyRange, Place | None]]:
+    """Return which keys each leaf of an older listing stands for: together all."""
+    if not leaves:
+        return [(KeyRange(), None)]
+    return [
+        (KeyRange(leaf.child.key if place else "", None if leaf.below is None else leaf.below[0]), leaf)
+        for place, leaf in enumerate(leaves)
+    ]
+
+
+def versions_on(leaf: Place) -> Steps[list[VersionEntry]]:
+    """Return the versions on a leaf of a listing."""
+    page = yield from fetch(leaf)
+    assert isinstance(page, Leaf)
+    return [entry for entry in page.items if isinstance(entry, VersionEntry)]

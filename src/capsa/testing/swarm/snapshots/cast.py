@@ -9,7 +9,7 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
-from capsa.client.snapshots.service import SnapshotService
+from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.messages import Message
 from capsa.errors import CapsaError, DiskError, HomeError, NoSpaceError
 from capsa.testing.swarm.platters import Platters

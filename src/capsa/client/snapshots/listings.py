@@ -1,0 +1,145 @@
+"""What snapshots and publications share: both write a listing of a folder, which builds on the one before.
+
+Entries are only ever added to a catalog, so the keys of an unchanged leaf did not change. A note in the home says which
+leaves the catalog had last time; without that note, all keys are compared.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import AsyncIterator, Iterable, Sequence
+from typing import Final, Protocol
+
+from blake3 import blake3
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.recorder import Recorder
+from capsa.client.puts.sealer import Block
+from capsa.client.puts.upload import keep_small
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.pages import NewPage
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.claims import ClaimItem
+from capsa.core.control.claims import BATCH_SIZE, BatchClaims, ClaimsOfBatch
+from capsa.core.files.restore_paths import Selection
+from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
+from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.layers import ranges_of
+from capsa.core.snapshots.listing import pages_of
+
+_VERSIONS_TOGETHER: Final = 1024
+"""More entries than a leaf holds."""
+_PAGES_TOGETHER: Final = 32
+_NAME_SIZE: Final = 8
+"""Bytes of a leaf's id that are noted: two of a million leaves have the same once in thirty million catalogs."""
+
+
+class Notes(Protocol):
+    """Notes that make a home's next listing quick, each under a name."""
+
+    def read(self, name: str) -> bytes:
+        """Return what was noted last; nothing if that is lost."""
+        ...
+
+    def write(self, name: str, data: bytes) -> None:
+        """Note something; if that fails, it is lost."""
+        ...
+
+
+class ChangedKeys:
+    """The ranges of keys in which a catalog may have changed."""
+
+    def __init__(self, ranges: Iterable[KeyRange]) -> None:
+        self._ranges: list[KeyRange] = []
+        for keys in sorted(ranges, key=lambda one: one.low):
+            if self._ranges and _reaches(self._ranges[-1], keys.low):
+                last = self._ranges.pop()
+                self._ranges.append(KeyRange(last.low, _later(last.high, keys.high)))
+            else:
+                self._ranges.append(keys)
+
+    def within(self, keys: KeyRange) -> bool:
+        """Whether any lie in this range."""
+        place = len(self._ranges) if keys.high is None else bisect_left(self._ranges, keys.high, key=lambda r: r.low)
+        return place > 0 and _reaches(self._ranges[place - 1], keys.low, equal=False)
+
+
+def _reaches(keys: KeyRange, key: str, *, equal: bool = True) -> bool:
+    return keys.high is None or keys.high > key or (equal and keys.high == key)
+
+
+def _later(one: str | None, other: str | None) -> str | None:
+    return None if one is None or other is None else max(one, other)
+
+
+async def find_changed(contents: Contents, seen: bytes) -> tuple[ChangedKeys, bytes]:
+    """Return where a catalog may differ from the one whose leaves were `seen`, and what to note of this one."""
+    before = {seen[place : place + _NAME_SIZE] for place in range(0, len(seen), _NAME_SIZE)}
+    ranges: list[KeyRange] = []
+    names: list[bytes] = []
+    for root in contents.roots.values():
+        leaves, _ = await contents.drive(pages_of(root))
+        for place, leaf in enumerate(leaves):
+            name = leaf.child.page.id[:_NAME_SIZE]
+            names.append(name)
+            if name not in before:
+                high = None if leaf.below is None else leaf.below[0] + "\0"  # the key there may lie in both
+                ranges.append(KeyRange(leaf.child.key if place else "", high))
+    return ChangedKeys(ranges), b"".join(names)
+
+
+async def current_in(contents: Contents, selection: Selection, span: KeyRange) -> AsyncIterator[list[VersionEntry]]:
+    """Yield the current versions of the selected keys in a span, and the metadata of folders, in order.
+
+    Each list but the last has more entries than a leaf holds.
+    """
+    found: list[VersionEntry] = []
+    for keys in ranges_of(selection.key):
+        if (both := keys.common(span)) is None:
+            continue
+        cursor = UnionCursor(contents.roots.values(), both)
+        while views := await contents.drive(cursor.next_keys(_VERSIONS_TOGETHER)):
+            found += [entry for view in views for entry in _shown(view)]
+            if len(found) >= _VERSIONS_TOGETHER:
+                yield found
+                found = []
+    yield found
+
+
+def _shown(view: KeyView) -> Sequence[VersionEntry]:
+    if not view.metadata:
+        return view.versions[:1]
+    return sorted((*view.versions[:1], view.metadata[0]), key=lambda one: one.dot)
+
+
+def note_name(recorder: Recorder, subject: str) -> str:
+    """Return the name of the note about a folder; it does not reveal the folder's own name."""
+    return blake3(subject.encode(), key=recorder.owner.keys.catalog).hexdigest()[:32]
+
+
+async def store_pages(recorder: Recorder, pages: Sequence[NewPage]) -> None:
+    """Store the pages of a listing, each under its own claim."""
+    copies = recorder.owner.copies
+    for some in batched(pages, _PAGES_TOGETHER):
+        blocks = [Block(page.id, memoryview(page.block)) for page in some]
+        await keep_small(recorder.link, some[0].claim, copies, blocks, record=True)
+        items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in some]
+        await recorder.signer.commit_all(items)
+
+
+def new_claim_in(recorder: Recorder, batch: bytes) -> ClaimId:
+    """Return a new claim id that begins with `batch`, so that `claims_in` finds it even if this command dies."""
+    return ClaimId(batch + recorder.new_claim()[: CLAIM_ID_SIZE - BATCH_SIZE])
+
+
+async def claims_in(recorder: Recorder, batch: bytes) -> AsyncIterator[list[ClaimId]]:
+    """Yield this home's unreleased claims whose ids begin with `batch`, up to `LIST_MAX` together."""
+    after = b""
+    while True:
+        claims = (await recorder.link.ask(BatchClaims(batch, after), ClaimsOfBatch)).claims
+        yield [ClaimId(claim) for claim in claims]
+        if len(claims) < LIST_MAX:
+            return
+        after = claims[-1]
