@@ -11,7 +11,7 @@ from capsa.api.files.put_run import PutRun
 from capsa.api.files.sources import PutSources
 from capsa.client.puts.borders import Borders
 from capsa.client.puts.exclusions import Exclusions
-from capsa.client.puts.jobs import PutOptions, uncounted
+from capsa.client.puts.jobs import PutOptions, ignore_progress
 from capsa.core.files.mirror import MirrorLimit
 from capsa.testing.world.members import Circle, Desk
 from capsa.testing.world.world import World, simulate
@@ -24,9 +24,9 @@ async def mirror(circle: Circle, name: str, folder: Path) -> list[str]:
     async def work(desk: Desk) -> list[str]:
         sources = PutSources([str(folder)], "shared", Exclusions((), [str(folder)]), Borders())
         run = PutRun(sources, PutOptions(new_version=True))
-        async for _ in run.put(desk.files, uncounted):
+        async for _ in run.put(desk.files, ignore_progress):
             pass
-        removals = Mirror(desk.files, sources, MirrorLimit(), run.origins.unstored).carry_out(no_snapshot)
+        removals = Mirror(desk.files, sources, MirrorLimit()).carry_out(no_snapshot)
         return [removed.key async for removed in removals]
 
     return await circle.run(name, work)

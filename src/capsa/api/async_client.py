@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import AsyncIterable, AsyncIterator, Sequence
 from datetime import datetime
+from pathlib import Path
 from typing import BinaryIO, Unpack
 
 from capsa.api.catalog import entries
@@ -12,9 +13,11 @@ from capsa.api.catalog import folders as browsing
 from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
 from capsa.api.copies import holders, offload
 from capsa.api.copies.holders import Holders
-from capsa.api.files import get, moves, put
+from capsa.api.files import get, moves, put, remove
+from capsa.api.files.bin import list_bin, restore
 from capsa.api.files.open_file import AsyncStoredFile
-from capsa.api.files.put import NewFile, Progress, PutArguments, PutFolderArguments, ignore_progress
+from capsa.api.files.put import NewFile, PutArguments, PutFolderArguments
+from capsa.api.files.put_run import stored_or_raise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.open_home import OpenHome
 from capsa.api.results import (
@@ -31,6 +34,7 @@ from capsa.api.results import (
     TrashEntry,
     Verification,
     Version,
+    narrow,
 )
 from capsa.api.search import find
 from capsa.api.search.find import FindArguments, FoundFile
@@ -39,7 +43,10 @@ from capsa.api.snapshots import operations, point_in_time
 from capsa.api.snapshots.operations import Snapshot
 from capsa.api.snapshots.point_in_time import Change, When
 from capsa.client.catalog.writer import Expected
+from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import prefix_spellings, spellings
+from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.rules import KeepRules
 
 
@@ -149,8 +156,9 @@ class AsyncClient(OpenHome):
     ) -> AsyncIterator[FetchedFile | FailedFile]:
         """Fetch all that lies under a prefix into a folder; a repeat goes on where it stopped."""
         connection = await self._looking_back(at, prefix)
-        async for outcome in get.get_folder(connection, prefix, target, overwrite=overwrite, progress=progress):
-            yield outcome
+        asked = Selection.spellings(prefix)
+        async for result in get.get_folder(connection, asked, Path(target), overwrite=overwrite, progress=progress):
+            yield result if isinstance(result, FailedFile) else narrow(result, FetchedFile)
 
     @may_be_incomplete
     async def open(self, key: str, *, version: str | int | None = None, at: When | None = None) -> AsyncStoredFile:
@@ -253,11 +261,17 @@ class AsyncClient(OpenHome):
         `new_version` is given, which merges, too. `expected` is called for the target as by `write`. A copy has no
         older versions, and is not retained.
         """
-        connection = await self._unlocked()
-        route = await moves.find_route(
-            connection, source, target, move=False, new_version=new_version, merge=merge, version=_text(version)
+        copied = moves.copy_or_move(
+            await self._unlocked(),
+            source,
+            target,
+            move=False,
+            new_version=new_version,
+            merge=merge,
+            version=_text(version),
+            expected=expected,
         )
-        return [moves.copied_file_of(one) async for one in moves.carry(connection, route, expected)]
+        return [narrow(one, CopiedFile) async for one in copied]
 
     @may_be_incomplete
     async def move(
@@ -274,9 +288,10 @@ class AsyncClient(OpenHome):
         Nothing is moved if a file is retained (`RefusedError`), or if the target is the source or lies in it
         (`UsageError`).
         """
-        connection = await self._unlocked()
-        route = await moves.find_route(connection, source, target, move=True, new_version=new_version, merge=merge)
-        return [moves.copied_file_of(one) async for one in moves.carry(connection, route, expected)]
+        moved = moves.copy_or_move(
+            await self._unlocked(), source, target, move=True, new_version=new_version, merge=merge, expected=expected
+        )
+        return [narrow(one, CopiedFile) async for one in moved]
 
     @may_be_incomplete
     async def remove(
@@ -292,18 +307,21 @@ class AsyncClient(OpenHome):
         Only the prefix `.` means everything. `expected` is called as by `write`; a folder has no version.
         """
         connection = await self._unlocked()
-        return await entries.remove(connection, key, version=_text(version), recursive=recursive, expected=expected)
+        return await remove.remove(connection, key, version=_text(version), recursive=recursive, expected=expected)
 
     @may_end_incomplete
     async def trash(self, prefix: str = "", *, after: str = "") -> AsyncIterator[TrashEntry]:
         """List the removed versions that may still be restored, by their keys, from behind `after` on."""
-        async for entry in entries.list_trash(await self._unlocked(), prefix, after):
-            yield entry
+        async for entry in list_bin(await self._unlocked(), prefix_spellings(prefix), after):
+            yield narrow(entry, TrashEntry)
 
     @may_be_incomplete
     async def restore(self, key: str, *, version: str | int | None = None, to: str | None = None) -> StoredFile:
         """Bring a removed file back, by default the newest version, under its key or another."""
-        return await entries.restore(await self._unlocked(), key, version=_text(version), to=to)
+        [result] = [
+            one async for one in restore(await self._unlocked(), [spellings(key)], version=_text(version), to=to)
+        ]
+        return stored_or_raise(result)
 
     # --- snapshots
 

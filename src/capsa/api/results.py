@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import UTC, datetime
+from typing import TYPE_CHECKING, TypeVar
 
 from msgspec import Struct, field
+from msgspec.structs import astuple
 
 from capsa.client.catalog.versions import version_id
 from capsa.client.copies.counts import VersionCopies
@@ -16,6 +18,11 @@ from capsa.core.control.status import AwayLine, PeerLine
 from capsa.core.files.caps import format_cap
 from capsa.core.ids import format_id
 from capsa.errors import CapsaError
+
+if TYPE_CHECKING:
+    from capsa.client.catalog.removal import Removed
+
+_Result = TypeVar("_Result", bound=Struct)
 
 
 class Copies(Struct, frozen=True):
@@ -397,6 +404,18 @@ def stored_file_of(stored: Stored) -> StoredFile:
         stored.metadata_changed,
         stored.version,
     )
+
+
+def removal_result(removed: Removed) -> RemovedFile | FailedFile:
+    """Return the result for a key that was removed, or stays because of an error."""
+    if removed.error is not None:
+        return FailedFile(removed.key, removed.error)
+    return RemovedFile(removed.key, removed.versions, removed.size)
+
+
+def narrow(details: Struct, kind: type[_Result]) -> _Result:
+    """Return a result without the fields that a subclass adds to `kind` for the command line."""
+    return kind(*astuple(details)[: len(kind.__struct_fields__)])
 
 
 def offline_of(line: AwayLine, now: float) -> NodeOffline:

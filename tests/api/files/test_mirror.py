@@ -17,7 +17,7 @@ from capsa.api.home.create import create_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.client.puts.borders import Borders
 from capsa.client.puts.exclusions import Exclusions
-from capsa.client.puts.jobs import Job, PutOptions, uncounted
+from capsa.client.puts.jobs import Job, PutOptions, ignore_progress
 from capsa.client.puts.sources import FileSource
 from capsa.core.files.mirror import parse_mirror_limit
 from capsa.errors import DiskError, NoSpaceError, RefusedError
@@ -75,9 +75,9 @@ async def put(
     files = ann.files()
     sources = PutSources([str(folder)], key, Exclusions(exclude, [str(folder)]), borders)
     run = PutRun(sources, options)
-    async for _ in run.put(files, uncounted):
+    async for _ in run.put(files, ignore_progress):
         pass
-    mirror = Mirror(files, sources, parse_mirror_limit(limit), run.origins.unstored)
+    mirror = Mirror(files, sources, parse_mirror_limit(limit))
     return [f"{'!' if one.error else ''}{one.key}" async for one in mirror.carry_out(before)]
 
 
@@ -138,7 +138,7 @@ async def test_a_whole_folder_goes_only_if_that_is_allowed_and_after_a_snapshot(
 @pytest.mark.gate
 async def test_a_put_that_died_early_leaves_the_rest_to_the_next(ann: HomeConnection, photos: Path) -> None:
     sources = PutSources([str(photos)], None, Exclusions((), [str(photos)]), Borders())
-    async with aclosing(PutRun(sources, NEW).put(ann.files(), uncounted)) as outcomes:  # type: ignore[type-var]
+    async with aclosing(PutRun(sources, NEW).put(ann.files(), ignore_progress)) as outcomes:  # type: ignore[type-var]
         await anext(outcomes)  # stored, but where it was found is not noted
     for name in ("1", "2"):
         (photos / name).unlink()

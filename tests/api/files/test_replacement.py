@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from capsa.api.files.replacement import WayMaker
-from capsa.client.catalog.removal import Removed
+from capsa.api.files.put_run import WayMaker
+from capsa.api.results import RemovedFile
 from capsa.client.catalog.writer import ClashError
 from tests.node.network import live, noise, write
 
@@ -14,7 +14,7 @@ async def test_what_another_command_stored_in_the_place_of_a_file_stays(tmp_path
     source = write(tmp_path / "x", noise(50))
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await ann.put(source, "notes/today")
-        told: list[Removed] = []
+        told: list[RemovedFile] = []
         way = WayMaker(ann.files.remover, lambda key: True, told.append)
         assert await way.left_of("notes/tomorrow", ClashError("notes/tomorrow", "notes")) is None
         assert (way.keys, told) == ({"notes/tomorrow"}, [])

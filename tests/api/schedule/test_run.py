@@ -15,9 +15,9 @@ from msgspec.structs import replace
 import capsa
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
+from capsa.api.results import Copies, FailedFile, StoredFile
 from capsa.api.schedule.run import keep_once
 from capsa.api.snapshots.operations import find_snapshots, make_snapshot
-from capsa.client.puts.jobs import Stored
 from capsa.core.files.mirror import MirrorLimit
 from capsa.core.schedule import FolderHistory, FolderRule, Run, RunOrder
 from capsa.core.snapshots.rules import KeepRules
@@ -123,21 +123,21 @@ async def test_a_full_disk_is_a_problem_and_one_bad_file_is_none(
     home: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("CAPSA_PASSPHRASE", "correct horse")
-    outcomes = [Stored("a"), Stored("b", error=DiskError("It cannot be read."))]
+    outcomes = [StoredFile("a", "", 0, 0, 0, False, Copies(1, 1)), FailedFile("b", DiskError("It cannot be read."))]
 
-    async def put(*_: object) -> AsyncIterator[Stored]:
+    async def put(*_: object) -> AsyncIterator[StoredFile | FailedFile]:
         for outcome in outcomes:
             yield outcome
 
-    monkeypatch.setattr("capsa.api.schedule.run.PutRun.put", put)
+    monkeypatch.setattr("capsa.api.schedule.run.put_sources", put)
     order = order_for(home, tmp_path)
     assert await keep_once(order) == Run(files=1, failed=1, failure="It cannot be read", changed=True)
-    outcomes[1] = Stored("b", error=DiskError("caf\udce9 cannot be read."))
+    outcomes[1] = FailedFile("b", DiskError("caf\udce9 cannot be read."))
     assert json.decode(json.encode(await keep_once(order)))["failure"] == "caf\\xe9 cannot be read"
-    outcomes[1] = Stored("b", error=ChangedError("It changes."))
+    outcomes[1] = FailedFile("b", ChangedError("It changes."))
     assert await keep_once(replace(order, quiet_s=5.0)) == Run(files=1, busy=1, changed=True)
     assert await keep_once(order) == Run(files=1, failed=1, busy=1, failure="It changes", changed=True)
-    outcomes.append(Stored("c", error=NoSpaceError("The disk is full.")))
+    outcomes.append(FailedFile("c", NoSpaceError("The disk is full.")))
     assert (await keep_once(order)).problem == "The disk is full"
 
 

@@ -9,7 +9,7 @@ import pytest
 from msgspec import structs
 from msgspec.structs import replace
 
-from capsa.client.bin.listing import BinnedVersion, BinState, list_trashed
+from capsa.client.bin.listing import BinnedVersion, BinState, list_binned
 from capsa.client.bin.restorer import RestoreRequest
 from capsa.client.catalog.versions import pick_removed
 from capsa.client.files.blocks import block_ids
@@ -61,7 +61,7 @@ class Bench:
 
         async def work(desk: Desk) -> list[BinnedVersion]:
             contents = await desk.files.catalog.contents()
-            return [one async for one in list_trashed(desk.link, contents, prefix, now=now, shape=SHAPE)]
+            return [one async for one in list_binned(desk.link, contents, prefix, now=now, shape=SHAPE)]
 
         return await self.circle.run("ann", work)
 

@@ -7,7 +7,8 @@ import os
 
 import pytest
 
-from capsa.client.files.disk_paths import hint_on_name, name_of, part_of, text_of
+from capsa.client.files.disk_paths import hint_on_name, name_of, part_of
+from capsa.faces.cli.output import path_as_text
 
 
 @pytest.mark.parametrize("name", [b"sea.jpg", b"Icon\r", b"caf\xe9", "k\u00e4se".encode(), "\U0010fe0d".encode()])
@@ -16,8 +17,8 @@ def test_a_name_comes_back(name: bytes) -> None:
 
 
 def test_a_path_is_told_as_text() -> None:
-    assert text_of(os.fsdecode("d/k\u00e4se".encode())) == "d/k\u00e4se"
-    assert text_of(os.fsdecode(b"caf\xe9")) == "caf\udce9"
+    assert path_as_text(os.fsdecode("d/k\u00e4se".encode())) == "d/k\u00e4se"
+    assert path_as_text(os.fsdecode(b"caf\xe9")) == "caf\udce9"
 
 
 def test_a_name_that_a_file_system_does_not_take_has_a_hint() -> None:

@@ -43,7 +43,7 @@ def test_a_file_tells_about_itself(file: Path) -> None:
     file.chmod(0o640)
     os.utime(file, ns=(1, 1_700_000_000_123_456_789))
     with FileSource(file) as source:
-        assert (source.name, source.size, source.mode) == ("a file.bin", 100, 0o640)
+        assert (source.size, source.mode) == (100, 0o640)
         assert source.mtime_ns == 1_700_000_000_123_456_789
 
 
@@ -154,8 +154,8 @@ def test_what_is_not_a_file_is_refused(tmp_path: Path) -> None:
 
 
 def test_a_stream_knows_neither_size_nor_time() -> None:
-    source = StreamSource(io.BytesIO(b""), "x")
-    assert (source.name, source.size, source.mtime_ns, source.mode) == ("x", None, None, 0o644)
+    source = StreamSource(io.BytesIO(b""))
+    assert (source.size, source.mtime_ns, source.mode) == (None, None, 0o644)
 
 
 def test_a_stream_that_does_not_wait_has_not_ended() -> None:
@@ -169,7 +169,7 @@ def test_a_link_says_where_it_leads_and_is_not_followed(tmp_path: Path, target: 
     link = tmp_path / "link"
     link.symlink_to(target)
     source = LinkSource(link)
-    assert (source.kind, source.link_target, source.size, source.name) == (Kind.LINK, target, 0, "link")
+    assert (source.kind, source.link_target, source.size) == (Kind.LINK, target, 0)
     assert source.fingerprint == Fingerprint.of(link.lstat())
     assert source.read_into(memoryview(bytearray(1))) == 0
 

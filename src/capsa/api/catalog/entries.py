@@ -1,4 +1,4 @@
-"""What is stored: listed, shared, removed, restored, and waited for."""
+"""What is stored: listed, shared, and waited for."""
 
 from __future__ import annotations
 
@@ -11,29 +11,19 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status, looks
 from capsa.api.results import (
     File,
-    RemovedFile,
-    StoredFile,
-    TrashEntry,
     Verification,
     Version,
     file_of,
-    moment,
-    stored_file_of,
 )
-from capsa.client.bin.listing import list_trashed
-from capsa.client.bin.restorer import RestoreRequest
-from capsa.client.catalog.removal import Removed, Remover
-from capsa.client.catalog.versions import number_versions, pick_removed, version_id
-from capsa.client.catalog.writer import Expected
+from capsa.client.catalog.versions import number_versions, version_id
 from capsa.client.copies.counts import each_copies
 from capsa.client.copies.proofs import find_copies
 from capsa.client.copies.verification import VerifiedVersion
-from capsa.core.files.caps import format_cap, looks_like_cap
-from capsa.core.files.names import check_new_key, prefix_spellings, spellings
+from capsa.core.files.caps import format_cap
+from capsa.core.files.names import prefix_spellings, spellings
 from capsa.core.files.pages import Kind
-from capsa.core.files.restore_paths import Selection
 from capsa.core.text.quantities import parse_duration
-from capsa.errors import NotFoundError, RefusedError, SurpriseError, UsageError
+from capsa.errors import RefusedError
 
 _NAMED_MAX: Final = 1000
 """Keys that a `Verification` names."""
@@ -84,72 +74,6 @@ async def share(connection: HomeConnection, key: str) -> str:
 
 def _only_files(what: str) -> RefusedError:
     return RefusedError(f"{what}, and only single files can be shared.", "Share each file by itself.")
-
-
-async def remove(
-    connection: HomeConnection, key: str, *, version: str | None, recursive: bool, expected: Expected | None = None
-) -> list[RemovedFile]:
-    """Remove a file, one version of it, or all under a prefix; raises the first error after the rest is done.
-
-    `expected` is asked about the key itself, also with `recursive`: a folder has no version.
-    """
-    Selection.check_named(key)
-    if looks_like_cap(key):  # a secret: it is not repeated
-        raise UsageError("This is a cap, but a key is needed.", "See 'capsa ls' for the keys.")
-    if recursive and version is not None:
-        raise UsageError("--version is for one file.", "Remove versions one file at a time.")
-    remover = connection.files().remover
-    contents = await connection.contents()
-    if recursive:
-        selection = Selection(await contents.spelling(Selection.spellings(key)))
-        outcomes = [] if expected is None else await _remove_if_expected(remover, selection.key, expected)
-        outcomes += [one async for one in remover.remove_under(selection)]
-        if not outcomes:
-            raise NotFoundError(
-                f"Nothing is stored under {selection.key or 'this home'}.", "'capsa ls' lists all files."
-            )
-    else:
-        found = await contents.spelling(spellings(key))
-        outcomes = [one async for one in remover.remove([found], version, expected)]
-    for outcome in outcomes:
-        if outcome.error is not None:
-            raise outcome.error
-    return [RemovedFile(one.key, one.versions, one.size) for one in outcomes]
-
-
-async def _remove_if_expected(remover: Remover, key: str, expected: Expected) -> list[Removed]:
-    """Remove the file of a key, if there is one; `SurpriseError` unless the key is as `expected`."""
-    [outcome] = [one async for one in remover.remove([key], None, expected)]
-    if isinstance(outcome.error, SurpriseError):
-        raise outcome.error
-    return [outcome] if outcome.error is None else []
-
-
-async def list_trash(connection: HomeConnection, prefix: str, after: str) -> AsyncIterator[TrashEntry]:
-    """List the removed versions that may still be restored."""
-    contents, now = await connection.contents(), connection.clock.now()
-    begin = await contents.spelling(prefix_spellings(prefix), prefix=True)
-    async for trashed in list_trashed(connection.link, contents, begin, now=now, after=after):
-        removed = trashed.removed
-        yield TrashEntry(
-            removed.version.key,
-            removed.number,
-            version_id(removed.version),
-            removed.version.size,
-            trashed.state.value,
-            None if trashed.at is None else moment(trashed.at),
-            None if trashed.until is None else moment(trashed.until),
-        )
-
-
-async def restore(connection: HomeConnection, key: str, *, version: str | None, to: str | None) -> StoredFile:
-    """Bring a removed version back, under its key or another."""
-    contents, files = await connection.contents(), connection.files()
-    found = await contents.spelling(spellings(key))
-    removed = pick_removed(await contents.look_up(found), version)
-    await files.catalog.release_stale()
-    [stored] = await files.restorer.restore([RestoreRequest(removed, found if to is None else check_new_key(to))])
-    return stored_file_of(stored)
 
 
 async def wait_for_copies(connection: HomeConnection, keys: Sequence[str], timeout: float | str | None) -> int:

@@ -1,35 +1,95 @@
-"""Getting files out of a home."""
+"""Fetch files and folders, by key or by cap."""
 
 from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, Callable
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
 from capsa.api.catalog.lookup import find_version
 from capsa.api.files.open_file import AsyncStoredFile
-from capsa.api.files.put import Progress
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, FetchedFile, FileDetails
+from capsa.api.runtime import ThreadWorkers
+from capsa.client.catalog.contents import Contents
 from capsa.client.files.disk_paths import name_of
 from capsa.client.files.media import own_name
+from capsa.client.gets.reader import FileReader, Writable, check_is_file
 from capsa.client.gets.restore import Order, Restored, Restorer, selected
+from capsa.client.publications.reader import OthersContents, open_shared
+from capsa.client.puts.jobs import Progress
 from capsa.client.puts.metadata import is_private
 from capsa.core.files.caps import Cap, looks_like_cap, parse_cap
-from capsa.core.files.names import nothing_under, spellings
+from capsa.core.files.names import Spellings, nothing_under, spellings
 from capsa.core.files.pages import Root
 from capsa.core.files.restore_paths import Selection
-from capsa.errors import NotFoundError
+from capsa.errors import NotFoundError, RefusedError
 
 
-async def find_cap(connection: HomeConnection, what: str, version: str | None) -> tuple[str | None, Cap]:
-    """Return the key, unless `what` is a cap itself, and the cap of the version that is meant; `NotFoundError`."""
-    if looks_like_cap(what):
-        return None, parse_cap(what)
-    found = await find_version(connection, spellings(what), version)
-    return found.key, found.cap
+class FetchedDetails(FetchedFile, frozen=True):
+    """A file, link or empty folder (`kind`) that was fetched in so many `seconds`; `place` is its path as given."""
+
+    place: Path = Path()
+    kind: str = ""
+    seconds: float = 0.0
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Download:
+    """A stored file that was found, with its root page; `key` is None if it was asked for by its cap."""
+
+    key: str | None
+    cap: Cap
+    root: Root
+    reader: FileReader
+
+    async def save(
+        self,
+        target: str | os.PathLike[str] | None,
+        span: tuple[int, int] | None = None,
+        *,
+        overwrite: bool,
+        progress: Progress,
+    ) -> Path:
+        """Fetch it, or a `span` of its bytes, completely or not at all; return where it is."""
+        path = self._place(target)
+        await self.reader.fetch_to(self.cap, self.root, path, span, overwrite=overwrite, progress=progress)
+        return path
+
+    def _place(self, target: str | os.PathLike[str] | None) -> Path:
+        """Return the path as given; in a folder, or without a path, the file keeps its own name."""
+        path = Path(target or "")
+        if path.is_dir():
+            return path / own_name(self.root, self.key or "")
+        if os.fspath(target or "").endswith("/"):
+            raise NotFoundError(f"There is no folder {target}.", "Create it first, or leave out the final slash.")
+        return path
+
+    async def stream(self, out: Writable, span: tuple[int, int], progress: Progress) -> None:
+        """Write a span of its bytes to `out`, in order. The digest of a whole file is checked after its last byte."""
+        check_is_file(self.root, "Fetch it by its key with 'capsa get -r'.")
+        await self.reader.read(self.root, out, start=span[0], stop=span[1], progress=progress)
+
+
+def parse_source(text: str) -> Spellings | Cap:
+    """Return a cap, or the spellings of a key; `UsageError`."""
+    return parse_cap(text) if looks_like_cap(text) else spellings(text)
+
+
+async def find_file(
+    connection: HomeConnection, asked: Spellings | Cap, version: str | None, *, workers: ThreadWorkers | None = None
+) -> Download:
+    """Find the file of a cap, or a version of a key, and read its root page; `NotFoundError`."""
+    if isinstance(asked, Cap):
+        key, cap = None, asked
+    else:
+        found = await find_version(connection, asked, version)
+        key, cap = found.key, found.cap
+    reader = connection.reader(listed=key is not None, workers=workers)
+    return Download(key, cap, await reader.open(cap), reader)
 
 
 async def get_file(
@@ -41,32 +101,16 @@ async def get_file(
     overwrite: bool,
     progress: Progress,
 ) -> FetchedFile:
-    """Fetch a file to `target`, into it if that is a folder; by default here, under its own name."""
-    key, cap = await find_cap(connection, what, version)
-    reader = connection.reader(listed=key is not None)
-    root = await reader.open(cap)
-    path = place_for(target, root, key or "")
-    await reader.fetch_to(cap, root, path, overwrite=overwrite, progress=progress)
-    return FetchedFile(key, str(path.absolute()), root.size, root.media_type)
-
-
-def place_for(target: str | os.PathLike[str] | None, root: Root, key: str = "") -> Path:
-    """Return where a file goes: the path as given; within a folder, or without one here, under its own name."""
-    if target is None:
-        return Path(own_name(root, key))
-    path = Path(target)
-    if path.is_dir():
-        return path / own_name(root, key)
-    if os.fspath(target).endswith("/"):
-        raise NotFoundError(f"There is no folder {target}.", "Create it first, or leave out the final slash.")
-    return path
+    """Find a file by key or cap, and fetch it as `Download.save` does."""
+    file = await find_file(connection, parse_source(what), version)
+    path = await file.save(target, overwrite=overwrite, progress=progress)
+    return FetchedFile(file.key, str(path.absolute()), file.root.size, file.root.media_type)
 
 
 async def open_file(connection: HomeConnection, what: str, version: str | None) -> AsyncStoredFile:
-    """Open a stored file for reading."""
-    key, cap = await find_cap(connection, what, version)
-    reader = connection.reader(listed=key is not None, workers=connection.file_workers)
-    return AsyncStoredFile(reader, await reader.open(cap), connection.room)
+    """Open a stored file for reading, by key or cap."""
+    file = await find_file(connection, parse_source(what), version, workers=connection.file_workers)
+    return AsyncStoredFile(file.reader, file.root, connection.room)
 
 
 async def read_details(connection: HomeConnection, key: str) -> FileDetails:
@@ -78,13 +122,32 @@ async def read_details(connection: HomeConnection, key: str) -> FileDetails:
 
 
 async def get_folder(
-    connection: HomeConnection, prefix: str, target: str | os.PathLike[str], *, overwrite: bool, progress: Progress
-) -> AsyncIterator[FetchedFile | FailedFile]:
-    """Fetch all that lies under a prefix into a folder; a file that fails does not stop the rest."""
-    contents = await connection.shown()
-    selection = Selection(await contents.spelling(Selection.spellings(prefix)))
+    connection: HomeConnection,
+    asked: Spellings | Cap,
+    target: Path,
+    *,
+    overwrite: bool,
+    all_links: bool = False,
+    progress: Progress,
+    begin: Callable[[str], None] = lambda key: None,
+) -> AsyncGenerator[FetchedDetails | FailedFile, None]:
+    """Fetch all that lies under a key, or a folder shared by its cap; a file that fails does not stop the rest.
+
+    `all_links` also makes links that lead out of the folder, and is refused for another member's. `begin` is called
+    with the folder's key. Close the generator to end the work early.
+    """
+    contents: Contents
+    if isinstance(asked, Cap):
+        contents = shared = await open_shared(connection.link, connection.reader(), asked)
+        selection = Selection(shared.path)
+    else:
+        contents = await connection.shown()
+        selection = Selection(await contents.spelling(asked))
+    if all_links and isinstance(contents, OthersContents):
+        raise RefusedError("Links in another member's folder may lead anywhere.", "Leave out --all-links.")
+    begin(selection.key)
     done: asyncio.Queue[Restored | None] = asyncio.Queue()
-    order = Order(selection, Path(target), overwrite, done.put_nowait, progress)
+    order = Order(selection, target, overwrite, done.put_nowait, progress, all_links)
     restorer = Restorer(connection.link, workers=connection.workers)
     # No task group: the caller may take each item in a task of its own.
     restoring = asyncio.create_task(restorer.restore(partial(selected, contents, selection), order))
@@ -93,7 +156,7 @@ async def get_folder(
     try:
         while (restored := await done.get()) is not None:
             found = True
-            yield _told(restored)
+            yield _result_of(restored)
         await restoring
     finally:
         restoring.cancel()
@@ -102,9 +165,18 @@ async def get_folder(
         raise nothing_under(selection.key)
 
 
-def _told(restored: Restored) -> FetchedFile | FailedFile:
-    version = restored.version
+def _result_of(restored: Restored) -> FetchedDetails | FailedFile:
+    version, path = restored.version, restored.path
     if restored.error is not None:
         return FailedFile(version.key, restored.error)
-    assert restored.path is not None
-    return FetchedFile(version.key, str(restored.path.absolute()), version.size, version.media_type, restored.unchanged)
+    assert path is not None
+    return FetchedDetails(
+        version.key,
+        str(path.absolute()),
+        version.size,
+        version.media_type,
+        restored.unchanged,
+        place=path,
+        kind=version.kind.name.lower(),
+        seconds=round(restored.seconds, 3),
+    )

@@ -6,16 +6,16 @@ process that dies between leaves the rest to the next put.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import TypeAlias
 
-from capsa.api.files.sources import PutSources, is_folder, key_of
+from capsa.api.files.put_run import UNSTORED_MAX
+from capsa.api.files.sources import PutSources, is_folder
 from capsa.client.catalog.removal import Removed
 from capsa.client.puts.file_writer import Files
 from capsa.client.puts.mirror import FolderMirror
 from capsa.client.puts.missing import StoredFolder
-from capsa.client.puts.origins import UNSTORED_MAX
 from capsa.client.puts.walk import shown
 from capsa.core.files.mirror import FEW, MirrorLimit
 from capsa.core.text.quantities import count_of
@@ -28,26 +28,17 @@ Before: TypeAlias = Callable[[], Awaitable[None]]
 class Mirror:
     """Takes out of the view what is no longer in some folders."""
 
-    def __init__(
-        self,
-        files: Files,
-        sources: PutSources,
-        limit: MirrorLimit,
-        unstored: Collection[tuple[int, int]] = (),
-    ) -> None:
-        """Prepare it for the folders of a put; `unstored` as for `FolderMirror`."""
+    def __init__(self, files: Files, sources: PutSources, limit: MirrorLimit) -> None:
+        """Prepare it for the folders of a put that has ended."""
         self._limit = limit
-        self._unstored = unstored
+        self._unstored = sources.unstored
         self._mirrors = [
             FolderMirror(
                 files,
                 StoredFolder(
-                    path,
-                    key_of(path) if sources.key is None else sources.key,
-                    sources.exclusions.of(path),
-                    borders=sources.borders_of(Path(path)),
+                    path, sources.key_of(path), sources.exclusions.of(path), borders=sources.borders_of(Path(path))
                 ),
-                unstored,
+                sources.unstored,
             )
             for path in sources.paths
             if is_folder(path)

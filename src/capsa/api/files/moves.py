@@ -10,9 +10,9 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.results import CopiedFile, stored_file_of
 from capsa.client.catalog.versions import pick
 from capsa.client.catalog.writer import Expected
-from capsa.client.files.moves import Moved
 from capsa.client.publications.publisher import read_publications
 from capsa.core.catalog.moves import Route
+from capsa.core.control.status import AwayLine
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import SEPARATOR, as_key, last_part
 from capsa.core.files.restore_paths import Selection
@@ -20,7 +20,13 @@ from capsa.core.publications import combine
 from capsa.errors import RefusedError, UsageError
 
 
-async def find_route(
+class CopiedDetails(CopiedFile, frozen=True):
+    """A file that was copied or moved, with the nodes that have copies and are `away`."""
+
+    away: tuple[AwayLine, ...] = ()
+
+
+async def copy_or_move(
     connection: HomeConnection,
     source: str,
     target: str,
@@ -29,10 +35,11 @@ async def find_route(
     new_version: bool = False,
     merge: bool = False,
     version: str | None = None,
-) -> Route:
-    """Return the keys that a user means; a `target` with a slash at its end, or `.`, is the folder to go into.
+    expected: Expected | None = None,
+) -> AsyncIterator[CopiedDetails]:
+    """Copy or move a file or a folder, and yield each file; a `target` that ends in a slash, or `.`, is a folder.
 
-    Both are looked up in all their spellings, so that two spellings of one name are one key.
+    Both keys are looked up in all their spellings, so that two spellings of one name are one key.
     """
     if not source or not target:
         raise UsageError("A key is empty.", "Name a file or a folder.")
@@ -49,7 +56,11 @@ async def find_route(
     route.check()
     if move:
         await _check_published(connection, route)
-    return route
+    files = connection.files()
+    await files.catalog.release_stale()
+    async for moved in files.mover.carry(route, expected):
+        file = stored_file_of(moved.stored)
+        yield CopiedDetails(**asdict(file), source=moved.source, versions=moved.versions, away=moved.stored.away)
 
 
 async def _check_published(connection: HomeConnection, route: Route) -> None:
@@ -60,16 +71,3 @@ async def _check_published(connection: HomeConnection, route: Route) -> None:
                 f"{route.source} cannot be moved: {folder.key} is published as {folder.name}.",
                 "Run 'capsa unpublish' first, and 'capsa publish' after the move.",
             )
-
-
-async def carry(connection: HomeConnection, route: Route, expected: Expected | None = None) -> AsyncIterator[Moved]:
-    """Copy or move the files of a route, and yield each."""
-    files = connection.files()
-    await files.catalog.release_stale()
-    async for moved in files.mover.carry(route, expected):
-        yield moved
-
-
-def copied_file_of(moved: Moved) -> CopiedFile:
-    """Return a file that was copied or moved as programs see it."""
-    return CopiedFile(**asdict(stored_file_of(moved.stored)), source=moved.source, versions=moved.versions)

@@ -8,9 +8,8 @@ from types import TracebackType
 from typing import Final, Self
 
 from capsa.api.home.read_ahead import ReadAheadBudget
-from capsa.client.gets.reader import FileReader
-from capsa.core.files.pages import Kind, Root
-from capsa.errors import RefusedError
+from capsa.client.gets.reader import FileReader, check_is_file
+from capsa.core.files.pages import Root
 
 _FIRST_SIZE: Final = 1024 * 1024
 """Bytes that are fetched after a jump; each piece that follows is twice as long, up to the largest."""
@@ -23,8 +22,7 @@ class AsyncStoredFile:
     """A stored file, open for reading. One task at a time may read."""
 
     def __init__(self, reader: FileReader, root: Root, room: ReadAheadBudget) -> None:
-        if root.kind is not Kind.FILE:
-            raise RefusedError(f"{root.name} is a {root.kind.name.lower()}, not a file.", "Open a file in it.")
+        check_is_file(root, "Open a file in it.")
         self._reader = reader
         self._root = root
         self._room = room

@@ -1,4 +1,4 @@
-"""Putting files into a home."""
+"""Store files, folders and streams. Every put goes through `put_sources`; the rest prepares the clients' arguments."""
 
 from __future__ import annotations
 
@@ -6,42 +6,44 @@ import io
 import math
 import os
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Sequence
+from contextlib import AsyncExitStack
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import BinaryIO, Final, TypeAlias, TypedDict
+from typing import BinaryIO, Final, TypedDict
 
 from msgspec import Struct
 from msgspec.structs import replace as replace_options
 
-from capsa.api.files.put_run import PutRun
-from capsa.api.files.sources import PutSources, homes_at, is_folder, job_of, key_of
+from capsa.api.files.put_run import PlannedFile, PutResult, PutRun, stored_or_raise
+from capsa.api.files.sources import PutSources, is_folder, key_of, make_sources
 from capsa.api.files.stream_bridge import arriving
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keywords import check_keywords
-from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, stored_file_of
-from capsa.client.catalog.removal import Removed
+from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, narrow
 from capsa.client.catalog.writer import CONDITION_UNKNOWN, Expected
-from capsa.client.puts.borders import Borders, made_up_devices
-from capsa.client.puts.exclusions import Exclusions
-from capsa.client.puts.jobs import Job, PutOptions, Stored
+from capsa.client.puts.jobs import Job, Progress, PutOptions, ignore_progress
 from capsa.client.puts.sources import StreamSource
-from capsa.client.puts.walk import Skipped
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
-from capsa.core.files.names import check_new_key, last_part
+from capsa.core.files.names import check_new_key
 from capsa.core.members.statements import COPIES_MAX
 from capsa.core.text.quantities import parse_retention
-from capsa.errors import CapsaError, ChangedError, SurpriseError, UsageError
+from capsa.errors import CapsaError, SurpriseError, UsageError
 
-Progress: TypeAlias = Callable[[int], None]
-"""Called with a number of further bytes that are done."""
+__all__ = [
+    "NewFile",
+    "PutArguments",
+    "PutFolderArguments",
+    "PutOptions",
+    "make_put_options",
+    "put_file",
+    "put_folder",
+    "put_sources",
+    "write",
+    "write_several",
+]
 
-_TRIES: Final = 2
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-
-
-def ignore_progress(size: int) -> None:
-    """Do nothing with a number of bytes that are done."""
 
 
 class PutArguments(TypedDict, total=False):
@@ -74,6 +76,30 @@ class NewFile(Struct, frozen=True):
     key: str
     data: bytes
     modified: datetime | None = None
+
+
+async def put_sources(
+    connection: HomeConnection,
+    sources: PutSources,
+    options: PutOptions,
+    *,
+    dry_run: bool = False,
+    expected: Expected | None = None,
+    progress: Progress = ignore_progress,
+    begin: Callable[[str], None] = lambda key: None,
+) -> AsyncIterator[PutResult]:
+    """Store all sources, and yield each file once it is durable and recorded; one that fails does not stop the rest.
+
+    `expected` is asked about the version under the sources' key when that is recorded. `begin` is called with the key
+    of each file that is read, on any thread. `capsa.api.snapshots.after_put` has what may follow a put of folders.
+    """
+    files, run = connection.files(), PutRun(sources, options, begin=begin)
+    if expected is not None:
+        assert sources.key is not None
+        (await files.catalog.contents()).check_whole(CONDITION_UNKNOWN)  # before a byte is sent
+        files.catalog.expect(sources.key, expected)
+    async for result in run.preview(files) if dry_run else run.put(files, progress):
+        yield result
 
 
 def make_put_options(now: float, options: PutArguments, known: type = PutArguments) -> PutOptions:
@@ -111,12 +137,12 @@ async def put_file(
     put_options: PutOptions,
     progress: Progress,
 ) -> StoredFile:
-    """Store one file under a key, by default its name; raises what it failed of."""
+    """Store one file under a key, by default its name; raise its error if it fails."""
     path = os.fspath(path)
     if is_folder(path):
         raise UsageError(f"{path} is a folder.", "Use put_folder.")
-    job = job_of(path, check_new_key(key_of(path) if key is None else key))
-    return await _put_alone(connection, job, put_options, progress)
+    sources = PutSources([path], check_new_key(key_of(path) if key is None else key))
+    return await _put_alone(connection, sources, put_options, progress)
 
 
 async def write(
@@ -129,39 +155,40 @@ async def write(
     expected: Expected | None = None,
 ) -> StoredFile:
     """Store bytes, or all that a reader gives, under a key."""
-    name, mtime_ns = last_part(check_new_key(key)), _nanoseconds(modified)
-    if isinstance(data, bytes | bytearray | memoryview):
-        content = bytes(data)
-        job = Job(key, lambda: _BytesSource(content, name, mtime_ns), len(content))
-    elif isinstance(data, AsyncIterable):
-        async with arriving(data) as (arrived, workers):
-            job = Job(key, lambda: StreamSource(arrived, name, mtime_ns), repeatable=False)
-            return await _put_alone(replace(connection, workers=workers), job, put_options, progress, expected)
-    elif not hasattr(data, "read"):
-        raise UsageError(f"Only bytes can be stored, not {type(data).__name__}.", "Encode a text: text.encode().")
-    else:
-        stream = data
-        job = Job(key, lambda: StreamSource(stream, name, mtime_ns), repeatable=False)
-    return await _put_alone(connection, job, put_options, progress, expected)
+    key, mtime_ns = check_new_key(key), _nanoseconds(modified)
+    async with AsyncExitStack() as stack:
+        if isinstance(data, bytes | bytearray | memoryview):
+            job = _job_of_bytes(key, bytes(data), mtime_ns)
+        elif isinstance(data, AsyncIterable):
+            arrived, workers = await stack.enter_async_context(arriving(data))
+            connection = replace(connection, workers=workers)
+            job = Job(key, partial(StreamSource, arrived, mtime_ns=mtime_ns), repeatable=False)
+        elif hasattr(data, "read"):
+            job = Job(key, partial(StreamSource, data, mtime_ns=mtime_ns), repeatable=False)
+        else:
+            raise UsageError(f"Only bytes can be stored, not {type(data).__name__}.", "Encode a text: text.encode().")
+        return await _put_alone(connection, PutSources(key=key, streams=[job]), put_options, progress, expected)
 
 
 async def write_several(
     connection: HomeConnection, files: Sequence[NewFile], put_options: PutOptions
 ) -> list[StoredFile | FailedFile]:
     """Store files together; one that fails does not stop the rest."""
-    jobs, failed = [], []
+    jobs = []
+    results: list[StoredFile | FailedFile] = []
     for file in files:
         try:
-            name, mtime_ns = last_part(check_new_key(file.key)), _nanoseconds(file.modified)
+            jobs.append(_job_of_bytes(check_new_key(file.key), file.data, _nanoseconds(file.modified)))
         except CapsaError as error:
-            failed.append(FailedFile(file.key, error))
-        else:
-            jobs.append(Job(file.key, partial(_BytesSource, file.data, name, mtime_ns), len(file.data)))
-    outcomes = [one async for one in connection.files().put(jobs, put_options)]
-    return [
-        *failed,
-        *(stored_file_of(one) if one.error is None else FailedFile(one.key, one.error) for one in outcomes),
-    ]
+            results.append(FailedFile(file.key, error))
+    async for result in put_sources(connection, PutSources(streams=jobs), put_options):
+        assert isinstance(result, StoredFile | FailedFile)
+        results.append(result if isinstance(result, FailedFile) else narrow(result, StoredFile))
+    return results
+
+
+def _job_of_bytes(key: str, data: bytes, mtime_ns: int | None) -> Job:
+    return Job(key, lambda: StreamSource(io.BytesIO(data), size=len(data), mtime_ns=mtime_ns), len(data))
 
 
 def _nanoseconds(modified: datetime | None) -> int | None:
@@ -175,36 +202,20 @@ def _nanoseconds(modified: datetime | None) -> int | None:
     return (aware - _EPOCH) // timedelta(microseconds=1) * 1000
 
 
-class _BytesSource(StreamSource):
-    """Bytes in memory."""
-
-    def __init__(self, content: bytes, name: str, mtime_ns: int | None) -> None:
-        super().__init__(io.BytesIO(content), name, mtime_ns)
-        self._content_size = len(content)
-
-    @property
-    def size(self) -> int:  # type: ignore[override]
-        return self._content_size
-
-
 async def _put_alone(
     connection: HomeConnection,
-    job: Job,
+    sources: PutSources,
     put_options: PutOptions,
     progress: Progress,
     expected: Expected | None = None,
 ) -> StoredFile:
-    for left in reversed(range(_TRIES if job.repeatable else 1)):
-        files = connection.files()
-        if expected is not None:
-            (await files.catalog.contents()).check_whole(CONDITION_UNKNOWN)  # before a byte is sent
-            files.catalog.expect(check_new_key(job.key), expected)
-        [stored] = [one async for one in files.put([job], put_options, progress=progress)]
-        if stored.unchanged and expected is not None and not expected(stored.version):  # the catalog was not asked
-            raise SurpriseError(stored.key)
-        if not isinstance(stored.error, ChangedError) or not left:
-            break
-    return stored_file_of(stored)
+    [result] = [
+        one async for one in put_sources(connection, sources, put_options, expected=expected, progress=progress)
+    ]
+    stored = stored_or_raise(result)
+    if stored.unchanged and expected is not None and not expected(stored.version):  # the catalog was not asked
+        raise SurpriseError(stored.key)
+    return stored
 
 
 async def put_folder(
@@ -218,38 +229,27 @@ async def put_folder(
 ) -> AsyncIterator[StoredFile | FailedFile | SkippedFile | RemovedFile]:
     """Store all that lies in a folder; a file that fails does not stop the rest.
 
-    With `new_version`, files that became folders make way, and are told as removed, as is what leaves the view because
-    of `mirror`. Raises `RefusedError` after all others if too much would.
+    With `new_version`, files that became folders make way, and are reported as removed, as is what leaves the view
+    because of `mirror`. Raises `RefusedError` after all others if too much would.
     """
     snapshot, mirror = options.get("snapshot", False), _limit_of(options.get("mirror", False))
     put_options = make_put_options(connection.clock.now(), options, PutFolderArguments)
     path = os.fspath(folder)
     if not is_folder(path):
         raise UsageError(f"{path} is not a folder.", "Use put for a file.")
-    sources = PutSources(
-        [path],
-        None if key is None else check_new_key(key),
-        Exclusions([exclude] if isinstance(exclude, str) else exclude, [path]),
-        Borders(homes_at(connection.home.root), made_up_devices()),
-    )
-    run = PutRun(sources, put_options if mirror is None else replace_options(put_options, new_version=True))
-    async for outcome in run.put(connection.files(), progress):
-        match outcome:
-            case Stored(error=None):
-                yield stored_file_of(outcome)
-            case Stored(error=error):
-                assert error is not None
-                yield FailedFile(outcome.key, error)
-            case Skipped():
-                yield SkippedFile(outcome.key, outcome.what)
-            case _:
-                yield RemovedFile(outcome.key, outcome.versions, outcome.size)
+    key, patterns = None if key is None else check_new_key(key), [exclude] if isinstance(exclude, str) else exclude
+    sources = make_sources([path], key, homes=[connection.home.root], exclude=patterns)
+    if mirror is not None:
+        put_options = replace_options(put_options, new_version=True)
+    async for result in put_sources(connection, sources, put_options, progress=progress):
+        assert not isinstance(result, PlannedFile)
+        yield narrow(result, StoredFile) if isinstance(result, StoredFile) else result
     if snapshot or mirror is not None:
         from capsa.api.snapshots.after_put import finish_put  # here, since few ask for it
 
-        async for one in finish_put(connection, sources, run.origins.unstored, snapshot=snapshot, mirror=mirror):
-            if isinstance(one, Removed):
-                yield FailedFile(one.key, one.error) if one.error else RemovedFile(one.key, one.versions, one.size)
+        async for one in finish_put(connection, sources, snapshot=snapshot, mirror=mirror):
+            if isinstance(one, RemovedFile | FailedFile):
+                yield one
 
 
 def _limit_of(mirror: bool | int | str) -> MirrorLimit | None:

@@ -1,35 +1,85 @@
-"""A put of many files: what changed while it was read is read again, and what stands in the way makes room."""
+"""One put of many files, on top of `Files.put`.
+
+It reads a file again that changed while it was read, moves to the bin what a file has replaced on the disk, and notes
+where each file was found, for a later mirror.
+"""
 
 from __future__ import annotations
 
 import time
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import Final, TypeAlias
 
-from msgspec.structs import replace
+from msgspec import Struct
+from msgspec.structs import asdict, replace
 
-from capsa.api.files.replacement import WayMaker
 from capsa.api.files.sources import PutSources
-from capsa.client.catalog.removal import Removed
+from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, narrow, stored_file_of
+from capsa.client.catalog.removal import Removed, Remover
+from capsa.client.catalog.writer import ClashError
 from capsa.client.puts.changes import What
 from capsa.client.puts.file_writer import Files
-from capsa.client.puts.jobs import Job, Preview, Progress, PutOptions, Stored
-from capsa.client.puts.origins import OriginNotes
+from capsa.client.puts.jobs import Job, Progress, PutOptions, Stored
+from capsa.client.puts.journal import Journal, Origin
 from capsa.client.puts.sources import Source
 from capsa.client.puts.walk import Skipped
-from capsa.errors import ChangedError, RefusedError
+from capsa.core.control.status import AwayLine
+from capsa.core.files.names import SEPARATOR, folders_of
+from capsa.core.files.restore_paths import Selection
+from capsa.core.messages import LIST_MAX
+from capsa.errors import CapsaError, ChangedError, IncompleteError, NoSpaceError, NotFoundError, RefusedError
 
 AGAIN_MAX: Final = 1000
 """Files that are read again, at the end, since they changed while they were read. What is more has failed."""
 
-Outcome: TypeAlias = Stored | Skipped | Removed
-"""What became of a file, what is passed over, and a key that made way for files."""
+UNSTORED_MAX: Final = 10_000
+"""How many failed files are remembered."""
+
+
+class StoredDetails(StoredFile, frozen=True):
+    """A file that was stored in so many `seconds`, with the nodes that have copies and are `away`.
+
+    `redated`: its time was out of range, and the nearest one is stored.
+    """
+
+    away: tuple[AwayLine, ...] = ()
+    seconds: float = 0.0
+    redated: bool = False
+
+
+class PlannedFile(Struct, frozen=True):
+    """A file that a dry run found: `what` is new, unchanged or changed; the rest as in `StoredFile`."""
+
+    key: str
+    size: int
+    what: str
+    metadata_changed: bool
+
+
+PutResult: TypeAlias = StoredDetails | PlannedFile | FailedFile | SkippedFile | RemovedFile
+"""What a put reports of a file. A removed one made way for others."""
+
+
+def result_of(stored: Stored, seconds: float = 0.0) -> StoredDetails | FailedFile:
+    """Return the result for a file that was stored in so many seconds, or failed."""
+    if stored.error is not None:
+        return FailedFile(stored.key, stored.error)
+    return StoredDetails(**asdict(stored_file_of(stored)), away=stored.away, seconds=seconds, redated=stored.redated)
+
+
+def stored_or_raise(result: PutResult) -> StoredFile:
+    """Return the result for a single file as the clients do; raise its error if it failed."""
+    if isinstance(result, FailedFile):
+        raise result.error
+    assert isinstance(result, StoredFile)
+    return narrow(result, StoredFile)
 
 
 class PutRun:
-    """One put. Of folders by themselves it tells only what went wrong."""
+    """One put. It reports a folder that has files only if that failed."""
 
     def __init__(
         self, sources: PutSources, put_options: PutOptions, *, begin: Callable[[str], None] = lambda key: None
@@ -38,17 +88,17 @@ class PutRun:
         self._sources = sources
         self._options = put_options
         self._begin = begin
-        self._aside: deque[Outcome] = deque()
-        """What is to be told besides the files that are put."""
+        self._aside: deque[PutResult] = deque()
+        """What is to be reported besides the files that are put."""
         self._begun: dict[str, tuple[float, Job]] = {}
         """Since when, by key; of those files alone that are neither done nor untouched."""
         self._again: list[Job] = []
         self._folders: set[str] = set()
         """Folders with files, of which only time and permissions are on their way."""
-        self.origins = OriginNotes()
+        self._origins = _OriginNotes(sources.unstored)
 
-    async def put(self, files: Files, progress: Progress) -> AsyncIterator[Outcome]:
-        """Store everything, telling of each file when it is durable and recorded; raises as `Files.put`."""
+    async def put(self, files: Files, progress: Progress) -> AsyncIterator[PutResult]:
+        """Store everything, and yield each file when it is durable and recorded; raises as `Files.put`."""
         way = self._way(files)
         async for found in self._put(files, self._jobs(), progress):
             while self._aside:
@@ -56,47 +106,52 @@ class PutRun:
             error = await way.left_of(found.key, found.error, of_folder=found.key in self._folders)
             if found.error is None or error is not None:  # else it is put again, in the place of what made way
                 stored = found if error is found.error else replace(found, error=error)
-                if self._is_told(stored) and not self._takes_again(stored):
-                    yield stored
+                if self._is_reported(stored.key, stored.error) and not self._takes_again(stored):
+                    yield self._result(stored)
         while self._aside:
             yield self._aside.popleft()
         if again := way.keys:
             async for stored in self._put(files, self._jobs_of(again), progress):
-                if self._is_told(stored) and not self._takes_again(stored):
-                    yield stored
+                if self._is_reported(stored.key, stored.error) and not self._takes_again(stored):
+                    yield self._result(stored)
         if self._again:
             jobs = (self._watched(replace(job, size=None, fingerprint=None)) for job in self._again)
             async for stored in self._put(files, jobs, progress):
-                yield stored
+                yield self._result(stored)
 
     async def _put(self, files: Files, jobs: Iterable[Job], progress: Progress) -> AsyncIterator[Stored]:
         """Store files, and have the home remember where they were found."""
         async for stored in files.put(map(self._expected, jobs), self._options, progress=progress):
-            await self.origins.note(stored, files.journal)
+            await self._origins.note(stored, files.journal)
             yield stored
-        await self.origins.flush(files.journal)
+        await self._origins.flush(files.journal)
 
     def _expected(self, job: Job) -> Job:
-        self.origins.expect(job)
+        self._origins.expect(job)
         return job
 
-    async def preview(self, files: Files) -> AsyncIterator[Preview | Outcome]:
+    async def preview(self, files: Files) -> AsyncIterator[PutResult]:
         """Report what `put` would do, without doing it."""
         way = self._way(files, dry_run=True)
         async for found in files.preview(self._jobs(), self._options):
             while self._aside:
                 yield self._aside.popleft()
             error = await way.left_of(found.key, found.error, of_folder=found.key in self._folders)
-            preview = found if error is found.error else replace(found, error=error, what=None if error else What.NEW)
-            if self._is_told(preview):
-                yield preview
+            self._begun.pop(found.key, None)
+            if not self._is_reported(found.key, error):
+                continue
+            what = found.what if error is found.error and found.what else What.NEW
+            yield (
+                FailedFile(found.key, error)
+                if error
+                else PlannedFile(found.key, found.size, what, found.metadata_changed)
+            )
         while self._aside:
             yield self._aside.popleft()
 
-    def seconds(self, key: str) -> float:
-        """Return how long ago a file was begun, of which the outcome is known now; 0 if it never was."""
-        begun = self._begun.pop(key, None)
-        return 0.0 if begun is None else round(time.monotonic() - begun[0], 3)
+    def _result(self, stored: Stored) -> StoredDetails | FailedFile:
+        begun = self._begun.pop(stored.key, None)
+        return result_of(stored, 0.0 if begun is None else round(time.monotonic() - begun[0], 3))
 
     def _way(self, files: Files, *, dry_run: bool = False) -> WayMaker:
         """Return what removes keys in the way of others; only files found in folders prove that they replaced them."""
@@ -106,8 +161,10 @@ class PutRun:
     def _jobs(self) -> Iterator[Job]:
         """Yield the files that are found, and put everything else aside."""
         for found in self._sources.find():
-            if not isinstance(found, Job):
-                self._aside.append(found)
+            if isinstance(found, Skipped):
+                self._aside.append(SkippedFile(found.key, found.what))
+            elif isinstance(found, Stored):
+                self._aside.append(result_of(found))
             elif found.folder_metadata:
                 self._folders.add(found.key)
                 yield found
@@ -117,19 +174,19 @@ class PutRun:
     def _jobs_of(self, keys: Collection[str]) -> Iterator[Job]:
         """Find the files of these keys again."""
         yield from (job for job in self._jobs() if job.key in keys)
-        self._aside.clear()  # it was told the first time
+        self._aside.clear()  # it was reported the first time
 
-    def _is_told(self, outcome: Stored | Preview) -> bool:
-        """Whether people want to know of this: of a folder only why it failed, if its files do not say the same."""
-        if outcome.key not in self._folders:
+    def _is_reported(self, key: str, error: CapsaError | None) -> bool:
+        """Whether to report a key: a folder only if it failed, and its files do not report the same."""
+        if key not in self._folders:
             return True
-        self._folders.discard(outcome.key)
-        return outcome.error is not None and not isinstance(outcome.error, RefusedError)
+        self._folders.discard(key)
+        return error is not None and not isinstance(error, RefusedError)
 
     def _takes_again(self, stored: Stored) -> bool:
         """Whether a file changed while it was read and is to be read once more, later."""
         changed = isinstance(stored.error, ChangedError) and stored.key in self._begun
-        if not changed or len(self._again) >= AGAIN_MAX:
+        if not changed or not self._begun[stored.key][1].repeatable or len(self._again) >= AGAIN_MAX:
             return False
         self._again.append(self._begun[stored.key][1])
         return True
@@ -141,3 +198,116 @@ class PutRun:
         self._begun.setdefault(job.key, (time.monotonic(), job))
         self._begin(job.key)
         return job.open()
+
+
+class WayMaker:
+    """Moves a stored file to the bin that has become a folder on the disk, and a folder that has become a file."""
+
+    def __init__(
+        self,
+        remover: Remover,
+        may_replace: Callable[[str], bool],
+        report: Callable[[RemovedFile], None],
+        *,
+        dry_run: bool = False,
+    ) -> None:
+        """Ask `may_replace` whether other keys may go for a file's key; call `report` for each that goes, or would."""
+        self._remover = remover
+        self._may_replace = may_replace
+        self._report = report
+        self._dry_run = dry_run
+        self._tried: dict[str, CapsaError | None] = {}
+        self._files: set[str] = set()
+        self._folders: list[tuple[str, str]] = []
+        """What keeps a folder's metadata out, and the folder."""
+
+    @property
+    def keys(self) -> set[str]:
+        """Return the keys to put again, with the folders above: they may have been without files for a moment."""
+        made = {place for place, error in self._tried.items() if error is None}
+        above = {folder for place in made for folder in folders_of(place)}
+        return self._files | above | {folder for place, folder in self._folders if place in made}
+
+    async def left_of(self, key: str, error: CapsaError | None, *, of_folder: bool = False) -> CapsaError | None:
+        """Return why a file still cannot be stored, after other keys made way for it; None if it can.
+
+        What is retained makes no way, and then nothing else does. Nor does anything for the metadata `of_folder`s:
+        none of the files in it may be readable.
+        """
+        if not isinstance(error, ClashError) or not self._may_replace(key):
+            return error
+        above = error.other == key or key.startswith(error.other + SEPARATOR)
+        place = error.other if above else key + SEPARATOR
+        if of_folder:
+            self._folders.append((place, key))
+            return error
+        if place not in self._tried:
+            try:
+                self._tried[place] = await (self._remove_file(place) if above else self._remove_folder(key))
+            except IncompleteError as refusal:  # other files can be stored all the same
+                self._tried[place] = refusal
+        if self._tried[place] is None:
+            self._files.add(key)
+        return self._tried[place]
+
+    async def _remove_file(self, key: str) -> CapsaError | None:
+        """Remove a key alone: another device, or another command, may have stored files under it meanwhile."""
+        error = await self._report_all(self._remover.preview([key]) if self._dry_run else self._remover.remove([key]))
+        return None if isinstance(error, NotFoundError) else error  # it made way for another command
+
+    async def _remove_folder(self, key: str) -> CapsaError | None:
+        """Remove a key and all that lies under it, if all of it can be removed."""
+        selection = Selection(key)
+        if self._dry_run:
+            return await self._report_all(self._remover.preview_under(selection))
+        async for removed in self._remover.preview_under(selection):
+            if removed.error is not None:
+                return removed.error
+        return await self._report_all(self._remover.remove_under(selection))
+
+    async def _report_all(self, removals: AsyncIterator[Removed]) -> CapsaError | None:
+        """Report the keys that go, up to the first error, and return that."""
+        async for removed in removals:
+            if removed.error is not None:
+                return removed.error
+            self._report(RemovedFile(removed.key, removed.versions, removed.size))
+        return None
+
+
+class _OriginNotes:
+    """Collects the origins of stored files, and has the home's journal remember them, many at a time."""
+
+    def __init__(self, unstored: set[tuple[int, int]]) -> None:
+        """Add size and time of each file that fails to `unstored`."""
+        self._under_way: dict[str, Job] = {}
+        self._new: list[Origin] = []
+        self._unchanged: list[Origin] = []
+        self._unstored = unstored
+
+    def expect(self, job: Job) -> None:
+        """Note that a file is on its way."""
+        if job.place and not job.folder_metadata:
+            self._under_way[job.key] = job
+
+    async def note(self, stored: Stored, journal: Journal) -> None:
+        """Note what became of a file."""
+        job = self._under_way.pop(stored.key, None)
+        if job is None:
+            return
+        if stored.error is not None:
+            if job.fingerprint is not None and len(self._unstored) < UNSTORED_MAX:
+                self._unstored.add((job.fingerprint.size, job.fingerprint.mtime_ns))
+            return
+        origins = self._unchanged if stored.unchanged else self._new
+        origins.append(Origin(job.key, stored.version, job.place))
+        if len(origins) == LIST_MAX:
+            await self.flush(journal)
+
+    async def flush(self, journal: Journal) -> None:
+        """Have the journal remember what it does not know yet; on a full disk, the next put does."""
+        unchanged, new = self._unchanged, self._new
+        self._unchanged, self._new = [], []
+        known = await journal.came_from(unchanged)
+        with suppress(NoSpaceError):
+            await journal.note_origins(new)
+            await journal.note_origins([origin for origin in unchanged if origin.key not in known])

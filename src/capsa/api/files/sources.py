@@ -1,23 +1,32 @@
-"""What is to be put: files, folders and streams that were named, and the keys that they get."""
+"""The sources of a put: the files, folders and streams that were named, and the keys that they get."""
 
 from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Iterator, Sequence
+import unicodedata
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
+from typing import Protocol
 
-from msgspec import Struct
+from msgspec import Struct, field
 from msgspec.structs import replace
 
 from capsa.client.files.disk_paths import part_of
-from capsa.client.puts.borders import Borders, FolderId
+from capsa.client.puts.borders import Borders, made_up_devices
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job, Stored
-from capsa.client.puts.sources import FileSource
+from capsa.client.puts.sources import FileSource, Readable, StreamSource
 from capsa.client.puts.walk import Found, folder_id, shown, walk
-from capsa.errors import CapsaError, RefusedError
+from capsa.errors import CapsaError, RefusedError, UsageError
+
+
+class InputStream(Readable, Protocol):
+    """A stream that a put closes when it is done with it, maybe while a read waits on another thread."""
+
+    def close(self) -> None: ...
 
 
 class PutSources(Struct, frozen=True):
@@ -26,12 +35,14 @@ class PutSources(Struct, frozen=True):
     `key` takes the place of the name that a path has. Folders outside the `borders` are not entered.
     """
 
-    paths: Sequence[str]
-    key: str | None
-    exclusions: Exclusions
-    borders: Borders
+    paths: Sequence[str] = ()
+    key: str | None = None
+    exclusions: Exclusions = field(default_factory=lambda: Exclusions((), ()))
+    borders: Borders = field(default_factory=Borders)
     one_file_system: bool = False
     streams: Sequence[Job] = ()
+    unstored: set[tuple[int, int]] = field(default_factory=set)
+    """Size and time of the files that a put did not store: a mirror keeps what may be their earlier names."""
 
     @property
     def size(self) -> int | None:
@@ -43,7 +54,11 @@ class PutSources(Struct, frozen=True):
     @property
     def keys(self) -> list[str]:
         """Return the keys of the paths, which those in folders begin with; an empty one stands for everything."""
-        return [key_of(path) if self.key is None else self.key for path in self.paths]
+        return [self.key_of(path) for path in self.paths]
+
+    def key_of(self, path: str) -> str:
+        """Return the key of one of the paths."""
+        return key_of(path) if self.key is None else self.key
 
     def find(self) -> Iterator[Found]:
         """Yield all files to put, finding each when it is asked for."""
@@ -56,19 +71,18 @@ class PutSources(Struct, frozen=True):
 
     def lies_in_folder(self, key: str) -> bool:
         """Whether a file was found in a folder, rather than named."""
-        folders = [path for path in self.paths if is_folder(path)]
-        prefixes = [key_of(folder) if self.key is None else self.key for folder in folders]
+        prefixes = [self.key_of(path) for path in self.paths if is_folder(path)]
         return any(not prefix or f"{key}/".startswith(f"{prefix}/") for prefix in prefixes)
 
     def _found(self, path: str) -> Iterator[Found]:
-        key = key_of(path) if self.key is None else self.key
+        key = self.key_of(path)
         if is_folder(path):
             yield from walk(path, key, self.exclusions.of(path), borders=self.borders_of(Path(path)))
         elif (found := _status(path)) is not None and found.st_dev in self.borders.made_up:
             hint = f"Store its present content through stdin: capsa put - --as {key} < {path}"
             raise RefusedError(f"{shown(path)} is a virtual file of the kernel, without a size.", hint)
         else:
-            yield job_of(path, key)
+            yield _job_of(path, key)
 
     def borders_of(self, folder: Path) -> Borders:
         """Return the borders of the folder's tree.
@@ -87,10 +101,62 @@ class PutSources(Struct, frozen=True):
         return replace(self.borders, device=device) if self.one_file_system else self.borders
 
 
-def homes_at(*roots: Path | None) -> frozenset[FolderId]:
-    """Return what these homes are known by, as far as they are there."""
-    found = (folder_id(root) for root in roots if root is not None)
-    return frozenset(each for each in found if each is not None)
+def make_sources(
+    paths: Sequence[str],
+    key: str | None,
+    *,
+    homes: Sequence[Path | None],
+    exclude: Sequence[str] = (),
+    one_file_system: bool = False,
+    streams: Sequence[Callable[[], InputStream]] = (),
+) -> PutSources:
+    """Return the sources of a put that skips these `homes` of capsa; `streams` are opened late, and need a `key`.
+
+    Raises `UsageError` for an invalid pattern, and for two paths that would get the same keys.
+    """
+    if key is None:
+        _check_apart(paths)
+    found = (folder_id(root) for root in homes if root is not None)
+    borders = Borders(frozenset(each for each in found if each is not None), made_up_devices())
+    jobs = [Job(key or "", partial(_open_stream, each), repeatable=False) for each in streams]
+    return PutSources(paths, key, Exclusions(exclude, paths), borders, one_file_system, jobs)
+
+
+def _open_stream(open_: Callable[[], InputStream]) -> StreamSource:
+    stream = open_()
+    return StreamSource(stream, close=stream.close)
+
+
+def _check_apart(paths: Sequence[str]) -> None:
+    """Raise `UsageError` if two different files or folders have one key; that of a folder may be empty: `.` has none.
+
+    The same one given twice is no clash. What cannot be read, or has no key, fails by itself when its turn comes.
+    """
+    taken: dict[str, str] = {}
+    for path in paths:
+        if not os.access(path, os.R_OK):
+            continue
+        try:
+            key = key_of(path)
+        except CapsaError:
+            continue
+        _check_same(taken.setdefault(key, path), path, key)
+    if (bare := taken.pop("", None)) is not None:
+        for key, path in taken.items():
+            _check_same(str(Path(bare, key)), path, key)
+
+
+def _check_same(one: str, other: str, key: str) -> None:
+    """Raise `UsageError` unless one of both is missing, or they are the same."""
+    found = {folder_id(Path(path)) for path in (one, other)} - {None}
+    if len(found) > 1:
+        where = f"as {key}" if key else "under the same keys"
+        if unicodedata.normalize("NFC", one) == unicodedata.normalize("NFC", other):
+            where += ": their names differ only in how Unicode writes them"
+        raise UsageError(
+            f"{shown(one)} and {shown(other)} would both be stored {where}.",
+            "Put them one at a time, and name one of them with --as.",
+        )
 
 
 def key_of(path: str) -> str:
@@ -101,7 +167,7 @@ def key_of(path: str) -> str:
     return part_of(name)
 
 
-def job_of(path: str, key: str) -> Job:
+def _job_of(path: str, key: str) -> Job:
     """Return a file that was named itself, as one to be put: a link that was named is followed."""
     found = _status(path)
     fingerprint = None if found is None else Fingerprint.of(found)

@@ -11,7 +11,6 @@ import select
 import sys
 import threading
 import time
-from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -20,20 +19,18 @@ from typing import Final
 import msgspec
 
 from capsa.api.catalog.entries import wait_for_copies
-from capsa.api.files.put_run import PutRun
-from capsa.api.files.sources import PutSources, homes_at
+from capsa.api.files.put import put_sources
+from capsa.api.files.sources import PutSources, make_sources
 from capsa.api.home.connection import HomeConnection, watch_node
 from capsa.api.keystore.keychain import recall_keys
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.publications.renewal import renewing
+from capsa.api.results import FailedFile, RemovedFile, StoredFile
 from capsa.api.schedule.settled import SettledSources, check_folder
 from capsa.api.snapshots.after_put import finish_put
 from capsa.api.snapshots.forget import forget_by_rules
 from capsa.api.snapshots.operations import Snapshot
-from capsa.client.catalog.removal import Removed
-from capsa.client.puts.borders import Borders, made_up_devices
-from capsa.client.puts.exclusions import Exclusions
-from capsa.client.puts.jobs import PutOptions, Stored, uncounted
+from capsa.client.puts.jobs import PutOptions
 from capsa.core.files.mirror import MirrorLimit
 from capsa.core.files.names import SEPARATOR
 from capsa.core.keys import OwnerKeys
@@ -87,26 +84,24 @@ async def _keep(connection: HomeConnection, order: RunOrder) -> Run:
     rule = order.rule
     if not (order.history.kept or rule.named):
         await _check_own(connection, rule.key)
-    sources = PutSources(
+    sources = make_sources(
         [rule.folder],
         rule.key,
-        Exclusions(rule.exclude, [rule.folder]),
-        Borders(homes_at(connection.home.root), made_up_devices()),
-        rule.one_file_system,
+        homes=[connection.home.root],
+        exclude=rule.exclude,
+        one_file_system=rule.one_file_system,
     )
     settled = SettledSources.of(sources, clock=connection.clock, quiet_s=order.quiet_s)
-    run = PutRun(settled, PutOptions(new_version=True, wait=False))
     files = failed = 0
     changed = order.history.changed or not order.history.snapshot
     first: CapsaError | None = None
     full: CapsaError | None = None
-    async for outcome in run.put(connection.files(), uncounted):
-        if not isinstance(outcome, Stored):
-            changed = changed or isinstance(outcome, Removed)
-            continue
-        if outcome.error is None:
+    async for outcome in put_sources(connection, settled, PutOptions(new_version=True, wait=False)):
+        if isinstance(outcome, StoredFile):
             files += 1
             changed = changed or not outcome.unchanged
+        elif not isinstance(outcome, FailedFile):
+            changed = changed or isinstance(outcome, RemovedFile)
         elif isinstance(outcome.error, NoSpaceError):
             full = outcome.error
         elif isinstance(outcome.error, ChangedError):
@@ -125,16 +120,10 @@ async def _keep(connection: HomeConnection, order: RunOrder) -> Run:
     done = Run(files, failed, len(settled.busy), failure=failure, changed=changed, kept_back=left)
     if not order.snapshot:
         return done
-    return await _finish(connection, settled, run.origins.unstored | settled.unsettled, rule.mirror, done)
+    return await _finish(connection, settled, rule.mirror, done)
 
 
-async def _finish(
-    connection: HomeConnection,
-    sources: PutSources,
-    unstored: Collection[tuple[int, int]],
-    mirror: MirrorLimit | None,
-    done: Run,
-) -> Run:
+async def _finish(connection: HomeConnection, sources: PutSources, mirror: MirrorLimit | None, done: Run) -> Run:
     """Make a snapshot if anything changed since the last one, and remove what is gone; return what became of it.
 
     A failure leaves it to a later run: all files are stored.
@@ -144,10 +133,10 @@ async def _finish(
     try:
         if done.changed:
             await wait_for_copies(connection, (), _COPIES_S)
-        async for one in finish_put(connection, sources, unstored, snapshot=done.changed, mirror=mirror):
+        async for one in finish_put(connection, sources, snapshot=done.changed, mirror=mirror):
             if isinstance(one, Snapshot):
                 made, changed = True, False
-            elif one.error is None:
+            elif isinstance(one, RemovedFile):
                 changed = True
     except CapsaError as error:
         kept_back = error.message.rstrip(".")

@@ -6,6 +6,8 @@ import os
 from collections.abc import Iterator
 from typing import Self
 
+from msgspec.structs import asdict, replace
+
 from capsa.api.files.sources import PutSources
 from capsa.client.puts.jobs import Job
 from capsa.client.puts.walk import Found
@@ -28,19 +30,17 @@ def check_folder(folder: str, files: int = 0) -> None:
 class SettledSources(PutSources, frozen=True, kw_only=True):
     """Sources without the files that changed within the last `quiet_s` seconds, whose keys are added to `busy`.
 
-    Their sizes and times go into `unsettled`.
+    Their sizes and times go into `unstored`.
     """
 
     clock: Clock
     quiet_s: float
     busy: set[str]
-    unsettled: set[tuple[int, int]]
 
     @classmethod
     def of(cls, sources: PutSources, *, clock: Clock, quiet_s: float) -> Self:
         """Return the same sources without what changed lately."""
-        same = {name: getattr(sources, name) for name in PutSources.__struct_fields__}
-        return cls(**same, clock=clock, quiet_s=quiet_s, busy=set(), unsettled=set())
+        return cls(**asdict(replace(sources, unstored=set())), clock=clock, quiet_s=quiet_s, busy=set())
 
     def find(self) -> Iterator[Found]:
         """Yield all files to put that have settled."""
@@ -48,7 +48,7 @@ class SettledSources(PutSources, frozen=True, kw_only=True):
             if isinstance(found, Job) and self._is_busy(found):
                 self.busy.add(found.key)
                 if found.fingerprint is not None:
-                    self.unsettled.add((found.fingerprint.size, found.fingerprint.mtime_ns))
+                    self.unstored.add((found.fingerprint.size, found.fingerprint.mtime_ns))
             else:
                 yield found
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Collection
+from collections.abc import AsyncIterator
 from contextlib import suppress
 
 from capsa.api.files.mirror import Mirror
 from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection
+from capsa.api.results import FailedFile, RemovedFile, removal_result
 from capsa.api.snapshots.operations import Snapshot, find_snapshots, make_snapshot
-from capsa.client.catalog.removal import Removed
 from capsa.core.files.mirror import MirrorLimit
 from capsa.errors import CapsaError, NotFoundError, UnreachableError
 
@@ -17,18 +17,18 @@ from capsa.errors import CapsaError, NotFoundError, UnreachableError
 async def finish_put(
     connection: HomeConnection,
     sources: PutSources,
-    unstored: Collection[tuple[int, int]],
     *,
     snapshot: bool = False,
     mirror: MirrorLimit | None = None,
-) -> AsyncIterator[Snapshot | Removed]:
+    dry_run: bool = False,
+) -> AsyncIterator[Snapshot | RemovedFile | FailedFile]:
     """Yield each snapshot that is made, and each key that is taken out of the view, as `Mirror.carry_out` does.
 
     There is one before anything goes, and with `snapshot` one of what is left: so each shows what the folder held.
-    Raises as `Mirror.carry_out`; the snapshot is made all the same.
+    Raises as `Mirror.carry_out`; the snapshot is made all the same. A `dry_run` only yields the keys.
     """
     made: list[Snapshot] = []
-    told = gone = 0
+    reported = gone = 0
     failure: CapsaError | None = None
 
     async def make() -> None:
@@ -44,17 +44,18 @@ async def finish_put(
 
     if mirror is not None:
         try:
-            async for removed in Mirror(connection.files(), sources, mirror, unstored).carry_out(be_whole):
-                for one in made[told:]:
+            folders = Mirror(connection.files(), sources, mirror)
+            async for removed in folders.preview() if dry_run else folders.carry_out(be_whole):
+                for one in made[reported:]:
                     yield one
-                told = len(made)
+                reported = len(made)
                 gone += removed.error is None
-                yield removed
+                yield removal_result(removed)
         except CapsaError as error:
             failure = error
-    if snapshot and (gone or not made):
+    if snapshot and not dry_run and (gone or not made):
         await make()
-    for one in made[told:]:
+    for one in made[reported:]:
         yield one
     if failure is not None:
         raise failure

@@ -119,7 +119,7 @@ def _recorded(version: VersionEntry, view: KeyView, contents: CurrentContents) -
     return min(times, default=None)
 
 
-async def list_trashed(
+async def list_binned(
     link: HomeLink,
     contents: CurrentContents,
     prefix: str = "",
@@ -136,18 +136,18 @@ async def list_trashed(
     async for view in contents.scan_removed(prefix, after):
         batch += removed_of(view, contents)
         while len(batch) >= LIST_MAX:
-            for trashed in await examine(link, batch[:LIST_MAX], now=now, shape=shape):
-                if _is_worth_listing(trashed, now):
-                    yield trashed
+            for binned in await examine(link, batch[:LIST_MAX], now=now, shape=shape):
+                if _is_worth_listing(binned, now):
+                    yield binned
             del batch[:LIST_MAX]
-    for trashed in await examine(link, batch, now=now, shape=shape):
-        if _is_worth_listing(trashed, now):
-            yield trashed
+    for binned in await examine(link, batch, now=now, shape=shape):
+        if _is_worth_listing(binned, now):
+            yield binned
 
 
-def _is_worth_listing(trashed: BinnedVersion, now: float) -> bool:
-    recorded = trashed.removed.recorded
-    return trashed.state is not BinState.GONE or (recorded is not None and recorded + BIN_SECONDS > now)
+def _is_worth_listing(binned: BinnedVersion, now: float) -> bool:
+    recorded = binned.removed.recorded
+    return binned.state is not BinState.GONE or (recorded is not None and recorded + BIN_SECONDS > now)
 
 
 async def examine(
@@ -170,10 +170,10 @@ async def examine(
 
     async with flat_task_group() as group:
         looks = [group.create_task(look(one, root)) for one, root in zip(removed, roots, strict=True)]
-    return [_as_trashed(one, task.result(), now) for one, task in zip(removed, looks, strict=True)]
+    return [_as_binned(one, task.result(), now) for one, task in zip(removed, looks, strict=True)]
 
 
-def _as_trashed(one: RemovedVersion, blocks: BlockCounts, now: float) -> BinnedVersion:
+def _as_binned(one: RemovedVersion, blocks: BlockCounts, now: float) -> BinnedVersion:
     at = one.recorded if one.recorded is not None else blocks.since
     until = None
     if blocks.walked and blocks.here == blocks.asked:

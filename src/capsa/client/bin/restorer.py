@@ -20,7 +20,7 @@ from capsa.client.catalog.versions import version_id
 from capsa.client.catalog.writer import Catalog, NewVersion
 from capsa.client.copies.counts import ask_copies
 from capsa.client.files.blocks import BlockInfo, blocks_of
-from capsa.client.puts.jobs import Progress, Stored, uncounted
+from capsa.client.puts.jobs import Progress, Stored, ignore_progress
 from capsa.client.puts.journal import Journal
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
@@ -114,7 +114,7 @@ class BinRestorer:
         self._journal = journal
         self._shape = shape
 
-    async def restore(self, wanted: Sequence[RestoreRequest], progress: Progress = uncounted) -> list[Stored]:
+    async def restore(self, wanted: Sequence[RestoreRequest], progress: Progress = ignore_progress) -> list[Stored]:
         """Restore at most `RESTORED_MAX` versions to different keys; return the outcomes in order.
 
         `progress` is called with plaintext bytes. A version that fails leaves no entry, and does not stop the rest. Its
@@ -128,7 +128,7 @@ class BinRestorer:
             await self._restore_folders(back)
         return stored
 
-    async def bring_back(self, wanted: Sequence[RestoreRequest], progress: Progress = uncounted) -> list[Stored]:
+    async def bring_back(self, wanted: Sequence[RestoreRequest], progress: Progress = ignore_progress) -> list[Stored]:
         """Store versions that are kept, as a snapshot's are, as the newest of their keys; otherwise as `restore`."""
         claims = await self._journal.open_again([(one.key, one.version.claim) for one in wanted])
         restoring = [self._restoring(one, claim) for one, claim in zip(wanted, claims, strict=True)]
@@ -145,7 +145,7 @@ class BinRestorer:
                 return await self._restore(wanted, progress)
             except (ChangedError, NotFoundError):  # another command restored one meanwhile, or emptied the bin
                 pass
-            progress = uncounted
+            progress = ignore_progress
         return await self._restore(wanted, progress)
 
     async def _restore_folders(self, keys: Sequence[str]) -> None:
@@ -153,7 +153,7 @@ class BinRestorer:
         views = await (await self._catalog.contents()).look_up_all(folders_around(keys))
         gone = [view.removed_metadata[0] for view in views.values() if view.removed_metadata and not view.metadata]
         for batch in batched(gone, RESTORED_MAX):
-            await self._bring_back([RestoreRequest(version, version.key) for version in batch], uncounted)
+            await self._bring_back([RestoreRequest(version, version.key) for version in batch], ignore_progress)
 
     async def _restore(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
         key_statuses = await (await self._catalog.contents()).survey(one.key for one in wanted)
@@ -177,7 +177,7 @@ class BinRestorer:
             [self._restoring(one, claim) for one, claim in zip(returning, claims, strict=True)], progress
         )
 
-    async def finish(self, restoring: Sequence[PendingRestore], progress: Progress = uncounted) -> list[Stored]:
+    async def finish(self, restoring: Sequence[PendingRestore], progress: Progress = ignore_progress) -> list[Stored]:
         """Bring all blocks of versions home, claim and record them; return the outcomes, failures first.
 
         Their claims are noted in the journal.

@@ -25,9 +25,3 @@ def hint_on_name(error: OSError) -> str:
     """Return a hint if a file system refuses a name: vfat takes no line breaks, APFS only UTF-8."""
     refused = error.errno in {errno.EILSEQ, errno.EINVAL}
     return "This file system may not allow such a name. Choose another place with -o." if refused else ""
-
-
-def text_of(path: str | os.PathLike[str]) -> str:
-    """Return a path as text for programs; bytes that are not UTF-8 as in PEP 383."""
-    text = os.fspath(path)
-    return text if text.isascii() else os.fsencode(text).decode("utf-8", "surrogateescape")

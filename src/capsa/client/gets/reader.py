@@ -8,12 +8,13 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from functools import partial
 from pathlib import Path
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from blake3 import blake3
 
 from capsa.client.gets.blocks import BlockSource, PageCache
 from capsa.client.gets.part_file import PartFile
+from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.core.encryption import padme, unseal
 from capsa.core.files.caps import Cap
 from capsa.core.files.chunks import is_chunk, open_chunk
@@ -29,9 +30,6 @@ WINDOW = 16
 _OPENED_TOGETHER = 6
 FLUSH_SIZE = 32 * 1024 * 1024
 """Plaintext bytes after which a growing part file is flushed."""
-
-Progress: TypeAlias = Callable[[int], None]
-"""Called with a number of further plaintext bytes that are done."""
 
 
 class Writable(Protocol):
@@ -67,7 +65,7 @@ class FileReader:
         *,
         start: int = 0,
         stop: int | None = None,
-        progress: Progress = lambda size: None,
+        progress: Progress = ignore_progress,
     ) -> None:
         """Write the bytes from `start` up to `stop` (default: the end) of a file to `out`, in order.
 
@@ -78,49 +76,35 @@ class FileReader:
         await self._copy(root, _Sink(out, root, blake3() if whole else None), start, stop, progress)
 
     async def fetch_to(
-        self, cap: Cap, root: Root, target: Path, *, overwrite: bool = False, progress: Progress = lambda size: None
-    ) -> None:
-        """Fetch a whole file to `target`, with its time and permission bits, or leave `target` as it is.
-
-        Continues an earlier, interrupted fetch, after checking its part file.
-        """
-        _check_is_file(root)
-        make = partial(PartFile, target, cap.root, overwrite=overwrite)
-        part = await open_part(self._workers, Lane.SEAL, make)
-        try:
-            await self.fill(part, root, progress=progress)
-            await self._workers.run(Lane.SEAL, part.finish, mtime_ns=root.mtime_ns, mode=root.mode)
-        finally:
-            await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.SEAL, part.close)))
-
-    async def fetch_range_to(
         self,
         cap: Cap,
         root: Root,
         target: Path,
-        start: int,
-        stop: int,
+        span: tuple[int, int] | None = None,
         *,
         overwrite: bool = False,
-        progress: Progress = lambda size: None,
+        progress: Progress = ignore_progress,
     ) -> None:
-        """Fetch the bytes from `start` up to `stop` of a file to `target`, all of them or none.
+        """Fetch a file, or a `span` of its bytes, to `target`, with time and permissions; or leave `target` as it is.
 
-        An interrupted fetch of a range begins anew, with a part file of its own.
+        Continues an interrupted fetch of the whole file, after checking its part file. That of a span begins anew.
         """
-        _check_is_file(root)
-        tag = f".{start}-{stop}"
+        check_is_file(root, "Restore it with 'capsa get -r' and its key.")
+        tag = "" if span is None else f".{span[0]}-{span[1]}"
         make = partial(PartFile, target, cap.root, overwrite=overwrite, tag=tag)
         part = await open_part(self._workers, Lane.SEAL, make)
         try:
-            await self._workers.run(Lane.SEAL, part.truncate, 0)
-            await self._workers.run(Lane.SEAL, part.expect, stop - start)
-            await self.read(root, part, start=start, stop=stop, progress=progress)
+            if span is None:
+                await self.fill(part, root, progress=progress)
+            else:
+                await self._workers.run(Lane.SEAL, part.truncate, 0)
+                await self._workers.run(Lane.SEAL, part.expect, span[1] - span[0])
+                await self.read(root, part, start=span[0], stop=span[1], progress=progress)
             await self._workers.run(Lane.SEAL, part.finish, mtime_ns=root.mtime_ns, mode=root.mode)
         finally:
             await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.SEAL, part.close)))
 
-    async def fill(self, part: PartFile, root: Root, *, progress: Progress = lambda size: None) -> None:
+    async def fill(self, part: PartFile, root: Root, *, progress: Progress = ignore_progress) -> None:
         """Complete a part file, continuing from the part of it that is right."""
         digest = blake3()
         kept = await self._check_part(root, part, digest)
@@ -250,11 +234,10 @@ class _Sink:
             raise IntegrityError("The file does not match its digest.", "Ask the person who gave you the cap.")
 
 
-def _check_is_file(root: Root) -> None:
+def check_is_file(root: Root, hint: str) -> None:
+    """Raise `RefusedError` for a link or a folder."""
     if root.kind is not Kind.FILE:
-        raise RefusedError(
-            f"{root.name} is a {root.kind.name.lower()}, not a file.", "Restore it with 'capsa get -r' and its key."
-        )
+        raise RefusedError(f"{root.name} is a {root.kind.name.lower()}, not a file.", hint)
 
 
 def _is_kept(part: PartFile, entry: BlockRef, offset: int, buffer: memoryview, digest: blake3) -> bool:

@@ -23,7 +23,7 @@ from capsa.client.copies.counts import ask_copies
 from capsa.client.files.moves import Mover
 from capsa.client.link import HomeLink
 from capsa.client.puts.changes import ChangeDetector, FileStatus, What
-from capsa.client.puts.jobs import Batches, Job, Preview, Progress, PutOptions, StoragePolicy, Stored, uncounted
+from capsa.client.puts.jobs import Batches, Job, Preview, Progress, PutOptions, StoragePolicy, Stored, ignore_progress
 from capsa.client.puts.journal import Journal, SeenFile
 from capsa.client.puts.metadata import MetadataChange, MetadataUpdater, RootReader
 from capsa.client.puts.sender import Draft, Sender
@@ -90,7 +90,7 @@ class Files:
         jobs: Iterable[Job],
         options: PutOptions = _PLAIN,
         *,
-        progress: Progress = uncounted,
+        progress: Progress = ignore_progress,
     ) -> AsyncIterator[Stored]:
         """Store files; yield the outcome of each once it is durable and recorded.
 
@@ -257,7 +257,7 @@ class Files:
         except ChangedError:
             if not _are_repeatable(jobs):
                 raise
-            return await self._sender.send(jobs, options, uncounted)
+            return await self._sender.send(jobs, options, ignore_progress)
 
     def _may_go_ahead(self, batch: Sequence[Job], before: Sequence[FileStatus]) -> bool:
         """Whether a batch may be sent while the one before it is recorded.
@@ -308,7 +308,7 @@ class Files:
             except ChangedError:
                 if not _are_repeatable(jobs):
                     raise
-                sent = await self._send(jobs, options, uncounted)
+                sent = await self._send(jobs, options, ignore_progress)
         return await self._store_once(sent, options)
 
     async def _store_once(self, sent: _Sent, options: PutOptions) -> list[Stored]:

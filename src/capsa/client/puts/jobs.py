@@ -29,7 +29,7 @@ Progress: TypeAlias = Callable[[int], None]
 """Called with a number of further plaintext bytes that are done."""
 
 
-def uncounted(size: int) -> None:
+def ignore_progress(size: int) -> None:
     """Ignore progress that was counted before, or that the caller does not want."""
 
 

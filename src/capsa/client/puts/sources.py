@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import stat
+from collections.abc import Callable
 from io import FileIO
 from pathlib import Path
 from types import TracebackType
@@ -34,11 +35,6 @@ class Source(Protocol):
     @property
     def fingerprint(self) -> Fingerprint | None:
         """Return the fingerprint at opening; None if there is none by which a later reading could be recognised."""
-        ...
-
-    @property
-    def name(self) -> str:
-        """Return the last part of its path; empty if it has none."""
         ...
 
     @property
@@ -111,22 +107,9 @@ class FileSource:
                 raise UsageError(f"{path} is a folder.", "Name the files in it, or store folders with -r.")
             raise RefusedError(f"{path} is not a regular file.", "To store what it outputs, use stdin: put - --as KEY.")
         self._file = FileIO(descriptor)
-
-    @property
-    def name(self) -> str:
-        return Path(self._path).name
-
-    @property
-    def size(self) -> int:
-        return self._before.st_size
-
-    @property
-    def mtime_ns(self) -> int:
-        return nearest_mtime(self._before.st_mtime_ns)
-
-    @property
-    def mode(self) -> int:
-        return permissions_of(self._before)
+        self.size = self._before.st_size
+        self.mtime_ns = nearest_mtime(self._before.st_mtime_ns)
+        self.mode = permissions_of(self._before)
 
     @property
     def fingerprint(self) -> Fingerprint | None:
@@ -181,25 +164,10 @@ class _Bare:
     size = 0
     growing = False
 
-    def __init__(self, path: Path, found: os.stat_result) -> None:
-        self._path = path
-        self._found = found
-
-    @property
-    def name(self) -> str:
-        return self._path.name
-
-    @property
-    def mtime_ns(self) -> int:
-        return nearest_mtime(self._found.st_mtime_ns)
-
-    @property
-    def mode(self) -> int:
-        return permissions_of(self._found)
-
-    @property
-    def fingerprint(self) -> Fingerprint:
-        return Fingerprint.of(self._found)
+    def __init__(self, found: os.stat_result) -> None:
+        self.fingerprint = Fingerprint.of(found)
+        self.mtime_ns = self.fingerprint.mtime_ns
+        self.mode = self.fingerprint.mode
 
     def read_into(self, buffer: memoryview) -> int:
         return 0
@@ -228,7 +196,7 @@ class LinkSource(_Bare):
             raise from_os_error(error, f"{path} cannot be read") from error
         if target is None:
             raise ChangedError(f"{path} is no longer a link.", "Try again when no program writes to it.")
-        super().__init__(path, found)
+        super().__init__(found)
         self.link_target = spell_target(target)
         if len(self.link_target.encode()) > LINK_TARGET_SIZE_MAX:
             raise UsageError(f"The target of the link {path} is too long to be stored.", "Use a shorter one.")
@@ -249,37 +217,31 @@ class FolderSource(_Bare):
             raise from_os_error(error, f"{path} cannot be read") from error
         if not stat.S_ISDIR(found.st_mode):
             raise ChangedError(f"{path} is no longer a folder.", "Try again when no program writes to it.")
-        super().__init__(path, found)
+        super().__init__(found)
 
 
 class StreamSource:
-    """Any binary stream, such as standard input. The caller closes it. `mtime_ns` is when it was modified, if known."""
+    """Any binary stream, such as standard input; its `size` and the time when it was modified may be unknown."""
 
     kind = Kind.FILE
     link_target = ""
     fingerprint = None
     growing = False
+    mode = STREAM_MODE
 
-    def __init__(self, stream: Readable, name: str = "", mtime_ns: int | None = None) -> None:
+    def __init__(
+        self,
+        stream: Readable,
+        *,
+        size: int | None = None,
+        mtime_ns: int | None = None,
+        close: Callable[[], None] = lambda: None,
+    ) -> None:
+        """Read from a stream. `close` is called when the put is done with it, maybe while a read waits."""
         self._stream = stream
-        self._name = name
-        self._mtime_ns = None if mtime_ns is None else nearest_mtime(mtime_ns)
-
-    @property
-    def name(self) -> str:
-        return self._name
-
-    @property
-    def size(self) -> None:
-        return None
-
-    @property
-    def mtime_ns(self) -> int | None:
-        return self._mtime_ns
-
-    @property
-    def mode(self) -> int:
-        return STREAM_MODE
+        self.size = size
+        self.mtime_ns = None if mtime_ns is None else nearest_mtime(mtime_ns)
+        self.close = close
 
     def read_into(self, buffer: memoryview) -> int:
         try:
@@ -289,9 +251,6 @@ class StreamSource:
 
     def read_again(self, buffer: memoryview, offset: int) -> int:
         return 0
-
-    def close(self) -> None:
-        """Do nothing: the caller closes the stream."""
 
 
 def _looks(found: os.stat_result) -> tuple[int, int, int]:

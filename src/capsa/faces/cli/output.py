@@ -230,3 +230,9 @@ def escape_unknown_characters() -> None:
     """Let stdout show a character that its encoding does not have as stderr does: as in `\\u20ac`."""
     if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors in _FAILING:
         sys.stdout.reconfigure(errors="backslashreplace")
+
+
+def path_as_text(path: str | os.PathLike[str]) -> str:
+    """Return a path as UTF-8, whatever the locale is; bytes that are not UTF-8 as in PEP 383."""
+    text = os.fspath(path)
+    return text if text.isascii() else os.fsencode(text).decode("utf-8", "surrogateescape")

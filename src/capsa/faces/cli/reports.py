@@ -1,26 +1,27 @@
-"""What commands tell of each file and of all of them, and the exit code that follows."""
+"""Print the result for each file and a summary of all, and give the exit code that follows."""
 
 from __future__ import annotations
 
 import sys
+import time
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
-from capsa.core.files.caps import format_cap
+from msgspec.structs import asdict
+
+from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile, StoredFile
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, RefusedError
 from capsa.faces.cli.exits import Exit, exit_of
 from capsa.faces.cli.output import Json, Screen, about, describe, is_terminal, one_line
-from capsa.faces.cli.versions import copies_as_json, show_copies
+from capsa.faces.cli.versions import show_copies
 
 if TYPE_CHECKING:
+    from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
     from capsa.api.home.node_status import AwayLine
     from capsa.api.snapshots.operations import Snapshot
-    from capsa.client.catalog.removal import Removed
-    from capsa.client.puts.jobs import Preview, Stored
-    from capsa.client.puts.walk import Skipped
 
 _SKIPPED: Final[Mapping[str, str]] = {
     "home": "a capsa home",
@@ -34,7 +35,7 @@ _UNCHANGED: Final = ("unchanged", "unchanged except for its time or permissions 
 
 
 class Report:
-    """Tells of files one by one and counts them; keeps none."""
+    """Prints files one by one and counts them; keeps none."""
 
     def __init__(self, screen: Screen, make_room: Callable[[], None] = lambda: None) -> None:
         """Begin; `make_room` is called before each line that a terminal shows."""
@@ -43,6 +44,10 @@ class Report:
         self._files: Counter[str] = Counter()
         """By what became of them."""
         self._failure = Exit.DONE
+        self._size = 0
+        """Bytes of the files that the summary counts."""
+        self._short = False
+        """Whether a file lacks copies."""
 
     @property
     def count(self) -> int:
@@ -51,13 +56,13 @@ class Report:
 
     @property
     def exit(self) -> Exit:
-        """Return the exit code: a single file fails with its own code."""
+        """Return the exit code: a failure beats missing copies, and a single file fails with its own code."""
         if not self._files["failed"]:
-            return Exit.DONE
+            return Exit.FEWER_COPIES if self._short else Exit.DONE
         return self._failure if self.count == 1 else Exit.FAILED
 
     def fail(self, key: str, error: CapsaError) -> None:
-        """Tell of a file that failed."""
+        """Print a file that failed."""
         self._files["failed"] += 1
         self._failure = exit_of(error)
         self._make_room()
@@ -66,144 +71,136 @@ class Report:
 
 
 class PutReport(Report):
-    """Tells of files that are put, or restored from the bin."""
+    """Prints files that are put, or restored from the bin."""
 
     def __init__(
         self,
         screen: Screen,
-        later: str,
+        make_room: Callable[[], None],
         *,
         many: bool,
-        make_room: Callable[[], None],
-        clock: Callable[[], float],
+        serving: bool,
+        wait: bool = True,
         retain_until: int = 0,
     ) -> None:
-        """Begin; `later` says who makes the missing copies, and `clock` counts seconds.
+        """Begin; `serving` is whether the home's node goes on running, and `wait` and `retain_until` were asked for.
 
-        Of `many` files, the unchanged ones are only counted, and how long it took is told of all: they were on their
-        way together. `retain_until` was asked for.
+        Of `many` files, the unchanged ones are only counted, and the time is printed for all: they travel together.
         """
         super().__init__(screen, make_room)
         self._shown = is_terminal(sys.stdout)
-        self._later = later
+        self._later = "the node makes the others" if serving else "'capsa up' makes the others"
+        self._later += ", and 'capsa wait' waits for them" if serving and not wait else ""
         self._many = many
         self._retain_until = retain_until
         self._retained_longer = 0
-        self._clock = clock
-        self._began = clock()
-        self._new_size = 0
+        self._began = time.monotonic()
         self._other_metadata = 0
         self._skipped = 0
         self._binned = 0
-        self._short = 0
-        self._durable: int | None = None
-        self._wanted = 0
-        self._offline = 0
+        self._copies: Copies | None = None
+        """The fewest that any file has, the most that any wants, and the most that are offline."""
         self._away: dict[bytes, AwayLine] = {}
-
-    @property
-    def exit(self) -> Exit:
-        """Return the exit code: a failure beats missing copies."""
-        return super().exit or (Exit.FEWER_COPIES if self._short else Exit.DONE)
 
     @property
     def has_news(self) -> bool:
         """Whether something was stored, or failed."""
         return self.count > self._files["unchanged"]
 
-    def tell(self, stored: Stored, seconds: float) -> None:
-        """Tell what became of a file, `seconds` after it was begun."""
-        if stored.error is not None:
-            self.fail(stored.key, stored.error)
-            return
-        assert stored.cap is not None
+    def add(self, result: PutResult) -> None:
+        """Print what became of a file, or would."""
+        match result:
+            case StoredFile():
+                self._add_stored(result)
+            case FailedFile():
+                self.fail(result.key, result.error)
+            case SkippedFile(key, what):
+                self._document({"key": key, "skipped": what})
+                self._note(f"{one_line(key)}: skipped, {_SKIPPED.get(what, f'a {what}')}")
+                self._skipped += 1
+            case RemovedFile(key, versions):
+                self._document({"key": key, "binned": versions})
+                self._note(
+                    f"{one_line(key)}: moved to the bin, because a file became a folder or a folder became a file"
+                )
+                self._binned += 1
+            case _:
+                self._add_planned(result)
+
+    def _add_stored(self, stored: StoredDetails) -> None:
+        copies = stored.copies
+        until = stored.retain_until.timestamp() if stored.retain_until else 0
         if self._screen.json:
             facts = {"growing": stored.growing, "metadata_changed": stored.metadata_changed}
             self._document(
                 {
                     "key": stored.key,
-                    "cap": format_cap(stored.cap),
+                    "cap": stored.cap,
                     "size": stored.size,
                     "blocks": stored.blocks,
                     "new_bytes": stored.new_bytes,
                     "unchanged": stored.unchanged,
-                    "copies": copies_as_json(stored),
-                    "retain_until": rfc3339(stored.retain_until) if stored.retain_until else None,
-                    "seconds": seconds,
+                    "copies": asdict(copies),
+                    "retain_until": rfc3339(until) if until else None,
+                    "seconds": stored.seconds,
                     **{name: True for name, is_so in facts.items() if is_so},
                 }
             )
         self._files["unchanged" if stored.unchanged else "new"] += 1
-        self._new_size += 0 if stored.unchanged else stored.size
+        self._size += 0 if stored.unchanged else stored.size
         self._other_metadata += stored.unchanged and stored.metadata_changed
-        self._short += stored.durable < stored.wanted
-        self._durable = stored.durable if self._durable is None else min(self._durable, stored.durable)
-        self._wanted = max(self._wanted, stored.wanted)
-        self._offline = max(self._offline, stored.offline)
+        self._short = self._short or not copies.complete
+        worst = self._copies or copies
+        self._copies = Copies(
+            min(worst.durable, copies.durable), max(worst.wanted, copies.wanted), max(worst.offline, copies.offline)
+        )
         self._away |= {line.node: line for line in stored.away}
-        self._retained_longer += bool(self._retain_until) and stored.retain_until > self._retain_until
+        self._retained_longer += 0 < self._retain_until < until
         if not (stored.unchanged and self._many):
             what = _UNCHANGED[stored.metadata_changed] if stored.unchanged else show_size(stored.size)
             if not (stored.unchanged or self._many):
-                what += f" in {seconds:.1f} s"
+                what += f" in {stored.seconds:.1f} s"
             what += ", still growing" if stored.growing else ""
-            copies = show_copies(stored.durable, stored.wanted, stored.offline, () if self._many else stored.away)
-            copies += self._completed(stored.durable, stored.wanted) if not self._many else ""
-            retained = f", retained until {rfc3339(stored.retain_until)}" if stored.retain_until else ""
-            self._say(f"{one_line(stored.key)}: {what}, {copies}{retained}")
+            shown = (
+                show_copies(copies.durable, copies.wanted, copies.offline, ())
+                if self._many
+                else self._show_copies(copies, stored.away)
+            )
+            retained = f", retained until {rfc3339(until)}" if until else ""
+            self._say(f"{one_line(stored.key)}: {what}, {shown}{retained}")
         if stored.redated:
             self._note(f"{one_line(stored.key)}: its time cannot be stored; the nearest possible time is used.")
 
-    def foretell(self, preview: Preview) -> None:
-        """Tell what would become of a file."""
-        if preview.error is not None:
-            self.fail(preview.key, preview.error)
-            return
-        assert preview.what is not None
-        line = {"key": preview.key, "size": preview.size, "what": preview.what}
-        self._document({**line, "metadata_changed": True} if preview.metadata_changed else line)
-        self._files[preview.what] += 1
-        self._other_metadata += preview.what == "unchanged" and preview.metadata_changed
-        if not (preview.what == "unchanged" and self._many):
-            self._say(f"{one_line(preview.key)}: {preview.what}, {show_size(preview.size)}")
+    def _add_planned(self, planned: PlannedFile) -> None:
+        line = {"key": planned.key, "size": planned.size, "what": planned.what}
+        self._document({**line, "metadata_changed": True} if planned.metadata_changed else line)
+        self._files[planned.what] += 1
+        self._other_metadata += planned.what == "unchanged" and planned.metadata_changed
+        if not (planned.what == "unchanged" and self._many):
+            self._say(f"{one_line(planned.key)}: {planned.what}, {show_size(planned.size)}")
 
-    def skip(self, skipped: Skipped) -> None:
-        """Tell of something that is passed over."""
-        self._document({"key": skipped.key, "skipped": skipped.what})
-        self._note(f"{one_line(skipped.key)}: skipped, {_SKIPPED.get(skipped.what, f'a {skipped.what}')}")
-        self._skipped += 1
+    def add_afterwards(self, result: Snapshot | RemovedFile | FailedFile, *, dry_run: bool) -> None:
+        """Print a snapshot that was made, or a file that is no longer at home: it leaves the view unless retained."""
+        match result:
+            case FailedFile(key, RefusedError() as error):
+                self._document({"key": key, "retained": True, "gone": True})
+                self._note(error.message)
+            case FailedFile():
+                self.fail(result.key, result.error)
+            case RemovedFile(key, versions):
+                self._document({"key": key, "binned": versions, "gone": True})
+                self._say(f"{one_line(key)}: {'would be ' if dry_run else ''}moved to the bin, no longer at home")
+                self._binned += 1
+            case _:
+                from capsa.faces.cli.commands.snapshots import snapshot_as_json  # here, since few puts make one
 
-    def bin(self, removed: Removed) -> None:
-        """Tell of a file that went into the bin, or would, since what is stored now could not lie beside it."""
-        self._document({"key": removed.key, "binned": removed.versions})
-        self._note(
-            f"{one_line(removed.key)}: moved to the bin, because a file became a folder or a folder became a file"
-        )
-        self._binned += 1
-
-    def drop(self, removed: Removed, *, dry_run: bool = False) -> None:
-        """Tell of a file that is no longer at home, and was, or would be, taken out of the view."""
-        if isinstance(removed.error, RefusedError):
-            self._document({"key": removed.key, "retained": True, "gone": True})
-            self._note(removed.error.message)
-        elif removed.error is not None:
-            self.fail(removed.key, removed.error)
-        else:
-            self._document({"key": removed.key, "binned": removed.versions, "gone": True})
-            self._say(f"{one_line(removed.key)}: {'would be ' if dry_run else ''}moved to the bin, no longer at home")
-            self._binned += 1
-
-    def show(self, snapshot: Snapshot) -> None:
-        """Tell of a snapshot that was made."""
-        from capsa.faces.cli.commands.snapshots import snapshot_as_json  # here, since few puts make one
-
-        self._document({"snapshot": snapshot_as_json(snapshot)})
-        lacking = ", incomplete until all copies are made" if snapshot.lacking else ""
-        where = f" of {one_line(snapshot.prefix)}" if snapshot.prefix else ""
-        self._say(f"snapshot{where}: {count_of(snapshot.files, 'file')}, {show_size(snapshot.size)}{lacking}")
+                self._document({"snapshot": snapshot_as_json(result)})
+                lacking = ", incomplete until all copies are made" if result.lacking else ""
+                where = f" of {one_line(result.prefix)}" if result.prefix else ""
+                self._say(f"snapshot{where}: {count_of(result.files, 'file')}, {show_size(result.size)}{lacking}")
 
     def sum_up(self) -> None:
-        """Tell of many files in one line, and of what was asked for in vain."""
+        """Print many files in one line, and a retention that had no effect."""
         if self._retained_longer:
             longer = count_of(self._retained_longer, "file is", "files are")
             self._screen.note(f"{longer} already retained for longer than you asked; this is not changed.")
@@ -215,18 +212,18 @@ class PutReport(Report):
             (self._skipped, "skipped"),
             (self._binned, "moved to the bin"),
         ]
-        told = ", ".join(f"{number:,} {what}" for number, what in counts if number)
-        new = f"{show_size(self._new_size)} in {self._clock() - self._began:.1f} s, " if self._files["new"] else ""
+        listed = ", ".join(f"{number:,} {what}" for number, what in counts if number)
+        new = f"{show_size(self._size)} in {time.monotonic() - self._began:.1f} s, " if self._files["new"] else ""
         copies = ""
-        if self._durable is not None:
+        if self._copies is not None:
             away = sorted(self._away.values(), key=lambda line: -line.seconds)
-            copies = f"; {new}{show_copies(self._durable, self._wanted, self._offline, away)}"
-            copies += self._completed(self._durable, self._wanted)
-        self._say(f"{count_of(self.count, 'file')}{': ' if told else ''}{told}{copies}")
+            copies = f"; {new}{self._show_copies(self._copies, away)}"
+        self._say(f"{count_of(self.count, 'file')}{': ' if listed else ''}{listed}{copies}")
 
-    def _completed(self, durable: int, wanted: int) -> str:
-        """Say who makes the missing copies, if any are."""
-        return f"; {self._later}" if durable < wanted and self._later else ""
+    def _show_copies(self, copies: Copies, away: Sequence[AwayLine]) -> str:
+        """Return the copies in words, and what makes the missing ones."""
+        shown = show_copies(copies.durable, copies.wanted, copies.offline, away)
+        return shown if copies.complete else f"{shown}; {self._later}"
 
     def _note(self, text: str) -> None:
         self._make_room()

@@ -20,7 +20,6 @@ from capsa.faces.cli.output import Json, one_line, safe_line
 if TYPE_CHECKING:
     from capsa.api.home.connection import HomeConnection
     from capsa.client.copies.counts import VersionCopies
-    from capsa.client.puts.jobs import Stored
 
 ID_SHOWN: Final = 10
 """Characters of a version's id that tell it from others."""
@@ -64,7 +63,7 @@ async def show_target(context: HomeConnection, version: VersionEntry) -> str:
     return SEPARATOR if version.kind is Kind.FOLDER else ""
 
 
-def copies_as_json(copies: VersionCopies | Stored) -> Json:
+def copies_as_json(copies: VersionCopies) -> Json:
     """Return what `--json` says of copies; `offline` of the durable ones are on nodes that do not answer."""
     return {"durable": copies.durable, "wanted": copies.wanted, "offline": copies.offline}
 

@@ -20,7 +20,6 @@ from capsa.client.puts.jobs import BATCH_FILES
 from capsa.client.puts.sources import FileSource
 from capsa.errors import from_os_error
 from capsa.faces.cli import main
-from capsa.faces.cli.commands import put
 from capsa.faces.cli.demo.processes import command
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network, until
@@ -400,7 +399,7 @@ def test_an_exclusion_that_matched_nothing_is_told(capsa: Capsa, photos: Path) -
 def test_what_the_kernel_makes_up_is_skipped_and_named(
     capsa: Capsa, photos: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(put, "made_up_devices", lambda: {photos.stat().st_dev})
+    monkeypatch.setattr("capsa.api.files.sources.made_up_devices", lambda: {photos.stat().st_dev})
     code, [line] = capsa("put", "-r", str(photos))
     assert (code, line["error"]["kind"]) == (7, "refused")
 

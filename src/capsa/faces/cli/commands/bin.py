@@ -1,25 +1,29 @@
-"""`bin`: removed files, listed, restored (see `bin_restore`) or deleted."""
+"""`bin`: list removed files, restore them, or delete them for good."""
 
 from __future__ import annotations
 
+import time
 from argparse import SUPPRESS, ArgumentParser, Namespace
 from typing import Final
 
+from capsa.api.files.bin import BinDetails, list_bin, restore
 from capsa.api.home.node_status import EmptiedTrash, empty_trash
-from capsa.client.bin.listing import BinnedVersion, BinState, list_trashed
-from capsa.client.catalog.versions import version_id
-from capsa.core.files.names import prefix_spellings
+from capsa.api.results import SkippedFile
+from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import Spellings, prefix_spellings, spellings, typed_new_key, usual
+from capsa.core.files.restore_paths import Selection
 from capsa.core.text.quantities import count_of, show_seconds, show_size
 from capsa.core.text.times import rfc3339
-from capsa.errors import RefusedError
-from capsa.faces.cli.commands.bin_restore import restore
+from capsa.errors import RefusedError, UsageError
+from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
 from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import add_common, add_keys
 from capsa.faces.cli.output import Json, Screen
+from capsa.faces.cli.reports import PutReport
 from capsa.faces.cli.start import at_home
-from capsa.faces.cli.versions import ID_SHOWN, show_size_of
+from capsa.faces.cli.versions import ID_SHOWN
 
 _UNKNOWN: Final = "-"
 _QUESTION: Final = (
@@ -79,7 +83,7 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
     """List what was removed, restore it, or delete it."""
     match options.action:
         case "restore":
-            return await restore(options, screen)
+            return await _restore(options, screen)
         case "list":
             await _list(options, screen)
         case _:
@@ -90,63 +94,98 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
 async def _list(options: Namespace, screen: Screen) -> None:
     asked = prefix_spellings(options.prefix)
     silent, found = 0, False
-    async with at_home(options, keys=True, members=True) as context, gathering(screen):
-        contents, now = await context.contents(), context.clock.now()
-        prefix = await contents.spelling(asked, prefix=True)
-        async for trashed in list_trashed(context.link, contents, prefix, now=now):
-            screen.document(_as_json(trashed))
-            screen.result(_as_text(trashed, now))
-            silent, found = max(silent, trashed.blocks.silent), True
-    if prefix and not found:
-        screen.note(f"No removed file was under {prefix}. 'capsa bin list' lists all.")
+    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+        async for entry in list_bin(connection, asked):
+            screen.document(_as_json(entry))
+            screen.result(_as_text(entry))
+            silent, found = max(silent, entry.silent), True
+    if usual(asked) and not found:
+        screen.note(f"No removed file was under {usual(asked)}. 'capsa bin list' lists all.")
     if silent:
         screen.note(f"{count_of(silent, 'node')} did not answer, and may have more.")
 
 
-def _as_json(trashed: BinnedVersion) -> Json:
-    version, blocks = trashed.removed.version, trashed.blocks
+def _as_json(entry: BinDetails) -> Json:
     return {
-        "key": version.key,
-        "version": trashed.removed.number,
-        "id": version_id(version),
-        "kind": version.kind.name.lower(),
-        "size": version.size,
-        "media_type": version.media_type,
-        "removed": None if trashed.at is None else rfc3339(trashed.at),
-        "until": None if trashed.until is None else rfc3339(trashed.until),
-        "state": trashed.state,
-        "blocks": {"all": version.blocks, "here": blocks.here, "elsewhere": blocks.elsewhere},
-        "silent": blocks.silent,
+        "key": entry.key,
+        "version": entry.number,
+        "id": entry.id,
+        "kind": entry.kind,
+        "size": entry.size,
+        "media_type": entry.media_type,
+        "removed": None if entry.removed is None else rfc3339(entry.removed.timestamp()),
+        "until": None if entry.until is None else rfc3339(entry.until.timestamp()),
+        "state": entry.state,
+        "blocks": {"all": entry.blocks, "here": entry.here, "elsewhere": entry.elsewhere},
+        "silent": entry.silent,
     }
 
 
-def _as_text(trashed: BinnedVersion, now: float) -> str:
-    version = trashed.removed.version
-    columns = (
-        f"{show_size_of(version):>9}",
-        f"{_UNKNOWN if trashed.at is None else rfc3339(trashed.at):20}",
-        f"{trashed.removed.number:4}",
-        version_id(version)[:ID_SHOWN],
-        f"{_time_left(trashed, now):18}",
-    )
-    return f"{'  '.join(columns)}  {version.key}"
+def _as_text(entry: BinDetails) -> str:
+    size = show_size(entry.size) if entry.kind == "file" else entry.kind
+    removed = _UNKNOWN if entry.removed is None else rfc3339(entry.removed.timestamp())
+    return f"{size:>9}  {removed:20}  {entry.number:4}  {entry.id[:ID_SHOWN]}  {_time_left(entry):18}  {entry.key}"
 
 
-def _time_left(trashed: BinnedVersion, now: float) -> str:
+def _time_left(entry: BinDetails) -> str:
     """Return the least time that it stays, or what is left of it, in a few words, so that keys fit beside them."""
-    if trashed.state is not BinState.WHOLE:
-        return trashed.state
-    if trashed.until is None:
-        return "on other nodes"
-    return f"{show_seconds(max(0.0, trashed.until - now))} left"
+    if entry.state != "whole":
+        return entry.state
+    return "on other nodes" if entry.seconds_left is None else f"{show_seconds(entry.seconds_left)} left"
+
+
+async def _restore(options: Namespace, screen: Screen) -> Exit:
+    to = None if options.key is None else typed_new_key(options.key, folder=options.recursive)
+    asked, skipped = _keys_to_restore(options), 0
+    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+        with Progress(screen, "restore", None, time.monotonic) as progress:
+            report = PutReport(screen, progress.clear, many=options.recursive, serving=connection.facts.serving)
+            async with progress.watching(connection):
+                async for result in restore(
+                    connection,
+                    asked,
+                    recursive=options.recursive,
+                    version=options.version,
+                    to=to,
+                    progress=progress,
+                    begin=progress.begin,
+                ):
+                    if isinstance(result, SkippedFile):
+                        skipped += 1
+                    else:
+                        progress.end()
+                        report.add(result)
+            report.sum_up()
+    if skipped:
+        screen.note(
+            f"{count_of(skipped, 'removed file')} not restored, because no node that answers has the data: "
+            "see 'capsa bin list'."
+        )
+    return report.exit
+
+
+def _keys_to_restore(options: Namespace) -> list[Spellings]:
+    """Return the keys, or the one prefix; raise `UsageError` if the options make no sense together."""
+    typed = options.keys
+    for key in typed:
+        Selection.check_named(key)
+    if any(looks_like_cap(key) for key in typed):  # a secret: it is not repeated
+        raise UsageError("This is a cap, but a key is needed.", "'capsa bin list' shows keys.")
+    if len(set(typed)) > 1 and (options.key is not None or options.version is not None or options.recursive):
+        raise UsageError("--as, --version and -r are for one file or prefix.", "Restore them one at a time.")
+    if not options.recursive:
+        return list(dict.fromkeys(spellings(key) for key in typed))
+    if options.version is not None:
+        raise UsageError("--version is for one file, and -r for a prefix.", "Leave out one of them.")
+    return [Selection.spellings(typed[0])]
 
 
 async def _empty(options: Namespace, screen: Screen) -> None:
-    async with at_home(options, members=True) as context:
+    async with at_home(options, members=True) as connection:
         sure = options.yes or not somebody_is_there()
-        if not (sure or await ask_whether(_QUESTION, context.workers, instead="Give --yes.")):
+        if not (sure or await ask_whether(_QUESTION, connection.workers, instead="Give --yes.")):
             raise RefusedError("The bin was not emptied.", "Answer y to empty it, or give --yes.")
-        emptied = await empty_trash(context.link)
+        emptied = await empty_trash(connection.link)
     screen.document(
         {
             "blocks": emptied.blocks,

@@ -5,9 +5,9 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.files.moves import carry, find_route
-from capsa.client.files.moves import Moved
-from capsa.core.files.caps import format_cap
+from msgspec.structs import asdict
+
+from capsa.api.files.moves import CopiedDetails, copy_or_move
 from capsa.core.files.names import SEPARATOR, as_key
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import IntegrityError, NotFoundError, RefusedError, UsageError
@@ -17,7 +17,7 @@ from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.reports import Report
 from capsa.faces.cli.start import at_home
-from capsa.faces.cli.versions import copies_as_json, show_copies
+from capsa.faces.cli.versions import show_copies
 
 TARGETS: Final = (
     "The last key is the new name. With a slash at its end it is the folder to go into, and '.' is the top. Nothing "
@@ -46,10 +46,10 @@ def add_options(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> Exit:
     """Copy files and folders; a source that fails does not stop the rest."""
-    return await carry_all(options, screen, move=False)
+    return await copy_or_move_all(options, screen, move=False)
 
 
-async def carry_all(options: Namespace, screen: Screen, *, move: bool) -> Exit:
+async def copy_or_move_all(options: Namespace, screen: Screen, *, move: bool) -> Exit:
     """Copy or move each source, and report each file."""
     sources, target = list(dict.fromkeys(options.sources)), options.target
     version = None if move else options.version
@@ -58,18 +58,19 @@ async def carry_all(options: Namespace, screen: Screen, *, move: bool) -> Exit:
     if len(sources) > 1 and version is not None:
         raise UsageError("--version is for one file.", "Copy versions one file at a time.")
     report = _MoveReport(screen, "moved" if move else "copied")
-    async with at_home(options, keys=True, members=True) as context, gathering(screen):
+    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
         for source in sources:
             try:
-                route = await find_route(
-                    *(context, source, target),
+                async for file in copy_or_move(
+                    connection,
+                    source,
+                    target,
                     move=move,
                     new_version=options.new_version,
                     merge=options.merge,
                     version=version,
-                )
-                async for moved in carry(context, route):
-                    report.tell(moved)
+                ):
+                    report.add(file)
             except (IntegrityError, NotFoundError, RefusedError) as error:
                 report.fail(source, error)
     report.sum_up()
@@ -77,44 +78,35 @@ async def carry_all(options: Namespace, screen: Screen, *, move: bool) -> Exit:
 
 
 class _MoveReport(Report):
-    """Reports each file that is copied or moved."""
+    """Prints each file that is copied or moved."""
 
     def __init__(self, screen: Screen, done: str) -> None:
         super().__init__(screen)
         self._done = done
-        self._size = 0
-        self._short = False
 
-    @property
-    def exit(self) -> Exit:
-        """Return the exit code: a failure beats missing copies."""
-        return super().exit or (Exit.FEWER_COPIES if self._short else Exit.DONE)
-
-    def tell(self, moved: Moved) -> None:
-        """Report one file."""
-        stored = moved.stored
-        assert stored.cap is not None
+    def add(self, file: CopiedDetails) -> None:
+        """Print one file."""
         self._files[self._done] += 1
-        self._size += stored.size
-        self._short = self._short or stored.durable < stored.wanted
+        self._size += file.size
+        self._short = self._short or not file.copies.complete
         self._screen.document(
             {
-                "source": moved.source,
-                "key": stored.key,
-                "cap": format_cap(stored.cap),
-                "size": stored.size,
-                "versions": moved.versions,
-                "unchanged": stored.unchanged,
-                "copies": copies_as_json(stored),
+                "source": file.source,
+                "key": file.key,
+                "cap": file.cap,
+                "size": file.size,
+                "versions": file.versions,
+                "unchanged": file.unchanged,
+                "copies": asdict(file.copies),
             }
         )
-        what = "is already at" if stored.unchanged else f"{self._done} to"
-        versions = "" if moved.versions == 1 else f", {count_of(moved.versions, 'version')}"
-        copies = show_copies(stored.durable, stored.wanted, stored.offline, stored.away)
-        self._screen.say(f"{one_line(moved.source)}: {what} {one_line(stored.key)}{versions}, {copies}")
+        what = "is already at" if file.unchanged else f"{self._done} to"
+        versions = "" if file.versions == 1 else f", {count_of(file.versions, 'version')}"
+        copies = show_copies(file.copies.durable, file.copies.wanted, file.copies.offline, file.away)
+        self._screen.say(f"{one_line(file.source)}: {what} {one_line(file.key)}{versions}, {copies}")
 
     def sum_up(self) -> None:
-        """Report many files in one line."""
+        """Print many files in one line."""
         if self._files[self._done] > 1:
             self._screen.say(f"{count_of(self._files[self._done], 'file')} {self._done}; {show_size(self._size)}")
         if self._short:

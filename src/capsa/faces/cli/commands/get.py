@@ -1,40 +1,35 @@
-"""`get`: one file, by key or by cap, or a range of it, to where it is wanted. Folders: see `get_folder`."""
+"""`get`: fetch a file by key or by cap, a range of it, or a folder."""
 
 from __future__ import annotations
 
 import time
 from argparse import ArgumentParser, Namespace
 from collections.abc import Coroutine
-from functools import partial
+from contextlib import aclosing, closing
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from msgspec import Struct
-from msgspec.structs import replace
-
-from capsa.api.catalog.lookup import find_keys, find_version
+from capsa.api.files.get import FetchedDetails, find_file, get_folder
 from capsa.api.home.connection import HomeConnection
-from capsa.client.catalog.contents import Contents
-from capsa.client.files.disk_paths import text_of
-from capsa.client.files.media import own_name
-from capsa.client.gets.reader import FileReader
-from capsa.client.puts.jobs import Progress as Advance
+from capsa.api.results import FailedFile
 from capsa.core.files.caps import Cap, looks_like_cap, parse_cap
 from capsa.core.files.names import Spellings, spellings
-from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT, Kind, Root
+from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT
 from capsa.core.files.restore_paths import Selection
 from capsa.core.text.armour import SCHEME_CARD, SCHEME_INVITE, has_scheme
 from capsa.core.text.quantities import show_size
 from capsa.core.text.ranges import ByteRange, parse_range
-from capsa.errors import NotFoundError, RefusedError, UsageError
-from capsa.faces.cli.commands.get_folder import get_folder
+from capsa.errors import UsageError
 from capsa.faces.cli.drawing.progress import Progress
+from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.inputs import STDIN, read_text
 from capsa.faces.cli.keys.paste import read_or_paste
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.outlets import Outlet, is_stdout, open_outlet, open_stdout
-from capsa.faces.cli.output import Screen, one_line
+from capsa.faces.cli.output import Screen, one_line, path_as_text
 from capsa.faces.cli.point_in_time import add_at, contents_of
+from capsa.faces.cli.reports import Report
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -81,47 +76,13 @@ def main(options: Namespace, screen: Screen) -> Coroutine[None, None, int | None
     if options.at is not None and options.version is not None:
         raise UsageError("--at and --version both choose a version.", "Leave out one of them.")
     if options.recursive:
-        return get_folder(options, _folder_of(options), screen)
-    return _get(options, _Wanted.of(options), screen)
-
-
-class _Wanted(Struct, frozen=True):
-    """What is to be fetched: a cap, or one's own key, maybe an older version of it; all of it, or a range."""
-
-    cap: Cap | None
-    key: Spellings | None
-    version: str | None = None
-    bytes: ByteRange | None = None
-
-    @classmethod
-    def of(cls, options: Namespace) -> _Wanted:
-        cap = _cap_of(options)
-        bytes_ = None if options.range is None else parse_range(options.range)
-        for name in ("version", "at"):
-            if cap is not None and getattr(options, name) is not None:
-                raise UsageError("A cap already stands for one version.", f"Leave out --{name}.")
-        if cap is None:
-            return cls(None, spellings(options.what), options.version, bytes_)
-        return cls(cap, None, None, bytes_)
-
-    async def spelt(self, context: HomeConnection, contents: Contents | None) -> _Wanted:
-        """Return the same, with the key as it is stored; in the catalog as it is if `contents` is None."""
-        if self.key is None:
-            return self
-        if contents is not None:
-            return replace(self, key=(await contents.spelling(self.key),))
-        return replace(self, key=tuple(await find_keys(context, [self.key])))
-
-    async def find(self, context: HomeConnection, contents: Contents | None) -> Cap:
-        """Return the cap; `NotFoundError` if the key is not in the contents."""
-        if self.cap is not None:
-            return self.cap
-        assert self.key is not None
-        return (await find_version(context, self.key, self.version, contents)).cap
-
-    def within(self, root: Root) -> tuple[int, int]:
-        """Return where in the file to start and to stop; `UsageError` if it has none of the range."""
-        return (0, root.size) if self.bytes is None else self.bytes.within(root.size)
+        return _get_folder(options, _folder_of(options), screen)
+    cap = _cap_of(options)
+    byte_range = None if options.range is None else parse_range(options.range)
+    for name in ("version", "at"):
+        if cap is not None and getattr(options, name) is not None:
+            raise UsageError("A cap already stands for one version.", f"Leave out --{name}.")
+    return _get_file(options, spellings(options.what) if cap is None else cap, byte_range, screen)
 
 
 def _cap_of(options: Namespace) -> Cap | None:
@@ -163,54 +124,36 @@ def _folder_of(options: Namespace) -> Spellings | Cap:
     return cap
 
 
-async def _get(options: Namespace, wanted: _Wanted, screen: Screen) -> None:
+async def _get_file(options: Namespace, asked: Spellings | Cap, byte_range: ByteRange | None, screen: Screen) -> None:
     began = time.monotonic()
-    async with at_home(options, keys=wanted.key is not None, members=True) as context:
-        reader = context.reader(listed=wanted.key is not None)
-        then = None if options.at is None else await contents_of(options, context, wanted.key or (), screen)
-        wanted = await wanted.spelt(context, then)
-        cap = await wanted.find(context, then)
-        root = await reader.open(cap)
-        if wanted.cap is not None and root.media_type == MEDIA_TYPE_SNAPSHOT:
+    async with at_home(options, keys=not isinstance(asked, Cap), members=True) as connection:
+        file = await find_file(await _look_back(options, connection, asked, screen), asked, options.version)
+        if file.key is None and file.root.media_type == MEDIA_TYPE_SNAPSHOT:
             raise UsageError("This is the cap of a folder.", "Add -r.")
-        start, stop = wanted.within(root)
+        span = None if byte_range is None else byte_range.within(file.root.size)
+        start, stop = span or (0, file.root.size)
         with Progress(screen, "get", stop - start, time.monotonic) as progress:
-            progress.begin(wanted.key[0] if wanted.key else root.name)
-            async with progress.watching(context.link, context.home.node):
-                if (outlet := _outlet(options.output)) is not None:
-                    await _pour(reader, root, start, stop, outlet, progress)
+            progress.begin(file.key or file.root.name)
+            async with progress.watching(connection):
+                if (outlet := _outlet(options.output)) is None:
+                    target = await file.save(options.output, span, overwrite=options.force, progress=progress)
+                else:
+                    with closing(outlet):
+                        await file.stream(outlet, (start, stop), progress)
                     if _goes_to_stdout(options):
                         return  # a word more, and it would be part of the file
                     target = Path(options.output)
-                else:
-                    target = _target(options.output, root, wanted.key[0] if wanted.key else "")
-                    fetch = partial(reader.fetch_to, cap, root, target)
-                    if wanted.bytes is not None:
-                        fetch = partial(reader.fetch_range_to, cap, root, target, start, stop)
-                    await fetch(overwrite=options.force, progress=progress)
     seconds = round(time.monotonic() - began, 3)
     screen.document(
         {
-            "key": wanted.key[0] if wanted.key else None,
-            "path": text_of(target.absolute()),
+            "key": file.key,
+            "path": path_as_text(target.absolute()),
             "size": stop - start,
-            "media_type": root.media_type,
+            "media_type": file.root.media_type,
             "seconds": seconds,
         }
     )
-    screen.say(f"{one_line(text_of(target))}: {show_size(stop - start)} in {seconds:.1f} s")
-
-
-def _target(output: str | None, root: Root, key: str) -> Path:
-    """Return the path as given; in a folder, or without a path, the file keeps its own name."""
-    if output is None:
-        return Path(own_name(root, key))
-    path = Path(output)
-    if path.is_dir():
-        return path / own_name(root, key)
-    if output.endswith("/"):
-        raise NotFoundError(f"There is no folder {output}.", "Create it first, or leave out the final slash.")
-    return path
+    screen.say(f"{one_line(path_as_text(target))}: {show_size(stop - start)} in {seconds:.1f} s")
 
 
 def _outlet(output: str | None) -> Outlet | None:
@@ -220,12 +163,63 @@ def _outlet(output: str | None) -> Outlet | None:
     return open_stdout() if is_stdout(output) else open_outlet(output)
 
 
-async def _pour(reader: FileReader, root: Root, start: int, stop: int, outlet: Outlet, progress: Advance) -> None:
-    try:
-        if root.kind is not Kind.FILE:
-            raise RefusedError(
-                f"{root.name} is a {root.kind.name.lower()}, not a file.", "Fetch it by its key with 'capsa get -r'."
+async def _look_back(
+    options: Namespace, connection: HomeConnection, asked: Spellings | Cap, screen: Screen
+) -> HomeConnection:
+    """Return a connection that shows what is asked for: at the time of `--at`, or as a member publishes it."""
+    if isinstance(asked, Cap):
+        return connection
+    return replace(connection, past=await contents_of(options, connection, asked, screen))
+
+
+async def _get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen) -> Exit:
+    began, target = time.monotonic(), Path(options.output or ".")
+    async with at_home(options, keys=not isinstance(asked, Cap), members=True) as connection:
+        shown = await _look_back(options, connection, asked, screen)
+        with Progress(screen, "get", None, time.monotonic) as progress:
+            report = _FolderReport(screen, progress.clear)
+            results = get_folder(
+                shown,
+                asked,
+                target,
+                overwrite=options.force,
+                all_links=options.all_links,
+                progress=progress,
+                begin=progress.begin,
             )
-        await reader.read(root, outlet, start=start, stop=stop, progress=progress)
-    finally:
-        outlet.close()
+            async with progress.watching(connection), aclosing(results):
+                async for result in results:
+                    progress.end()
+                    report.add(result)
+    report.sum_up(target, time.monotonic() - began)
+    return report.exit
+
+
+class _FolderReport(Report):
+    """Prints each file that is fetched."""
+
+    def add(self, file: FetchedDetails | FailedFile) -> None:
+        """Print one file."""
+        if isinstance(file, FailedFile):
+            self.fail(file.key, file.error)
+            return
+        self._files["unchanged" if file.unchanged else "new"] += 1
+        self._size += file.size
+        line = {
+            "key": file.key,
+            "path": path_as_text(file.path),
+            "kind": file.kind,
+            "size": file.size,
+            "media_type": file.media_type,
+            "seconds": file.seconds,
+        }
+        self._make_room()
+        self._screen.document({**line, "unchanged": True} if file.unchanged else line)
+        if not file.unchanged:
+            size = show_size(file.size) if file.kind == "file" else file.kind
+            self._screen.say(f"{one_line(path_as_text(file.place))}: {size}")
+
+    def sum_up(self, target: Path, seconds: float) -> None:
+        """Print all of them in one line."""
+        counts = ", ".join(f"{count:,} {what}" for what, count in self._files.items())
+        self._screen.say(f"{target}: {counts}; {show_size(self._size)} in {seconds:.1f} s")

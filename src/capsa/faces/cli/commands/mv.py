@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import Final
 
-from capsa.faces.cli.commands.cp import TARGETS, add_options, carry_all
+from capsa.faces.cli.commands.cp import TARGETS, add_options, copy_or_move_all
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.output import Screen
 
@@ -25,4 +25,4 @@ EXAMPLES: Final = (
 
 async def main(options: Namespace, screen: Screen) -> Exit:
     """Move files and folders; a source that fails does not stop the rest."""
-    return await carry_all(options, screen, move=True)
+    return await copy_or_move_all(options, screen, move=True)

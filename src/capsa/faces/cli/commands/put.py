@@ -5,37 +5,30 @@ from __future__ import annotations
 import asyncio
 import time
 from argparse import REMAINDER, ArgumentParser, Namespace
-from collections.abc import Coroutine, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Coroutine
+from contextlib import nullcontext, suppress
 from dataclasses import replace as with_keys
 from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.api.files.mirror import Mirror
-from capsa.api.files.put_run import Outcome, PutRun
-from capsa.api.files.sources import PutSources, homes_at, is_folder, key_of
+from capsa.api.files.put import PutOptions, put_sources
+from capsa.api.files.sources import InputStream, PutSources, is_folder, make_sources
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.unlock import are_lent, ask_how_long, unlock_with
+from capsa.api.results import FailedFile, StoredFile
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.changes import follow
 from capsa.api.schedule.settled import SettledSources, check_folder
 from capsa.api.schedule.status import announce_watch
 from capsa.api.snapshots.after_put import finish_put
-from capsa.client.catalog.removal import Removed
-from capsa.client.puts.borders import Borders, made_up_devices
-from capsa.client.puts.exclusions import Exclusions
-from capsa.client.puts.jobs import Job, Preview, PutOptions, Stored
-from capsa.client.puts.walk import Skipped
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import typed_new_key
 from capsa.core.members.statements import COPIES_MAX
 from capsa.core.schedule import describe_slower
 from capsa.core.text.quantities import means_minutes, parse_retention
 from capsa.errors import CapsaError, UsageError
-from capsa.faces.cli.commands.put_clashes import check_apart
-from capsa.faces.cli.commands.put_streams import CommandSource, StdinSource
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.homes import home_root, usual_home
@@ -43,6 +36,7 @@ from capsa.faces.cli.inputs import STDIN, whole_number
 from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import TakesCommand, add_keys
 from capsa.faces.cli.output import Screen, one_line
+from capsa.faces.cli.put_inputs import CommandOutput, Stdin
 from capsa.faces.cli.reports import PutReport
 from capsa.faces.cli.start import at_home
 
@@ -121,14 +115,14 @@ def main(options: Namespace, screen: Screen) -> Coroutine[None, None, Exit]:
         if options.dry_run or options.stdin_from or not all(map(is_folder, options.paths)):
             raise UsageError("--watch stores folders.", "Give folders, and neither --dry-run nor --stdin-from.")
         options.recursive = True
-    follows = _mirror_limit(options)
+    mirror = _mirror_limit(options)
     copies = None if options.copies is None else whole_number(options.copies, "--copies")
     if copies is not None and copies > COPIES_MAX:
         raise UsageError(f"--copies takes at most {COPIES_MAX}.", "Give a smaller number.")
     until, slack = (0, 0) if options.retain is None else parse_retention(options.retain, SystemClock().now())
     if options.retain is not None and means_minutes(options.retain):
         screen.note(f"--retain {options.retain} means minutes: write mo for months.")
-    wish = PutOptions(
+    how = PutOptions(
         copies,
         private=options.private or None,
         new_version=options.new_version or options.mirror,
@@ -138,8 +132,8 @@ def main(options: Namespace, screen: Screen) -> Coroutine[None, None, Exit]:
         retain_slack=slack,
     )
     if options.watch:
-        return _watch(options, _sources(options), replace(wish, new_version=True), screen)
-    return _put(options, _sources(options), wish, follows, screen)
+        return _watch(options, _sources(options), replace(how, new_version=True), screen)
+    return _put(options, _sources(options), how, mirror, screen)
 
 
 def _mirror_limit(options: Namespace) -> MirrorLimit | None:
@@ -154,7 +148,7 @@ def _mirror_limit(options: Namespace) -> MirrorLimit | None:
 
 
 def _sources(options: Namespace) -> PutSources:
-    """Return which files, and how they are to be called; `UsageError` on what is wrong with the command as a whole."""
+    """Return the files to put, and their keys; `UsageError` on what is wrong with the command as a whole."""
     paths, key = options.paths, options.key
     if "" in paths:  # to the file system it would be the folder that we are in
         raise UsageError("A path is empty.", "Write . for the current folder.")
@@ -169,40 +163,29 @@ def _sources(options: Namespace) -> PutSources:
         for path in paths:
             if path != STDIN and is_folder(path):
                 raise UsageError(f"{path} is a folder.", "Add -r to store it with everything in it.")
-    if key is None:
-        check_apart(paths, key_of)
-    new_key = None if key is None else typed_new_key(key, folder=options.recursive)
-    return PutSources(
+    streams: list[Callable[[], InputStream]] = (
+        [partial(CommandOutput, options.stdin_from)] if options.stdin_from else []
+    )
+    return make_sources(
         [path for path in paths if path != STDIN],
-        new_key,
-        Exclusions(options.exclude or (), paths),
-        Borders(homes_at(home_root(options), usual_home()), made_up_devices()),
-        options.one_file_system,
-        [] if new_key is None else list(_streams(options, new_key)),
+        None if key is None else typed_new_key(key, folder=options.recursive),
+        homes=[home_root(options), usual_home()],
+        exclude=options.exclude or (),
+        one_file_system=options.one_file_system,
+        streams=[*streams, Stdin] if STDIN in paths else streams,
     )
 
 
-def _streams(options: Namespace, key: str) -> Iterator[Job]:
-    """Yield what comes on stdin, or from a command."""
-    if options.stdin_from:
-        yield Job(key, partial(CommandSource, options.stdin_from), repeatable=False)
-    if STDIN in options.paths:
-        yield Job(key, StdinSource, repeatable=False)
-
-
 async def _put(
-    options: Namespace, sources: PutSources, wish: PutOptions, follows: MirrorLimit | None, screen: Screen
+    options: Namespace, sources: PutSources, how: PutOptions, mirror: MirrorLimit | None, screen: Screen
 ) -> Exit:
-    async with at_home(options, keys=True, members=True) as context, gathering(screen):
-        report, run = await _put_all(context, options, sources, wish, screen)
+    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+        report = await _put_once(connection, options, sources, how, screen)
         try:
-            if options.dry_run and follows:
-                async for removed in Mirror(context.files(), sources, follows).preview():
-                    report.drop(removed, dry_run=True)
-            elif not options.dry_run and (options.snapshot or follows):
-                unstored = run.origins.unstored
-                async for one in finish_put(context, sources, unstored, snapshot=options.snapshot, mirror=follows):
-                    report.drop(one) if isinstance(one, Removed) else report.show(one)
+            async for result in finish_put(
+                connection, sources, snapshot=options.snapshot, mirror=mirror, dry_run=options.dry_run
+            ):
+                report.add_afterwards(result, dry_run=options.dry_run)
         finally:
             report.sum_up()
         for pattern in sources.exclusions.idle:
@@ -210,33 +193,31 @@ async def _put(
     return report.exit
 
 
-async def _put_all(
-    context: HomeConnection, options: Namespace, sources: PutSources, wish: PutOptions, screen: Screen
-) -> tuple[PutReport, PutRun]:
+async def _put_once(
+    connection: HomeConnection, options: Namespace, sources: PutSources, how: PutOptions, screen: Screen
+) -> PutReport:
+    facts, dry_run = connection.facts, options.dry_run
+    wanted = (facts.copies if how.copies is None else how.copies) + 1
     with Progress(screen, "put", sources.size, time.monotonic) as progress:
         report = PutReport(
             screen,
-            _later(wish, serving=context.facts.serving),
+            progress.clear,
             many=options.recursive,
-            make_room=progress.clear,
-            clock=time.monotonic,
-            retain_until=wish.retain_until,
+            serving=facts.serving,
+            wait=how.wait,
+            retain_until=how.retain_until,
         )
-        work, files = PutRun(sources, wish, begin=progress.begin), context.files()
-        if options.dry_run:
-            async for outcome in work.preview(files):
-                _tell(outcome, work, report)
-        else:
-            wanted = (context.facts.copies if wish.copies is None else wish.copies) + 1
-            async with progress.watching(context.link, context.home.node, wanted=wanted):
-                async for outcome in work.put(files, progress):
-                    if isinstance(outcome, Stored):
-                        progress.end()
-                    _tell(outcome, work, report)
-    return report, work
+        async with nullcontext() if dry_run else progress.watching(connection, wanted=wanted):
+            async for result in put_sources(
+                connection, sources, how, dry_run=dry_run, progress=progress, begin=progress.begin
+            ):
+                if isinstance(result, StoredFile | FailedFile):
+                    progress.end()
+                report.add(result)
+    return report
 
 
-async def _watch(options: Namespace, sources: PutSources, wish: PutOptions, screen: Screen) -> Exit:
+async def _watch(options: Namespace, sources: PutSources, how: PutOptions, screen: Screen) -> Exit:
     """Store the folders again whenever they change, until Ctrl-C."""
     away: set[str] = set()
 
@@ -266,9 +247,9 @@ async def _watch(options: Namespace, sources: PutSources, wish: PutOptions, scre
         there = [folder for folder in sources.paths if is_there(folder)]
         if not there:
             return False
-        settled = SettledSources.of(replace(sources, paths=there), clock=context.clock, quiet_s=quiet_s)
-        opened = await unlock_with(None)(context.home, context.link) if lent else context.opened
-        report, _ = await _put_all(with_keys(context, opened=opened), options, settled, wish, screen)
+        settled = SettledSources.of(replace(sources, paths=there), clock=connection.clock, quiet_s=quiet_s)
+        opened = await unlock_with(None)(connection.home, connection.link) if lent else connection.opened
+        report = await _put_once(with_keys(connection, opened=opened), options, settled, how, screen)
         for folder in there:
             note(folder, problem="")
         if report.has_news:
@@ -277,30 +258,10 @@ async def _watch(options: Namespace, sources: PutSources, wish: PutOptions, scre
         return bool(settled.busy)
 
     with suppress(asyncio.CancelledError):
-        async with at_home(options, keys=True, members=True) as context:
+        async with at_home(options, keys=True, members=True) as connection:
             # Keys that the node keeps open are taken from it each time, so that 'capsa lock' holds here, too.
-            lent = are_lent(context.home, options.passphrase_file) and await ask_how_long(context.link) > 0
+            lent = are_lent(connection.home, options.passphrase_file) and await ask_how_long(connection.link) > 0
             screen.note(f"Storing what changes in {', '.join(map(one_line, sources.paths))}, until Ctrl-C.")
-            with announce_watch(context.home.root, sources.paths) as note:
-                await follow(sources.paths, [str(context.home.root)], put, fail, slow)
+            with announce_watch(connection.home.root, sources.paths) as note:
+                await follow(sources.paths, [str(connection.home.root)], put, fail, slow)
     return Exit.DONE
-
-
-def _tell(outcome: Outcome | Preview, work: PutRun, report: PutReport) -> None:
-    match outcome:
-        case Stored():
-            report.tell(outcome, work.seconds(outcome.key))
-        case Preview():
-            work.seconds(outcome.key)
-            report.foretell(outcome)
-        case Skipped():
-            report.skip(outcome)
-        case _:
-            report.bin(outcome)
-
-
-def _later(wish: PutOptions, *, serving: bool) -> str:
-    """Say who makes the missing copies; `serving` is whether the home's node goes on running."""
-    if not serving:
-        return "'capsa up' makes the others"
-    return "the node makes the others" if wish.wait else "the node makes the others, and 'capsa wait' waits for them"

@@ -12,8 +12,8 @@ from contextlib import asynccontextmanager
 from types import TracebackType
 from typing import Final, Self
 
+from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeTransfers, PeerLine, ask_peers, ask_transfers
-from capsa.client.link import HomeLink
 from capsa.core.ids import NodeId, format_id
 from capsa.core.meters import Meter
 from capsa.errors import CapsaError, leading
@@ -94,7 +94,7 @@ class Progress:
             self._next = min(self._next, self._clock() + _RETURN_SECONDS)
 
     @asynccontextmanager
-    async def watching(self, link: HomeLink, home: NodeId, *, wanted: int = 0) -> AsyncIterator[None]:
+    async def watching(self, connection: HomeConnection, *, wanted: int = 0) -> AsyncIterator[None]:
         """Within, show a line for each node that copies go to, or blocks come from.
 
         A put is to make `wanted` copies, the home's own included; a get 0. Nothing is shown while the connection to
@@ -103,17 +103,17 @@ class Progress:
         if self._region is None:
             yield
             return
-        self._home, self._wanted = home, wanted
+        link, self._home, self._wanted = connection.link, connection.home.node, wanted
         before = link.on_lost
 
-        def clear_and_tell() -> None:
+        def clear_and_report() -> None:
             self.clear()
             before()
 
-        link.on_lost = clear_and_tell
+        link.on_lost = clear_and_report
         try:
             async with asyncio.TaskGroup() as group:
-                watch = group.create_task(self._watch(link))
+                watch = group.create_task(self._watch(connection))
                 try:
                     yield
                 finally:
@@ -131,15 +131,15 @@ class Progress:
     ) -> None:
         self.clear()
 
-    async def _watch(self, link: HomeLink) -> None:
+    async def _watch(self, connection: HomeConnection) -> None:
         """Ask the node and draw, until cancelled. An error ends only this: the work does not depend on it."""
         try:
-            self._nodes = {NodeId(line.node): _NodeMeters(line) for line in await ask_transfers(link)}
+            self._nodes = {NodeId(line.node): _NodeMeters(line) for line in await ask_transfers(connection.link)}
             while True:
                 await asyncio.sleep(_POLL_SECONDS)
-                lines = await ask_transfers(link)
+                lines = await ask_transfers(connection.link)
                 if any(NodeId(line.node) not in self._names for line in lines):
-                    self._names |= _names(await ask_peers(link))
+                    self._names |= _names(await ask_peers(connection.link))
                 for line in lines:
                     node = NodeId(line.node)
                     self._names.setdefault(node, format_id(node)[:12])

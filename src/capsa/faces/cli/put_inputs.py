@@ -1,4 +1,4 @@
-"""Stdin, and the output of a command, as sources of a put."""
+"""Stdin, and the output of a command, as streams that a put can read."""
 
 from __future__ import annotations
 
@@ -8,14 +8,13 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
-from capsa.client.puts.sources import StreamSource
 from capsa.errors import CapsaError, UsageError, from_os_error
 from capsa.faces.cli.descriptors import Wakeable
 
 _ENDING_SECONDS: Final = 1.0
 
 
-class StdinSource(StreamSource):
+class Stdin:
     """What comes on stdin. `close`, on another thread, ends a read that waits: it finds the end of the input.
 
     Without that, an interrupted put would hang until something is typed.
@@ -25,14 +24,11 @@ class StdinSource(StreamSource):
         """Raise `UsageError` if the process has no stdin."""
         if sys.stdin is None:
             raise UsageError("Stdin is closed.", "Name a file, or use a pipe.")
-        self._stdin = Wakeable(sys.stdin.fileno())
-        super().__init__(self._stdin)
-
-    def close(self) -> None:
-        self._stdin.wake()
+        stdin = Wakeable(sys.stdin.fileno())
+        self.read, self.close = stdin.read, stdin.wake
 
 
-class CommandSource(StreamSource):
+class CommandOutput:
     """What a command writes to its stdout. It has our stdin, stderr and terminal, and runs in no shell.
 
     Reading the end raises `CapsaError` unless the command ended with exit code 0: half is never taken for the whole.
@@ -40,7 +36,7 @@ class CommandSource(StreamSource):
 
     def __init__(self, words: Sequence[str]) -> None:
         """Start it; raises `CapsaError`, such as `NotFoundError`, if that fails."""
-        self._name_of_command = words[0]
+        self._name = words[0]
         try:
             self._process = subprocess.Popen(words, stdout=subprocess.PIPE, bufsize=0)
         except OSError as error:
@@ -48,7 +44,6 @@ class CommandSource(StreamSource):
             raise from_os_error(error, f"{words[0]} cannot be run", hint) from None
         assert self._process.stdout is not None
         self._output = Wakeable(self._process.stdout.fileno())
-        super().__init__(self)
 
     def read(self, size: int, /) -> bytes:
         """Return what is there, once something is; nothing at the end."""
@@ -56,7 +51,7 @@ class CommandSource(StreamSource):
         if not data and (code := self._process.wait()):
             how = f"ended with exit code {code}" if code > 0 else f"was ended by signal {-code}"
             hint = "Run it by itself to see why."
-            raise CapsaError(f"{self._name_of_command} {how}: its output is not stored.", hint)
+            raise CapsaError(f"{self._name} {how}: its output is not stored.", hint)
         return data
 
     def close(self) -> None:

@@ -1,0 +1,142 @@
+"""List the removed files in the bin, and restore them."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import AsyncIterator, Callable, Sequence
+from typing import TypeAlias
+
+from capsa.api.catalog.lookup import find_keys
+from capsa.api.files.put_run import StoredDetails, result_of
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import FailedFile, SkippedFile, TrashEntry, moment
+from capsa.client.bin.listing import BinState, RemovedVersion, examine, list_binned, removed_of
+from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.catalog.versions import pick_removed, version_id
+from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.names import Spellings, check_key, check_new_key
+from capsa.core.files.restore_paths import Selection
+from capsa.errors import CapsaError, NotFoundError
+
+_Found: TypeAlias = VersionEntry | FailedFile | SkippedFile
+"""A removed version to restore, or why a key has none."""
+
+
+class BinDetails(TrashEntry, frozen=True, kw_only=True):
+    """A removed version with its `blocks`: so many are `here`, and so many only `elsewhere`.
+
+    `silent` nodes did not answer. `seconds_left` is the time up to `until`.
+    """
+
+    kind: str
+    media_type: str
+    blocks: int
+    here: int
+    elsewhere: int
+    silent: int
+    seconds_left: float | None
+
+
+async def list_bin(connection: HomeConnection, prefix: Spellings, after: str = "") -> AsyncIterator[BinDetails]:
+    """Yield the removed versions that may still be restored, by their keys, from behind `after` on."""
+    contents, now = await connection.contents(), connection.clock.now()
+    begin = await contents.spelling(prefix, prefix=True)
+    async for binned in list_binned(connection.link, contents, begin, now=now, after=after):
+        version = binned.removed.version
+        yield BinDetails(
+            version.key,
+            binned.removed.number,
+            version_id(version),
+            version.size,
+            binned.state.value,
+            None if binned.at is None else moment(binned.at),
+            None if binned.until is None else moment(binned.until),
+            kind=version.kind.name.lower(),
+            media_type=version.media_type,
+            blocks=version.blocks,
+            here=binned.blocks.here,
+            elsewhere=binned.blocks.elsewhere,
+            silent=binned.blocks.silent,
+            seconds_left=None if binned.until is None else max(0.0, binned.until - now),
+        )
+
+
+async def restore(
+    connection: HomeConnection,
+    asked: Sequence[Spellings],
+    *,
+    recursive: bool = False,
+    version: str | None = None,
+    to: str | None = None,
+    progress: Progress = ignore_progress,
+    begin: Callable[[str], None] = lambda key: None,
+) -> AsyncIterator[StoredDetails | FailedFile | SkippedFile]:
+    """Restore a removed version of each key, by default the newest; one that fails does not stop the rest.
+
+    With `recursive`, the one key is a prefix: files of which no node has data are skipped, and `NotFoundError` is
+    raised if no other is left. `to` takes the place of the key or prefix. `begin` is called with a key of each batch.
+    """
+    keys = await find_keys(connection, asked)
+    contents, files = await connection.contents(), connection.files()
+    await files.catalog.release_stale()
+    any_found = False
+    async for batch in _find_under(connection, contents, keys[0]) if recursive else _find(contents, keys, version):
+        began, requests = time.monotonic(), []
+        for found in batch:
+            any_found = any_found or not isinstance(found, SkippedFile)
+            if not isinstance(found, VersionEntry):
+                yield found
+                continue
+            try:
+                requests.append(RestoreRequest(found, found.key if to is None else _rename(found.key, keys[0], to)))
+            except CapsaError as error:
+                yield FailedFile(found.key, error)
+        if requests:
+            begin(requests[0].key)
+            for stored in await files.restorer.restore(requests, progress):
+                yield result_of(stored, round(time.monotonic() - began, 3))
+    if recursive and not any_found:
+        raise NotFoundError(
+            f"No removed file{f' under {keys[0]}' if keys[0] else ''} can be restored.",
+            "See 'capsa bin list'. If a file's key is in use again, restore that file by itself, with --as.",
+        )
+
+
+def _rename(key: str, old: str, new: str) -> str:
+    """Return a key with `new` in the place of the key or folder `old`; `UsageError` if that is not valid."""
+    return check_new_key(new) if key == old else check_key(f"{new}/{key.removeprefix(Selection(old).prefix)}")
+
+
+async def _find(contents: CurrentContents, keys: Sequence[str], version: str | None) -> AsyncIterator[list[_Found]]:
+    """Yield a removed version of each key, in batches that are recorded together."""
+    for some in batched(keys, RESTORED_MAX):
+        views = await contents.look_up_all(some)
+        batch: list[_Found] = []
+        for key in some:
+            try:
+                batch.append(pick_removed(views[key], version))
+            except CapsaError as error:
+                batch.append(FailedFile(key, error))
+        yield batch
+
+
+async def _find_under(connection: HomeConnection, contents: CurrentContents, key: str) -> AsyncIterator[list[_Found]]:
+    """Yield the newest removed version of each key of a folder that has no other now, in batches."""
+
+    async def examined() -> list[_Found]:
+        return [
+            SkippedFile(one.removed.version.key, one.state) if one.state is BinState.GONE else one.removed.version
+            for one in await examine(connection.link, batch, now=connection.clock.now())
+        ]
+
+    batch: list[RemovedVersion] = []
+    async for view in contents.scan_removed(key):
+        if not view.versions and (view.key == key or view.key.startswith(Selection(key).prefix)):
+            batch.append(removed_of(view, contents)[0])
+        if len(batch) == RESTORED_MAX:
+            yield await examined()
+            batch.clear()
+    yield await examined()

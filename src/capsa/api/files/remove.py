@@ -1,0 +1,113 @@
+"""Remove files from the catalog, into the bin, and if asked from this computer's snapshots."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Sequence
+
+from capsa.api.catalog.lookup import find_keys
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import FailedFile, RemovedFile, removal_result
+from capsa.api.snapshots.shown import ShownKeys, find_showing, ranges_for, take_out
+from capsa.client.catalog.removal import Removed, Remover
+from capsa.client.catalog.writer import Expected
+from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import nothing_under, spellings
+from capsa.core.files.restore_paths import Selection
+from capsa.errors import CapsaError, IntegrityError, NotFoundError, SurpriseError, UnreachableError, UsageError
+
+
+class Removal:
+    """One removal of files, of one version of a file or, if `recursive`, of all that lies under prefixes."""
+
+    def __init__(
+        self,
+        keys: Sequence[str],
+        *,
+        version: str | None,
+        recursive: bool,
+        dry_run: bool = False,
+        from_snapshots: bool = False,
+    ) -> None:
+        """Take keys as they were typed; raise `UsageError` if the arguments make no sense together."""
+        for key in keys:
+            Selection.check_named(key)
+        if any(looks_like_cap(key) for key in keys):  # a secret: it is not repeated
+            raise UsageError("This is a cap, but a key is needed.", "See 'capsa ls' for the keys.")
+        if version is not None and (recursive or len(set(keys)) > 1):
+            raise UsageError("--version is for one file.", "Remove versions one file at a time.")
+        if version is not None and from_snapshots:
+            raise UsageError("--from-snapshots removes all versions.", "Leave out --version.")
+        self._keys = [] if recursive else [spellings(key) for key in keys]
+        self._prefixes = [Selection.spellings(key) for key in dict.fromkeys(keys)] if recursive else []
+        self._version = version
+        self._dry_run = dry_run
+        self._from_snapshots = from_snapshots
+        self.shown = ShownKeys([], [])
+        """The snapshots that showed the files, if `run` looked for them."""
+        self.withheld = False
+        """Whether no other member has the new catalog, so that the copies stay for now."""
+
+    async def run(
+        self,
+        connection: HomeConnection,
+        *,
+        expected: Expected | None = None,
+        on_unreadable: Callable[[CapsaError], None] | None = None,
+    ) -> AsyncIterator[RemovedFile | FailedFile]:
+        """Remove the files, and yield each; one that fails, or a prefix without files, does not stop the rest.
+
+        `expected` is asked about each key or prefix itself: a folder has no version. With `on_unreadable`, the
+        snapshots are searched first, and it is called if one cannot be read; with `from_snapshots` that is raised.
+        """
+        keys, prefixes = await find_keys(connection, self._keys), await find_keys(connection, self._prefixes)
+        ranges = ranges_for(keys, prefixes)
+        if self._from_snapshots:
+            self.shown = await find_showing(connection, ranges)
+        elif on_unreadable is not None:
+            try:
+                self.shown = await find_showing(connection, ranges)
+            except (IntegrityError, NotFoundError, UnreachableError) as error:
+                on_unreadable(error)
+        purges, failed = self._from_snapshots and bool(self.shown.own), False
+        async for removed in self._remove(connection.files().remover, keys, prefixes, expected):
+            if not (purges and isinstance(removed.error, NotFoundError)):  # else only snapshots have it
+                failed = failed or removed.error is not None
+                self.withheld = self.withheld or removed.withheld
+                yield removal_result(removed)
+        if purges and not self._dry_run and not failed:
+            await take_out(connection, ranges)
+
+    async def _remove(
+        self, remover: Remover, keys: Sequence[str], prefixes: Sequence[str], expected: Expected | None
+    ) -> AsyncIterator[Removed]:
+        for prefix in prefixes:
+            found = False
+            if expected is not None:
+                [itself] = [one async for one in remover.remove([prefix], None, expected)]
+                if isinstance(itself.error, SurpriseError):
+                    raise itself.error
+                if found := itself.error is None:
+                    yield itself
+            async for removed in (remover.preview_under if self._dry_run else remover.remove_under)(Selection(prefix)):
+                found = True
+                yield removed
+            if not found:
+                yield Removed(prefix, error=nothing_under(prefix))
+        if keys:
+            version = self._version
+            async for one in (
+                remover.preview(keys, version) if self._dry_run else remover.remove(keys, version, expected)
+            ):
+                yield one
+
+
+async def remove(
+    connection: HomeConnection, key: str, *, version: str | None, recursive: bool, expected: Expected | None
+) -> list[RemovedFile]:
+    """Run a `Removal` of one key or prefix; raise the first error after the rest is done."""
+    removal = Removal([key], version=version, recursive=recursive)
+    results = [one async for one in removal.run(connection, expected=expected)]
+    for result in results:
+        if isinstance(result, FailedFile):
+            raise result.error
+    return [one for one in results if isinstance(one, RemovedFile)]
