@@ -24,7 +24,7 @@ from capsa.core.publications import PUBLICATION_MESSAGES
 from capsa.errors import CapsaError
 from capsa.faces.cli.manual.pages import ENVIRONMENT
 from capsa.faces.cli.parser import parse
-from capsa.faces.http.routes import OPERATIONS
+from capsa.faces.http.app import OPERATIONS
 from capsa.node.state.tables import State
 from capsa.stores.tables import schema
 

@@ -13,7 +13,7 @@ import capsa
 from capsa.api.runtime import SystemEntropy
 from capsa.api.web.endpoint import read_token
 from capsa.faces.http.app import make_app
-from capsa.faces.http.unfinished import Uploads
+from capsa.faces.http.upload_sessions import Uploads
 
 
 @pytest.mark.full

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator
 
-from capsa.faces.http.event_stream import BEAT_SECONDS, with_beats
+from capsa.faces.http.routes.health import BEAT_SECONDS, with_beats
 from capsa.testing.world.loop import run
 
 

@@ -11,9 +11,8 @@ from starlette.requests import Request
 from capsa import AsyncClient
 from capsa.api.health.figures import Figures, NodeFigures
 from capsa.errors import UnreachableError
-from capsa.faces.http.metrics import write_metrics
-from capsa.faces.http.monitoring import get_health
 from capsa.faces.http.operations import Call
+from capsa.faces.http.routes.monitoring import get_health, write_metrics
 from tests.faces.http.conftest import Site
 
 FIGURES = Figures(
@@ -52,6 +51,6 @@ async def test_a_node_whose_disk_failed_does_not_serve() -> None:
         async def find_failure(self) -> str:
             return "Input/output error."
 
-    call = Call(cast(AsyncClient, Node()), Request({"type": "http"}), None, None)
+    call = Call(cast(AsyncClient, Node()), Request({"type": "http"}))
     with pytest.raises(UnreachableError, match="Input/output error"):
         await get_health(call)

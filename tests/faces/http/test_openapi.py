@@ -13,7 +13,7 @@ from starlette.routing import Route
 import capsa
 from capsa.api.runtime import SystemEntropy
 from capsa.faces.http.app import make_app
-from capsa.faces.http.unfinished import Uploads
+from capsa.faces.http.upload_sessions import Uploads
 from tests.faces.http.conftest import Site
 
 

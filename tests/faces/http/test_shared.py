@@ -2,9 +2,9 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.faces.http.catalog import Shared
-from capsa.faces.http.login_links import Code, LoginLink
-from capsa.faces.http.shared import CopyFile, OpenCap
+from capsa.faces.http.routes.catalog import Shared
+from capsa.faces.http.routes.login_links import Code, LoginLink
+from capsa.faces.http.routes.shared import CopyFile, OpenCap
 from tests.faces.http.conftest import Site
 
 

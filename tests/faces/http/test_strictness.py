@@ -8,7 +8,7 @@ import re
 
 import pytest
 
-from capsa.faces.http.routes import OPERATIONS
+from capsa.faces.http.app import OPERATIONS
 from capsa.faces.http.strictness import CONDITIONS
 
 pytestmark = pytest.mark.steady

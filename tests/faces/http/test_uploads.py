@@ -9,7 +9,7 @@ import socket
 
 import pytest
 
-from capsa.faces.http.batch_upload import SIZE_MAX
+from capsa.faces.http.routes.uploads import SIZE_MAX
 from tests.faces.http.conftest import Answer, Site
 
 pytestmark = pytest.mark.steady

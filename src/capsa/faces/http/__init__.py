@@ -2,13 +2,12 @@
 
 | to do this | look into |
 |---|---|
-| answer at a socket | `server`, which loads the rest at the first connection |
-| say who may | `access`, `logins` |
-| add a route | `operations` says what one is, `routes` lists them all, `openapi` describes them to programs |
-| the routes | `files`, `uploads`, `catalog`, `network`, `members`, `keys`, `beginning`, `entering`, `monitoring` |
+| add or change a route | `routes/`, by subject; `operations` says how, `openapi` describes them to programs |
+| answer at a socket | `server`, which loads `runner` and `app` at the first connection; `protocol`, `tls` |
+| check a request | `access` and `logins` for its sender, `strictness` and `conditions` for what it says |
+| answer with an error | `problems` |
 | make a home | `first_steps`, which answers where there is none yet |
 | let phones in | `phones` |
-| send events | `following` |
-| let an upload wait for the rest | `unfinished` |
-| the page | `page/`: HTML, CSS and JavaScript as they are served by `assets` |
+| let an upload wait for the rest | `upload_sessions` |
+| change the page | `page/`: HTML, CSS and JavaScript, which `assets` sends as they are |
 """

@@ -64,7 +64,7 @@ class Access:
         await (refusal or self.app)(scope, receive, send_guarded)
 
     def _refusal(self, scope: Scope, headers: Headers) -> Response | None:
-        """Return what is answered to those who may not; None for those who may."""
+        """Return the answer to a request that is refused; None for one that is allowed."""
         if not _is_own_name(headers.get("host", ""), self._hosts):
             hint = "Use its IP address, or localhost; http_hosts in capsa.toml allows other names."
             return problem(421, "This node is not known by that name.", hint)

@@ -1,4 +1,4 @@
-"""The HTTP application of a home: who may, the API, and the page."""
+"""The HTTP application of a home: access control in front of the API and the page."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 from starlette.applications import Starlette
 from starlette.exceptions import HTTPException
@@ -23,15 +24,54 @@ from capsa.errors import CapsaError
 from capsa.faces.http.access import Access
 from capsa.faces.http.assets import send_asset, send_file
 from capsa.faces.http.logins import Logins
-from capsa.faces.http.operations import Operation, make_routes
+from capsa.faces.http.openapi import describe_api
+from capsa.faces.http.operations import Call, Operation, as_json, make_routes
 from capsa.faces.http.problems import of_capsa, of_defect, of_route
-from capsa.faces.http.routes import OPERATIONS
-from capsa.faces.http.shared import SharedFiles
-from capsa.faces.http.unfinished import Uploads
+from capsa.faces.http.routes import (
+    catalog,
+    files,
+    health,
+    home,
+    keystore,
+    login_links,
+    members,
+    monitoring,
+    search,
+    shared,
+    snapshots,
+    uploads,
+)
+from capsa.faces.http.routes.shared import SharedFiles
+from capsa.faces.http.upload_sessions import Uploads
 
 
-def make_app(root: Path, client: AsyncClient, uploads: Uploads, codes: Sequence[str] = ()) -> Access:
-    """Return the application of the home in `root`, which the open `client` uses, and the running `uploads`.
+async def get_description(call: Call) -> Response:
+    """Answer with the OpenAPI document."""
+    return as_json(describe_api(OPERATIONS))
+
+
+_SUBJECTS: Final = (
+    files,
+    search,
+    uploads,
+    catalog,
+    shared,
+    snapshots,
+    health,
+    members,
+    keystore,
+    login_links,
+    monitoring,
+    home,
+)
+OPERATIONS: Final[tuple[Operation, ...]] = (
+    *(operation for subject in _SUBJECTS for operation in subject.routes),
+    Operation("GET", "/api/v1/openapi.json", "Describe this API as OpenAPI 3.1.", get_description, open=True),
+)
+
+
+def make_app(root: Path, client: AsyncClient, running: Uploads, codes: Sequence[str] = ()) -> Access:
+    """Return the application of the home in `root`, which the open `client` uses, and its `running` uploads.
 
     Each of the `codes` lets one browser in.
     """
@@ -39,7 +79,7 @@ def make_app(root: Path, client: AsyncClient, uploads: Uploads, codes: Sequence[
     for code in codes:
         logins.admit(code)
     access = make_site(OPERATIONS, client, logins, cookie_of(root), "index.html", _hosts_of(root))
-    access.app.state.uploads, access.app.state.root = uploads, root
+    access.app.state.uploads, access.app.state.root = running, root
     access.app.state.shared = SharedFiles(SystemEntropy())
     return access
 

@@ -14,18 +14,17 @@ from msgspec import Struct
 from starlette.responses import Response
 
 from capsa.api import AsyncClient
-from capsa.api.home.create import Newcomer, check_invite, found_network, join_network
+from capsa.api.home.create import create_home, join
 from capsa.api.members.invite_preview import InviteFacts, try_invite
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.web.endpoint import new_code
-from capsa.core.members.cards import parse_invite
 from capsa.errors import UsageError
-from capsa.faces.http import login_links
 from capsa.faces.http.access import Access
 from capsa.faces.http.app import cookie_of, logins_of, make_site
-from capsa.faces.http.login_links import keep_logged_in
 from capsa.faces.http.logins import Logins
-from capsa.faces.http.operations import Call, Operation, as_json
+from capsa.faces.http.operations import Call, Routes, as_json
+from capsa.faces.http.routes.login_links import keep_logged_in
+from capsa.faces.http.routes.login_links import routes as login_routes
 from capsa.faces.http.runner import answer
 
 _COOKIE: Final = "capsa-first-steps"
@@ -83,39 +82,27 @@ class FirstSteps:
         """Say what is known before anything is asked."""
         return Beginning(str(self._root), _name_of_user())
 
-    async def look(self, call: Call) -> InviteFacts:
-        """Look at an invite, and try the road to the others. Nothing is stored."""
-        return await try_invite(call.body.invite)
+    async def look(self, call: Call, body: Invited) -> InviteFacts:
+        """Look at an invite, and try to reach the other members. Nothing is stored."""
+        return await try_invite(body.invite)
 
-    async def make(self, call: Call) -> Response:
+    async def make(self, call: Call, body: NewHome) -> Response:
         """Make the home: all of it, or nothing. The browser is logged in to its node, which answers here next."""
-        new: NewHome = call.body
-        if not 1 <= new.homes <= HOMES_MAX:
-            raise UsageError(f"A network cannot begin with {new.homes} homes.", f"Give 1 to {HOMES_MAX}.")
+        if not 1 <= body.homes <= HOMES_MAX:
+            raise UsageError(f"A network cannot begin with {body.homes} homes.", f"Give 1 to {HOMES_MAX}.")
         async with self._making:
-            newcomer = await asyncio.to_thread(Newcomer.make, new.name.strip(), new.passphrase or None)
-            admitted = True
-            if new.invite:
-                invite = parse_invite(new.invite)
-                check_invite(invite)
-                _, admitted = await join_network(self._root, newcomer, invite)
+            name, passphrase = body.name.strip(), body.passphrase or None
+            if body.invite:
+                home = await asyncio.to_thread(join, body.invite, self._root, name=name, passphrase=passphrase)
             else:
-                copies = min(new.homes - 1, _COPIES_USUAL)
-                await asyncio.to_thread(found_network, self._root, newcomer, copies=copies)
-            self.passphrase = new.passphrase
+                copies = min(body.homes - 1, _COPIES_USUAL)
+                home = await asyncio.to_thread(create_home, self._root, name=name, passphrase=passphrase, copies=copies)
+            self.passphrase = body.passphrase
             self.made.set()
             await self.left.wait()  # what the browser asks next is for the node
-        response = as_json(Made(admitted), 201)
+        response = as_json(Made(home.admitted), 201)
         keep_logged_in(call, response, cookie_of(self._root), logins_of(self._root).make_cookie())
         return response
-
-    def operations(self) -> tuple[Operation, ...]:
-        """Return what can be asked."""
-        return (
-            Operation("GET", "/api/v1/first-steps", "Tell what is known.", self.begin, returns=Beginning),
-            Operation("POST", "/api/v1/first-steps/invite", "Look.", self.look, takes=Invited, returns=InviteFacts),
-            Operation("POST", "/api/v1/first-steps/home", "Make.", self.make, takes=NewHome, returns=Made),
-        )
 
 
 async def take_first_steps(root: Path, listener: socket.socket, code: str, end_seconds: int) -> str:
@@ -137,9 +124,11 @@ def _make_app(steps: FirstSteps, root: Path, code: str) -> Access:
     token = new_code(entropy)
     logins = Logins(lambda: token, SystemClock(), entropy)
     logins.admit(code)
-
-    operations = (*steps.operations(), *login_links.OPERATIONS)
-    return make_site(operations, AsyncClient(root), logins, _COOKIE, "first.html")
+    routes = Routes(login_routes)
+    routes.add("GET", "/api/v1/first-steps")(steps.begin)
+    routes.add("POST", "/api/v1/first-steps/invite")(steps.look)
+    routes.add("POST", "/api/v1/first-steps/home")(steps.make)
+    return make_site(routes, AsyncClient(root), logins, _COOKIE, "first.html")
 
 
 def _name_of_user() -> str:

@@ -1,4 +1,4 @@
-"""Who may: programs with the home's token, and browsers that were let in once."""
+"""Logins: programs show the home's token, and browsers a cookie that they got for a one-time code."""
 
 from __future__ import annotations
 

@@ -39,9 +39,9 @@ _ABOUT: Final = (
 def describe_api(operations: Sequence[Operation]) -> dict[str, Any]:
     """Return the OpenAPI document of these operations."""
     types = {one: None for operation in operations for one in (operation.query, operation.takes, operation.returns)}
-    told = [one for one in (Problem, *types) if one not in (None, Nothing)]
-    references, schemas = msgspec.json.schema_components(told, ref_template=_PREFIX + "{name}")
-    names = {one: reference["$ref"].removeprefix(_PREFIX) for one, reference in zip(told, references, strict=True)}
+    described = [one for one in (Problem, *types) if one not in (None, Nothing)]
+    references, schemas = msgspec.json.schema_components(described, ref_template=_PREFIX + "{name}")
+    names = {one: reference["$ref"].removeprefix(_PREFIX) for one, reference in zip(described, references, strict=True)}
     for taken in {operation.takes for operation in operations} - {Nothing}:
         schemas[names[taken]]["additionalProperties"] = False
     paths: dict[str, dict[str, Any]] = {}
@@ -63,21 +63,21 @@ def describe_api(operations: Sequence[Operation]) -> dict[str, Any]:
 
 def _describe(operation: Operation, names: Mapping[Any, str], schemas: Mapping[str, Any]) -> dict[str, Any]:
     query = schemas[names[operation.query]] if operation.query is not Nothing else {}
-    told: dict[str, Any] = {
+    entry: dict[str, Any] = {
         "operationId": operation.handler.__name__ + ("_head" if operation.method == "HEAD" else ""),
         "summary": operation.does,
         "parameters": [*_of_path(operation.path), *_of_query(query), *_of_headers(operation.headers)],
         "responses": _answers(operation, names),
     }
     if operation.sends_file:
-        told["requestBody"] = {"content": {"application/octet-stream": {}}}
+        entry["requestBody"] = {"content": {"application/octet-stream": {}}}
     elif operation.takes is not Nothing:
         name = names[operation.takes]
         content = {"application/json": {"schema": {"$ref": _PREFIX + name}}}
-        told["requestBody"] = {"content": content, "required": bool(schemas[name].get("required"))}
+        entry["requestBody"] = {"content": content, "required": bool(schemas[name].get("required"))}
     if operation.open:
-        told["security"] = []
-    return told
+        entry["security"] = []
+    return entry
 
 
 def _of_path(path: str) -> Iterable[dict[str, Any]]:
@@ -104,9 +104,9 @@ def _answers(operation: Operation, names: Mapping[Any, str]) -> dict[str, Any]:
         content, problem = {}, {}
     elif operation.status == 204:
         content = {}
-    told = {str(operation.status): {"description": HTTPStatus(operation.status).phrase, "content": content}}
+    entry = {str(operation.status): {"description": HTTPStatus(operation.status).phrase, "content": content}}
     for status, meaning in operation.also:
-        told[str(status)] = {"description": meaning, "content": {} if status == 304 else content}
+        entry[str(status)] = {"description": meaning, "content": {} if status == 304 else content}
     for statuses, meaning in (("4XX", "Refused: the request cannot be granted."), ("5XX", "Failed, maybe for now.")):
-        told[statuses] = {"description": meaning, "content": problem}
-    return told
+        entry[statuses] = {"description": meaning, "content": problem}
+    return entry

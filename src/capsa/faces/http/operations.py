@@ -1,4 +1,4 @@
-"""What one operation of the API is, and how a request becomes a call of its handler."""
+"""Declare the operations of the API (`Routes`), and turn a request into a call of its handler."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from itertools import groupby
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias, TypeVar, get_type_hints
 from urllib.parse import unquote_to_bytes
 
 import msgspec
@@ -38,12 +38,10 @@ class Nothing(Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A request, with the home that it is about; `query` and `body` as the operation declares them."""
+    """A request, with the home that it is about."""
 
     client: AsyncClient
     request: Request
-    query: Any
-    body: Any
 
     @property
     def key(self) -> str:
@@ -51,7 +49,8 @@ class Call:
         return str(self.request.path_params["key"])
 
 
-Handler: TypeAlias = Callable[[Call], Awaitable[Any]]
+Handler: TypeAlias = Callable[..., Awaitable[Any]]
+_H = TypeVar("_H", bound=Handler)
 
 
 class Operation(Struct, frozen=True):
@@ -77,6 +76,30 @@ class Operation(Struct, frozen=True):
     headers: tuple[str, ...] = ()
     also: tuple[tuple[int, str], ...] = ()
     open: bool = False
+
+
+class Routes(list[Operation]):
+    """The operations of one subject, in the order in which OpenAPI describes them."""
+
+    def add(self, method: str, path: str, **details: Any) -> Callable[[_H], _H]:
+        """Return a decorator that makes an `Operation` of a handler; `details` are further fields of that.
+
+        A handler takes a `Call`, and `query` and `body` if it has such parameters. Their annotations and that of its
+        result are the operation's types, and the first line of its docstring says what the operation `does`.
+        """
+
+        def register(handler: _H) -> _H:
+            types = get_type_hints(handler)
+            found = {
+                "does": (handler.__doc__ or "").partition("\n")[0],
+                "query": types.get("query", Nothing),
+                "takes": types.get("body", Nothing),
+                "returns": None if types["return"] in (Response, type(None)) else types["return"],
+            }
+            self.append(Operation(method, path, handler=handler, **found | details))
+            return handler
+
+        return register
 
 
 def make_routes(operations: Iterable[Operation], client: AsyncClient) -> list[Route]:
@@ -106,13 +129,13 @@ async def _answer(operation: Operation, client: AsyncClient, request: Request) -
     changes = request.method not in SAFE_METHODS
     if changes:
         check_head(request, operation.query, operation.headers)
-    query = _understood(lambda: msgspec.convert(_query_of(request), operation.query, strict=False))
-    body = None
+    given = {"query": _understood(lambda: msgspec.convert(_query_of(request), operation.query, strict=False))}
     if changes and not operation.sends_file:
         data = await _read(request)
-        body = _understood(lambda: decode_strictly(data or b"{}", operation.takes))
+        given["body"] = _understood(lambda: decode_strictly(data or b"{}", operation.takes))
+    arguments = {name: value for name, value in given.items() if not isinstance(value, Nothing)}
     mark = client.gaps.mark
-    result = await operation.handler(Call(client, request, query, body))
+    result = await operation.handler(Call(client, request), **arguments)
     if request.method == "HEAD" and isinstance(result, StreamingResponse):
         result.body_iterator = _nothing()  # the connection takes no other request until the stream has ended
     response = result if isinstance(result, Response) else as_json(result, operation.status)

@@ -11,19 +11,16 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
-from msgspec import Struct, field
+from msgspec import Struct
 
-from capsa.api.home.folder import Home
 from capsa.api.home.http_address import HttpAddress
 from capsa.api.home.node_factory import own_hosts
 from capsa.api.results import moment
 from capsa.api.runtime import SystemClock
 from capsa.api.web.certificates import own_certificate
-from capsa.api.web.endpoint import link_of, listen_near
-from capsa.core.ids import format_id
+from capsa.api.web.endpoint import listen_near
 from capsa.core.text.quantities import parse_duration
 from capsa.errors import RefusedError, UsageError
-from capsa.faces.http.operations import Call, Operation
 from capsa.faces.http.tls import make_context
 
 _log = logging.getLogger(__name__)
@@ -39,27 +36,6 @@ class Door(Struct, frozen=True):
     url: str
     tls: ssl.SSLContext
     fingerprint: str
-
-
-class PhoneLink(Struct, frozen=True):
-    """A link that lets one phone in, within ten minutes; the page can be used `until` then.
-
-    The certificate's SHA-256 `fingerprint` begins so: the phone shows it behind its warning.
-    """
-
-    url: str
-    until: datetime
-    fingerprint: str
-
-    def __repr__(self) -> str:
-        return f"PhoneLink(until={self.until!r})"
-
-
-class Opening(Struct, frozen=True):
-    """For how long phones are let in; `node` is the id of the node that is asked, as a sign that it is meant."""
-
-    node: str
-    time: str = field(default="1h", name="for")
 
 
 def open_door(root: Path) -> Door:
@@ -121,22 +97,3 @@ class Phones:
         except Exception:  # noqa: BLE001 - the page on this computer goes on
             _log.exception("phones are no longer let in")
             self._door = None
-
-
-async def let_in(call: Call) -> PhoneLink:
-    """Open the door, and return a link."""
-    if call.body.node != format_id(Home.open(call.request.app.state.root).node):
-        raise UsageError("This is not the id of this node.", "See 'node' in its status.")
-    door, until = await call.request.app.state.phones.open(check_time(call.body.time))
-    return PhoneLink(link_of(door.url, call.request.app.state.logins.make_code()), until, door.fingerprint)
-
-
-async def shut_out(call: Call) -> None:
-    """Close the door."""
-    call.request.app.state.phones.close()
-
-
-OPERATIONS: Final = (
-    Operation("POST", "/api/v1/phones", "Let phones in the house in.", let_in, takes=Opening, returns=PhoneLink),
-    Operation("DELETE", "/api/v1/phones", "Let phones in no longer.", shut_out),
-)

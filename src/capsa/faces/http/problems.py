@@ -59,16 +59,16 @@ async def of_capsa(request: Request, error: Exception) -> Response:
 
 def refuse(error: CapsaError) -> Response:
     """Return the answer to a request that failed of this."""
-    told = told_as(error)
-    response = as_json(told, told.status, "application/problem+json")
-    if told.status == 503:
+    found = problem_of(error)
+    response = as_json(found, found.status, "application/problem+json")
+    if found.status == 503:
         response.headers["retry-after"] = str(_RETRY_SECONDS)
-    elif told.status == 415:
+    elif found.status == 415:
         response.headers["accept-encoding"] = "identity"  # RFC 9110, 12.5.3
     return response
 
 
-def told_as(error: CapsaError) -> Problem:
+def problem_of(error: CapsaError) -> Problem:
     """Return what HTTP tells of an error."""
     status = next((status for kind, status in _STATUSES if isinstance(error, kind)), 500)
     return Problem(error.message, status, error.hint, error.kind, error.retryable)

@@ -18,7 +18,7 @@ from capsa.errors import IncompleteError
 from capsa.faces.http.app import make_app
 from capsa.faces.http.phones import Phones
 from capsa.faces.http.protocol import BoundedProtocol
-from capsa.faces.http.unfinished import Uploads
+from capsa.faces.http.upload_sessions import Uploads
 
 CONNECTIONS_MAX = 256
 """Connections at once; more are told to come later."""
@@ -41,7 +41,7 @@ async def serve(
     Each of the secret `codes` lets a browser in, as the link of `capsa web` does.
     """
     async with (
-        AsyncClient(root, passphrase=only_unlocked, on_incomplete=_told_by_header) as client,
+        AsyncClient(root, passphrase=only_unlocked, on_incomplete=_leave_to_header) as client,
         asyncio.TaskGroup() as tasks,
     ):
         uploads = Uploads(client, SystemEntropy())
@@ -91,5 +91,5 @@ async def answer(
             await server.shutdown([listener])
 
 
-def _told_by_header(error: IncompleteError) -> None:
+def _leave_to_header(error: IncompleteError) -> None:
     """Let a request go on: its answer names the computers (`capsa.faces.http.operations`)."""

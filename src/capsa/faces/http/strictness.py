@@ -1,6 +1,6 @@
-"""Refuse what a request that changes something says, and its operation would pass over.
+"""Refuse a request that changes something if it has a parameter, field or condition that its operation would ignore.
 
-A mistyped parameter or a condition that is not looked at would make it do more than its sender meant.
+A mistyped parameter or an unchecked condition would make it do more than its sender meant.
 """
 
 from __future__ import annotations

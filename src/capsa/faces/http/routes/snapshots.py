@@ -1,4 +1,4 @@
-"""Snapshots: made, listed, compared and forgotten; and files brought back from them."""
+"""Routes for snapshots: make, list, compare and forget them, and restore files from them."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ from msgspec import Meta, Struct
 
 from capsa.api import Change, Snapshot
 from capsa.api.results import StoredFile
-from capsa.faces.http.operations import Call, Operation
+from capsa.faces.http.operations import Call, Routes
 
 _LINES_MAX: Final = 1000
+
+routes = Routes()
 
 
 class Snapshots(Struct, frozen=True):
@@ -56,25 +58,31 @@ class BroughtBack(Struct, frozen=True):
     files: tuple[StoredFile, ...]
 
 
+@routes.add("GET", "/api/v1/snapshots")
 async def list_snapshots(call: Call) -> Snapshots:
-    """Return all snapshots."""
+    """List the snapshots."""
     return Snapshots(tuple(await call.client.snapshots()))
 
 
-async def make_snapshot(call: Call) -> Snapshot:
+@routes.add("POST", "/api/v1/snapshots", status=201)
+async def make_snapshot(call: Call, body: NewSnapshot) -> Snapshot:
     """Make a snapshot."""
-    return await call.client.snapshot(call.body.prefix, call.body.name)
+    return await call.client.snapshot(body.prefix, body.name)
 
 
+@routes.add("DELETE", "/api/v1/snapshots/{id}")
 async def forget_snapshot(call: Call) -> Snapshot:
-    """Forget a snapshot; what nothing else shows goes into the trash."""
+    """Forget a snapshot.
+
+    Files that nothing else shows go into the bin.
+    """
     [forgotten] = await call.client.forget_snapshots(str(call.request.path_params["id"]))
     return forgotten
 
 
-async def compare_snapshots(call: Call) -> Changes:
-    """Return what differs between two times."""
-    query: Between = call.query
+@routes.add("GET", "/api/v1/snapshots/diff")
+async def compare_snapshots(call: Call, query: Between) -> Changes:
+    """List what changed between two times."""
     found: list[Change] = []
     async for change in call.client.diff(query.before, query.after, query.prefix, start_after=query.start_after):
         if len(found) == query.limit:
@@ -83,28 +91,7 @@ async def compare_snapshots(call: Call) -> Changes:
     return Changes(tuple(found))
 
 
-async def bring_back(call: Call) -> BroughtBack:
-    """Store files again as they were."""
-    return BroughtBack(tuple(await call.client.bring_back(call.body.key, call.body.at)))
-
-
-OPERATIONS: Final = (
-    Operation("GET", "/api/v1/snapshots", "List the snapshots.", list_snapshots, returns=Snapshots),
-    Operation(
-        *("POST", "/api/v1/snapshots", "Make a snapshot.", make_snapshot),
-        takes=NewSnapshot,
-        returns=Snapshot,
-        status=201,
-    ),
-    Operation("DELETE", "/api/v1/snapshots/{id}", "Forget a snapshot.", forget_snapshot, returns=Snapshot),
-    Operation(
-        *("GET", "/api/v1/snapshots/diff", "List what changed between two times.", compare_snapshots),
-        query=Between,
-        returns=Changes,
-    ),
-    Operation(
-        *("POST", "/api/v1/snapshots/restore", "Store a file or a folder again as it was.", bring_back),
-        takes=BringBack,
-        returns=BroughtBack,
-    ),
-)
+@routes.add("POST", "/api/v1/snapshots/restore")
+async def bring_back(call: Call, body: BringBack) -> BroughtBack:
+    """Store a file or a folder again as it was."""
+    return BroughtBack(tuple(await call.client.bring_back(body.key, body.at)))

@@ -1,4 +1,4 @@
-"""Files that others share: opened by their cap, which no address has in it; and copies of files, under other keys."""
+"""Routes for files that others share: a cap opens one, and is in no URL. Also store a file under another key."""
 
 from __future__ import annotations
 
@@ -14,12 +14,14 @@ from capsa.api.results import StoredFile
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import check_new_key
 from capsa.errors import NotFoundError, SurpriseError, UsageError
-from capsa.faces.http.files import content_headers, send_content
-from capsa.faces.http.operations import Call, Operation
+from capsa.faces.http.operations import Call, Routes
+from capsa.faces.http.routes.files import content_headers, send_content
 from capsa.runtime import Entropy
 
 _OPEN_MAX: Final = 100
 _PIECE: Final = 1024 * 1024
+
+routes = Routes()
 
 
 class OpenCap(Struct, frozen=True):
@@ -84,25 +86,36 @@ class SharedFiles:
         return self._files[identifier]
 
 
-async def open_shared(call: Call) -> SharedFile:
-    """Open a file by its cap."""
-    cap = call.body.cap.strip()
+@routes.add("POST", "/api/v1/shared")
+async def open_shared(call: Call, body: OpenCap) -> SharedFile:
+    """Open a shared file."""
+    cap = body.cap.strip()
     if not looks_like_cap(cap):
         raise UsageError("This is not the text of a shared file.", "It begins with 'capsa-cap:'.")
     async with await call.client.open(cap) as file:
         return _shared(call).add(cap, file.name, file.size, file.media_type)
 
 
-async def get_shared(call: Call) -> Response:
-    """Send a file that was opened by its cap, or a part of it."""
+@routes.add(
+    "GET",
+    "/api/v1/shared/{id}",
+    gives="*/*",
+    headers=("Range", "If-Range"),
+    also=((206, "The part that was asked for."),),
+)
+async def get_shared(call: Call, query: Show) -> Response:
+    """Fetch a shared file, or a part of it."""
     file, cap = _shared(call).find(str(call.request.path_params["id"]))
-    headers = {**content_headers(file.name, file.media_type, download=call.query.download), "etag": f'"{file.id}"'}
+    headers = {**content_headers(file.name, file.media_type, download=query.download), "etag": f'"{file.id}"'}
     return await send_content(call.request, file.size, headers, partial(call.client.open, cap))
 
 
-async def copy(call: Call) -> StoredFile:
-    """Store a file again: an old version as the newest, under another key, or from another member."""
-    body: CopyFile = call.body
+@routes.add("POST", "/api/v1/copies")
+async def copy(call: Call, body: CopyFile) -> StoredFile:
+    """Store a file under another key.
+
+    That may be an old version as the newest, or the file of another member.
+    """
 
     async def pieces() -> AsyncIterator[bytes]:
         while piece := await file.read(_PIECE):
@@ -125,16 +138,3 @@ async def copy(call: Call) -> StoredFile:
 
 def _shared(call: Call) -> SharedFiles:
     return cast(SharedFiles, call.request.app.state.shared)
-
-
-OPERATIONS: Final = (
-    Operation("POST", "/api/v1/shared", "Open a shared file.", open_shared, takes=OpenCap, returns=SharedFile),
-    Operation(
-        *("GET", "/api/v1/shared/{id}", "Fetch a shared file, or a part of it.", get_shared),
-        query=Show,
-        gives="*/*",
-        headers=("Range", "If-Range"),
-        also=((206, "The part that was asked for."),),
-    ),
-    Operation("POST", "/api/v1/copies", "Store a file under another key.", copy, takes=CopyFile, returns=StoredFile),
-)

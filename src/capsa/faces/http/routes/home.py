@@ -1,4 +1,4 @@
-"""What is left to do in a new home: recovery words, a node that starts with the computer, codes to be scanned."""
+"""Routes that set up a home: recovery words, QR codes, a node that starts with the computer, and access for phones."""
 
 from __future__ import annotations
 
@@ -9,16 +9,18 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
-from msgspec import Struct
+from msgspec import Struct, field
 from starlette.responses import HTMLResponse, Response
 
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.kit import are_words_of, note_tried, tried_at
 from capsa.api.runtime import SystemClock
+from capsa.api.web.endpoint import link_of
 from capsa.core.ids import format_id
 from capsa.errors import RefusedError, UsageError, from_os_error
-from capsa.faces.http.operations import Call, Operation
+from capsa.faces.http.operations import Call, Routes
+from capsa.faces.http.phones import check_time
 from capsa.faces.kit_page import draw_kit, text_code
 from capsa.faces.service.homes import can_be_installed, installed_service, service_of
 from capsa.faces.service.managers import manager_of
@@ -26,6 +28,8 @@ from capsa.faces.service.managers import manager_of
 _CODE_TEXT_MAX: Final = 4000
 """Characters that a QR code can hold: ISO/IEC 18004."""
 _KIT_POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'self'"
+
+routes = Routes()
 
 
 class ToDo(Struct, frozen=True):
@@ -75,30 +79,34 @@ class DrawnCode(Struct, frozen=True):
     rows: tuple[str, ...]
 
 
+@routes.add("GET", "/api/v1/to-do")
 async def get_to_do(call: Call) -> ToDo:
-    """Return what is left to do."""
+    """Tell what is left to do in a new home."""
     root = _root(call)
     installed, possible = await asyncio.to_thread(lambda: (installed_service(root) is not None, can_be_installed(root)))
     return ToDo(tried_at(root), installed, possible)
 
 
+@routes.add("GET", "/api/v1/kit", gives="text/html")
 async def get_kit(call: Call) -> Response:
-    """Return the page to print."""
+    """Return the recovery kit, a page to print."""
     headers = {"cache-control": "no-store", "content-security-policy": _KIT_POLICY}
     return HTMLResponse(await asyncio.to_thread(draw_kit, await call.client.kit()), headers=headers)
 
 
-async def try_words(call: Call) -> Judged:
-    """Compare some words."""
-    right = are_words_of(await call.client.kit(), call.body.words)
+@routes.add("POST", "/api/v1/kit/try")
+async def try_words(call: Call, body: TypedWords) -> Judged:
+    """Check recovery words."""
+    right = are_words_of(await call.client.kit(), body.words)
     if right:
         note_tried(_root(call), SystemClock())
     return Judged(right)
 
 
-async def draw_code(call: Call) -> DrawnCode:
-    """Draw a text."""
-    text = call.body.text
+@routes.add("POST", "/api/v1/codes")
+async def draw_code(call: Call, body: CodeText) -> DrawnCode:
+    """Draw a QR code."""
+    text = body.text
     if not 0 < len(text) <= _CODE_TEXT_MAX:
         raise UsageError(f"A code cannot hold {len(text):,} characters.", f"Give 1 to {_CODE_TEXT_MAX:,}.")
     try:
@@ -108,11 +116,14 @@ async def draw_code(call: Call) -> DrawnCode:
     return DrawnCode(tuple("".join(str(int(dot > 0)) for dot in row) for row in code.matrix))
 
 
-async def start_alone(call: Call) -> ToDo:
-    """Install the service. It ends this node and starts its own, with the settings that the home remembers."""
+@routes.add("POST", "/api/v1/service", status=202)
+async def start_alone(call: Call, body: ThisNode) -> ToDo:
+    """Let the system start this node.
+
+    The service ends this node and starts its own, with the settings that the home remembers.
+    """
     root = _root(call)
-    if call.body.node != format_id(Home.open(root).node):
-        raise UsageError("This is not the id of this node.", "See 'node' in its status.")
+    _check_node(call, body.node)
     if not await asyncio.to_thread(can_be_installed, root):
         raise RefusedError("This computer starts no services for you.", "Start capsa yourself, with 'capsa web'.")
     try:
@@ -120,6 +131,46 @@ async def start_alone(call: Call) -> ToDo:
     except OSError as error:
         raise from_os_error(error, "The service cannot be installed") from None
     return ToDo(tried_at(root), starts_alone=True, can_start_alone=True)
+
+
+class PhoneLink(Struct, frozen=True):
+    """A link that lets one phone in, within ten minutes; the page can be used `until` then.
+
+    The certificate's SHA-256 `fingerprint` begins so: the phone shows it behind its warning.
+    """
+
+    url: str
+    until: datetime
+    fingerprint: str
+
+    def __repr__(self) -> str:
+        return f"PhoneLink(until={self.until!r})"
+
+
+class Opening(Struct, frozen=True):
+    """For how long phones are let in; `node` is the id of the node that is asked, as a sign that it is meant."""
+
+    node: str
+    time: str = field(default="1h", name="for")
+
+
+@routes.add("POST", "/api/v1/phones")
+async def let_in(call: Call, body: Opening) -> PhoneLink:
+    """Let phones in the house in."""
+    _check_node(call, body.node)
+    door, until = await call.request.app.state.phones.open(check_time(body.time))
+    return PhoneLink(link_of(door.url, call.request.app.state.logins.make_code()), until, door.fingerprint)
+
+
+@routes.add("DELETE", "/api/v1/phones")
+async def shut_out(call: Call) -> None:
+    """Let phones in no longer."""
+    call.request.app.state.phones.close()
+
+
+def _check_node(call: Call, node: str) -> None:
+    if node != format_id(Home.open(_root(call)).node):
+        raise UsageError("This is not the id of this node.", "See 'node' in its status.")
 
 
 def _install(root: Path) -> None:
@@ -140,20 +191,3 @@ def _install(root: Path) -> None:
 
 def _root(call: Call) -> Path:
     return Path(call.request.app.state.root)
-
-
-OPERATIONS: Final = (
-    Operation("GET", "/api/v1/to-do", "Tell what is left to do in a new home.", get_to_do, returns=ToDo),
-    Operation("GET", "/api/v1/kit", "Return the recovery kit, a page to print.", get_kit, gives="text/html"),
-    Operation("POST", "/api/v1/kit/try", "Check recovery words.", try_words, takes=TypedWords, returns=Judged),
-    Operation("POST", "/api/v1/codes", "Draw a QR code.", draw_code, takes=CodeText, returns=DrawnCode),
-    Operation(
-        "POST",
-        "/api/v1/service",
-        "Let the system start this node.",
-        start_alone,
-        takes=ThisNode,
-        returns=ToDo,
-        status=202,
-    ),
-)

@@ -1,4 +1,4 @@
-"""The content of files: put, fetched in whole or in part, removed."""
+"""Routes for files: list, store, fetch in whole or in part, and remove them."""
 
 from __future__ import annotations
 
@@ -21,9 +21,8 @@ from capsa.api.results import File, Listing, RemovedFile, StoredFile
 from capsa.core.files.names import as_key
 from capsa.errors import ChangedError, NotFoundError, SurpriseError, UsageError
 from capsa.faces.http.conditions import Conditions, conditions_of, etag
-from capsa.faces.http.operations import Call, Operation, as_json
+from capsa.faces.http.operations import Call, Routes, as_json
 from capsa.faces.http.problems import problem
-from capsa.faces.http.ranges import parse_range
 from capsa.faces.http.strictness import CONDITIONS
 
 _PIECE: Final = 256 * 1024
@@ -39,6 +38,12 @@ _RUNS: Final = ("image/svg",)
 _PARTS_OF_PAGES: Final = ("script", "style", "worker", "sharedworker", "serviceworker", "xslt")
 """What browsers would run with the rights of the node's own page: it lies at the same address."""
 _STORED_POLICY: Final = "default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'"
+_FILE: Final = "/api/v1/files/{key:path}"
+_SAME: Final = (304, "The file is still the one that the sender has.")
+
+_ONE_RANGE: Final = re.compile(r"bytes=\s*([0-9]{0,19})-([0-9]{0,19})\s*", re.ASCII | re.IGNORECASE)
+
+routes = Routes()
 
 
 class Browse(Struct, frozen=True):
@@ -104,17 +109,34 @@ class Removed(Struct, frozen=True):
     removed: tuple[RemovedFile, ...]
 
 
-async def list_files(call: Call) -> Listing:
-    """List files and folders."""
-    query: Browse = call.query
+@routes.add("GET", "/api/v1/files")
+async def list_files(call: Call, query: Browse) -> Listing:
+    """List files and folders, in order."""
     return await call.client.browse(
-        *(query.prefix,), delimiter=query.delimiter, after=query.after, limit=query.limit, at=query.at
+        query.prefix, delimiter=query.delimiter, after=query.after, limit=query.limit, at=query.at
     )
 
 
-async def get_file(call: Call) -> Response:
-    """Send a file, or the part that is asked for; for `HEAD`, only what is known of it."""
-    query: Which = call.query
+@routes.add(
+    "HEAD",
+    _FILE,
+    does="Tell the size, type and ETag of a file.",
+    gives="*/*",
+    headers=(*CONDITIONS, "If-Modified-Since"),
+    also=(_SAME,),
+)
+@routes.add(
+    "GET",
+    _FILE,
+    gives="*/*",
+    headers=("Range", "If-Range", *CONDITIONS, "If-Modified-Since"),
+    also=((206, "The part that was asked for."), _SAME),
+)
+async def get_file(call: Call, query: Which) -> Response:
+    """Fetch a file, or a part of it.
+
+    For `HEAD`, send only what is known of it.
+    """
     file = await call.client.look_up(call.key, version=query.version, at=query.at)
     headers = _headers(file, call.request.app.state.clock.now(), download=query.download)
     conditions = conditions_of(call.request)
@@ -128,6 +150,55 @@ async def get_file(call: Call) -> Response:
     )
 
 
+@routes.add(
+    "PUT",
+    _FILE,
+    returns=StoredFile,
+    status=201,
+    sends_file=True,
+    headers=CONDITIONS,
+    also=((200, "It was stored already, with these bytes."),),
+)
+async def put_file(call: Call, query: Keep) -> Response:
+    """Store a file, as a new version if there is one."""
+    if "content-range" in call.request.headers:  # RFC 9110, 14.5: else the part would be taken for the whole
+        raise UsageError("A file cannot be stored in parts like this.", "Send all of it, or see /api/v1/uploads.")
+    expected = await check_conditions(call, call.key, conditions_of(call.request))  # before the file is sent
+    if (size := int(call.request.headers.get("content-length", 0))) >= _LARGE:
+        await call.client.check_room(size)
+    cut_off = ChangedError("The upload was cut off, and nothing was stored.", "Send the file again.")
+    stored = await call.client.write(
+        call.key,
+        content_of(call.request, cut_off),
+        modified=query.modified,
+        expected=expected,
+        **query.options,
+    )
+    response = as_json(stored, 200 if stored.unchanged else 201)
+    response.headers.update({"etag": etag(stored.version), "location": f"/api/v1/files/{quote(stored.key)}"})
+    return response
+
+
+@routes.add("DELETE", _FILE, headers=CONDITIONS)
+async def remove_file(call: Call, query: Remove) -> Removed:
+    """Remove a file or a folder.
+
+    What was removed can be restored for seven days.
+    """
+    if not as_key(call.key):  # a script's variable may have been empty
+        raise UsageError("This address names no file or folder, so nothing was removed.", "Give its key.")
+    if query.recursive and query.version is not None:
+        raise UsageError("A folder has no versions, so nothing was removed.", "Give version or recursive, not both.")
+    expected = await check_conditions(call, call.key, conditions_of(call.request))
+    recursive = query.recursive and expected is None
+    if query.recursive and not recursive:
+        file = await _look_up(call, call.key)
+        if file is None or file.kind == "folder":
+            raise UsageError("Conditions cannot be heeded for a folder.", "Remove its files one by one.")
+    removed = await call.client.remove(call.key, version=query.version, recursive=recursive, expected=expected)
+    return Removed(tuple(removed))
+
+
 async def send_content(
     request: Request, size: int, headers: dict[str, str], open_file: Callable[[], Awaitable[AsyncStoredFile]]
 ) -> Response:
@@ -138,7 +209,7 @@ async def send_content(
     if_range = request.headers.get("if-range")
     text = request.headers.get("range") if request.method == "GET" else None  # RFC 9110, 14.2
     if text is not None and if_range in (None, headers["etag"]):
-        part = parse_range(text, size)
+        part = _parse_range(text, size)
         if part is not None and not part:
             response = problem(416, "The file has no such part.", f"It has {size:,} bytes.")
             response.headers["content-range"] = f"bytes */{size}"
@@ -164,6 +235,22 @@ async def send_content(
     return StreamingResponse(pieces(), status, headers)
 
 
+def _parse_range(text: str, size: int) -> range | None:
+    """Return the bytes that a `Range` asks for (RFC 9110, 14.2): empty if the file lacks them, None for all of it.
+
+    Several ranges are answered with the whole file, as allowed.
+    """
+    found = _ONE_RANGE.fullmatch(text)
+    if found is None or not (found[1] or found[2]):
+        return None
+    if not found[1]:
+        return range(max(size - int(found[2]), 0), size) if int(found[2]) else range(0)
+    first, last = int(found[1]), int(found[2]) if found[2] else size - 1
+    if found[2] and last < first:
+        return None
+    return range(first, min(last + 1, size)) if first < size else range(0)
+
+
 async def _charset_of(stored: AsyncStoredFile) -> str:
     """Return what the type of a text has to say: browsers take one that says nothing for Windows-1252."""
     try:
@@ -177,26 +264,6 @@ async def _charset_of(stored: AsyncStoredFile) -> str:
         codecs.getincrementaldecoder("utf-8")().decode(begins)
         return "; charset=utf-8"
     return ""
-
-
-async def put_file(call: Call) -> Response:
-    """Store what is sent, as a new version if the key holds other bytes."""
-    query: Keep = call.query
-    if "content-range" in call.request.headers:  # RFC 9110, 14.5: else the part would be taken for the whole
-        raise UsageError("A file cannot be stored in parts like this.", "Send all of it, or see /api/v1/uploads.")
-    expected = await check_conditions(call, call.key, conditions_of(call.request))  # before the file is sent
-    if (size := int(call.request.headers.get("content-length", 0))) >= _LARGE:
-        await call.client.check_room(size)
-    cut_off = ChangedError("The upload was cut off, and nothing was stored.", "Send the file again.")
-    stored = await call.client.write(
-        *(call.key, content_of(call.request, cut_off)),
-        modified=query.modified,
-        expected=expected,
-        **query.options,
-    )
-    response = as_json(stored, 200 if stored.unchanged else 201)
-    response.headers.update({"etag": etag(stored.version), "location": f"/api/v1/files/{quote(stored.key)}"})
-    return response
 
 
 async def check_conditions(call: Call, key: str, conditions: Conditions) -> Callable[[str | None], bool] | None:
@@ -213,23 +280,6 @@ async def _look_up(call: Call, key: str) -> File | None:
     with suppress(NotFoundError):
         return await call.client.look_up(key)
     return None
-
-
-async def remove_file(call: Call) -> Removed:
-    """Remove a file, one version of it, or a folder; what was removed can be restored for seven days."""
-    query: Remove = call.query
-    if not as_key(call.key):  # a script's variable may have been empty
-        raise UsageError("This address names no file or folder, so nothing was removed.", "Give its key.")
-    if query.recursive and query.version is not None:
-        raise UsageError("A folder has no versions, so nothing was removed.", "Give version or recursive, not both.")
-    expected = await check_conditions(call, call.key, conditions_of(call.request))
-    recursive = query.recursive and expected is None
-    if query.recursive and not recursive:
-        file = await _look_up(call, call.key)
-        if file is None or file.kind == "folder":
-            raise UsageError("Conditions cannot be heeded for a folder.", "Remove its files one by one.")
-    removed = await call.client.remove(call.key, version=query.version, recursive=recursive, expected=expected)
-    return Removed(tuple(removed))
 
 
 async def content_of(request: Request, cut_off: ChangedError) -> AsyncIterator[bytes]:
@@ -263,37 +313,3 @@ def content_headers(name: str, media_type: str, *, download: bool) -> dict[str, 
         "content-security-policy": _STORED_POLICY + ("" if media_type == "application/pdf" else "; sandbox"),
         "content-type": media_type,
     }
-
-
-_FILE: Final = "/api/v1/files/{key:path}"
-_SAME: Final = (304, "The file is still the one that the sender has.")
-
-OPERATIONS: Final = (
-    Operation("GET", "/api/v1/files", "List files and folders, in order.", list_files, query=Browse, returns=Listing),
-    Operation(
-        *("GET", _FILE, "Fetch a file, or a part of it.", get_file),
-        query=Which,
-        gives="*/*",
-        headers=("Range", "If-Range", *CONDITIONS, "If-Modified-Since"),
-        also=((206, "The part that was asked for."), _SAME),
-    ),
-    Operation(
-        *("HEAD", _FILE, "Tell the size, type and ETag of a file.", get_file),
-        query=Which,
-        gives="*/*",
-        headers=(*CONDITIONS, "If-Modified-Since"),
-        also=(_SAME,),
-    ),
-    Operation(
-        *("PUT", _FILE, "Store a file, as a new version if there is one.", put_file),
-        query=Keep,
-        returns=StoredFile,
-        status=201,
-        sends_file=True,
-        headers=CONDITIONS,
-        also=((200, "It was stored already, with these bytes."),),
-    ),
-    Operation(
-        "DELETE", _FILE, "Remove a file or a folder.", remove_file, query=Remove, returns=Removed, headers=CONDITIONS
-    ),
-)

@@ -1,4 +1,4 @@
-"""How a browser is let in: a program with the token asks for a link, which the browser follows once."""
+"""Routes that let a browser in: a program with the token asks for a link, which the browser follows once."""
 
 from __future__ import annotations
 
@@ -9,13 +9,15 @@ from starlette.responses import HTMLResponse, Response
 
 from capsa.faces.http.assets import PAGE_POLICY
 from capsa.faces.http.logins import SESSION_SECONDS, Logins
-from capsa.faces.http.operations import Call, Operation
+from capsa.faces.http.operations import Call, Routes
 from capsa.faces.http.problems import problem
 
 _ENTER: Final = '<!doctype html><meta charset="utf-8"><meta http-equiv="refresh" content="0;url=/"><title>capsa</title>'
 """From here the browser goes on by itself: a cookie for this site alone is not sent along a redirect from elsewhere."""
 
 _HEADERS: Final = {"cache-control": "no-store", "content-security-policy": PAGE_POLICY}
+
+routes = Routes()
 
 
 class LoginLink(Struct, frozen=True):
@@ -36,16 +38,18 @@ class Code(Struct, frozen=True):
         return "Code()"
 
 
+@routes.add("POST", "/api/v1/logins", status=201)
 async def make_login(call: Call) -> LoginLink:
-    """Return a new link."""
+    """Make a link that lets a browser in."""
     return LoginLink(f"/login?code={_logins(call).make_code()}")
 
 
-async def log_in(call: Call) -> Response:
-    """Let the browser in that followed a link of `capsa web`."""
+@routes.add("GET", "/login", gives="text/html", open=True)
+async def log_in(call: Call, query: Code) -> Response:
+    """Let a browser in."""
     if call.request.method == "HEAD":  # programs that look at a link before a person follows it must not use it up
-        return HTMLResponse(_ENTER, 200 if _logins(call).is_code(call.query.code) else 403, headers=_HEADERS)
-    value = _logins(call).use_code(call.query.code)
+        return HTMLResponse(_ENTER, 200 if _logins(call).is_code(query.code) else 403, headers=_HEADERS)
+    value = _logins(call).use_code(query.code)
     if value is None:
         if "text/html" in call.request.headers.get("accept", ""):  # a person: the page opens, or tells the way in
             return HTMLResponse(_ENTER, 403, headers=_HEADERS)
@@ -64,11 +68,3 @@ def keep_logged_in(call: Call, response: Response, cookie: str, value: str) -> N
 
 def _logins(call: Call) -> Logins:
     return cast(Logins, call.request.app.state.logins)
-
-
-OPERATIONS: Final = (
-    Operation(
-        "POST", "/api/v1/logins", "Make a link that lets a browser in.", make_login, returns=LoginLink, status=201
-    ),
-    Operation("GET", "/login", "Let a browser in.", log_in, query=Code, gives="text/html", open=True),
-)
