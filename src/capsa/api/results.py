@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import TYPE_CHECKING, TypeVar
 
 from msgspec import Struct, field
@@ -17,6 +17,7 @@ from capsa.core.control import status
 from capsa.core.control.status import AwayLine, PeerLine
 from capsa.core.files.caps import format_cap
 from capsa.core.ids import format_id
+from capsa.core.text.times import moment as moment  # noqa: PLC0414
 from capsa.errors import CapsaError
 
 if TYPE_CHECKING:
@@ -357,12 +358,6 @@ class RecoveredHome(Struct, frozen=True):
     files: int
     answered: int
     others: int
-
-
-def moment(seconds: float) -> datetime:
-    """Return a time in UTC, to the second; years that it cannot have become its first or last."""
-    earliest, latest = datetime.min.replace(tzinfo=UTC), datetime.max.replace(tzinfo=UTC)
-    return datetime.fromtimestamp(min(max(seconds // 1, earliest.timestamp()), latest.timestamp() // 1), UTC)
 
 
 def moment_if(seconds: float) -> datetime | None:

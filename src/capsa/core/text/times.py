@@ -20,10 +20,14 @@ _DAY: Final = re.compile(
 )
 
 
+def moment(unix_seconds: float) -> datetime:
+    """Return a time in UTC, to the second; one outside the years 1 to 9999 becomes their first or last second."""
+    return datetime.fromtimestamp(min(max(int(unix_seconds // 1), _EARLIEST), _LATEST), UTC)
+
+
 def rfc3339(unix_seconds: float) -> str:
-    """Return a time in UTC as RFC 3339 has it, to the second; years out of its range become its first or last."""
-    moment = datetime.fromtimestamp(min(max(int(unix_seconds // 1), _EARLIEST), _LATEST), UTC)
-    return moment.strftime("%Y-%m-%dT%H:%M:%SZ").rjust(20, "0")
+    """Return the `moment` of a time as RFC 3339 writes it."""
+    return moment(unix_seconds).isoformat().replace("+00:00", "Z")
 
 
 def looks_like_time(text: str) -> bool:
@@ -40,9 +44,9 @@ def parse_time(text: str) -> int:
     try:
         if (day := parse_day(text)) is not None:
             return int(datetime(day.year, day.month, day.day, tzinfo=UTC).timestamp())
-        moment = datetime.fromisoformat(text)
-        if moment.tzinfo is not None:
-            return int(moment.timestamp())
+        parsed = datetime.fromisoformat(text)
+        if parsed.tzinfo is not None:
+            return int(parsed.timestamp())
     except (ValueError, OverflowError):
         raise UsageError(f"{text!r} is not a time.", "Write times like 2036-01-31 or 2036-01-31T18:00:00Z.") from None
     raise UsageError(f"{text!r} has no time zone.", "Add Z for UTC, or an offset such as +01:00.")
