@@ -31,7 +31,8 @@ if TYPE_CHECKING:
     from capsa.api.files.put import NewFile, PutArguments
     from capsa.api.health.status import Status
     from capsa.api.home.create import create_home, join, recover
-    from capsa.api.members.roster import Member, MemberDevice, Revocation
+    from capsa.api.members.revoke import Revocation
+    from capsa.api.members.roster import Member, MemberDevice
     from capsa.api.members.rotation import Rotation
     from capsa.api.node_runner import run_node
     from capsa.api.results import (
@@ -126,6 +127,7 @@ _PLACES: Final = (
     "health.own_status",
     "files.put",
     "members.roster",
+    "members.revoke",
     "snapshots.point_in_time",
     "snapshots.operations",
     "search.find",

@@ -20,11 +20,11 @@ from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_ho
 from capsa.api.home.folder import home_folder
 from capsa.api.keystore.keyring import look_at_keys, unlock_home
 from capsa.api.keystore.kit import make_kit
-from capsa.api.keystore.unlock import Passphrase, are_lent, reveal_with, stop_keeping, unlock_with
+from capsa.api.keystore.unlock import Passphrase, are_lent, stop_keeping, unlock_with
 from capsa.api.members import network
 from capsa.api.members.absence import Absence, announce
-from capsa.api.members.revoke import RevokeArguments, revoke
-from capsa.api.members.roster import Member, Revocation, ask_members
+from capsa.api.members.revoke import Revocation, RevokeArguments, revoke
+from capsa.api.members.roster import Member, ask_members
 from capsa.api.members.rotation import Rotation, rotate
 from capsa.api.publications.renewal import renewing
 from capsa.api.results import (
@@ -109,11 +109,11 @@ class OpenHome:
 
     async def unlock(self, passphrase: str, *, time: str = "8h") -> KeysState:
         """Have the home's running node keep the keys open for its owner's programs, as `capsa unlock` does."""
-        return await unlock_home(self._open, passphrase, time)
+        return await unlock_home(self._open, unlock_with(passphrase), time)
 
     async def kit(self) -> Kit:
         """Return the recovery words, and what else brings everything back: a secret, to be printed."""
-        return await make_kit(self._open, await reveal_with(self._passphrase)(self._open.home, self._open.link))
+        return await make_kit(self._open, self._unlock)
 
     async def lock(self) -> None:
         """Have the home's node forget the keys."""

@@ -349,7 +349,10 @@ class NewHome(Struct, frozen=True):
 
 
 class RecoveredHome(Struct, frozen=True):
-    """A home that was recovered: `files` can be read, and `answered` of `others` other members said what they know."""
+    """A home that was recovered: `files` can be read, and `answered` of `others` other members said what they know.
+
+    `warnings` say why files may be missing.
+    """
 
     home: str
     owner: str
@@ -358,6 +361,7 @@ class RecoveredHome(Struct, frozen=True):
     files: int
     answered: int
     others: int
+    warnings: tuple[str, ...] = ()
 
 
 def moment_if(seconds: float) -> datetime | None:

@@ -1,6 +1,6 @@
 """Make homes: a new owner founds a network or joins one; an owner comes back with the recovery words and a card.
 
-`capsa.create_home`, `join` and `recover` do it in one call each; a face that asks people takes the steps below them.
+`join` and `recover` block; `join_network` and `recover_home` are the same for a face with an event loop.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder
 from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.api.results import NewHome, RecoveredHome
 from capsa.api.runtime import SystemClock, SystemEntropy
-from capsa.client.catalog.recovery import Recovered
+from capsa.client.catalog.recovery import ANSWERS_WANTED, Recovered
 from capsa.client.catalog.recovery import recover as recover_catalogs
 from capsa.client.link import HomeLink
 from capsa.core.control.commands import Greet, Greeted
@@ -30,6 +30,7 @@ from capsa.core.keystore.passphrases import check_new_passphrase
 from capsa.core.members import statements
 from capsa.core.members.cards import ContactCard, Invite, parse_card_or_invite, parse_invite
 from capsa.core.signatures import encode_signed
+from capsa.core.text.quantities import count_of
 from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError, UnreachableError, UsageError
 
@@ -45,6 +46,9 @@ _STANDING_SECONDS: Final = 15.0
 _STANDING_AFTER_REFUSAL_SECONDS: Final = 2.0
 """Another member may know what one that refuses does not know yet."""
 _POLL_SECONDS: Final = 0.05
+_FALLEN_BACK: Final = "The newest list of files from device {} is not available; the last complete one is used."
+_UNREADABLE: Final = "The list of files from device {} is not available now; try again when more nodes are online."
+_BEHIND: Final = "No member that answered has the newest list of files from device {}; try again when more are online."
 
 
 def create_home(
@@ -61,8 +65,13 @@ def create_home(
     """
     root = home_folder(home)
     check_is_free(root)
-    new = Newcomer.make(name, passphrase)
-    return _told(found_network(root, new, copies=copies), new)
+    new, random = _Newcomer.make(name, passphrase), SystemEntropy()
+    founding = statements.found(
+        new.owner.signing, nonce=random.take(_NONCE_SIZE), created=new.created, name=new.name, copies=copies
+    )
+    network = statements.network_id(founding)
+    credentials = Credentials((encode_signed(founding), new.certificate(network)), ())
+    return new.result(new.lay_out(root, network, random.take(_SECRET_SIZE), credentials))
 
 
 def join(
@@ -74,11 +83,7 @@ def join(
     """
     root = home_folder(home)
     check_is_free(root)
-    parsed = parse_invite(invite)
-    check_invite(parsed)
-    new = Newcomer.make(name, passphrase)
-    made, admitted = _run(join_network(root, new, parsed))
-    return _told(made, new, admitted=admitted)
+    return _run(join_network(root, read_invite(invite), name=name, passphrase=passphrase))
 
 
 def recover(
@@ -95,15 +100,7 @@ def recover(
     members again.
     """
     contact = parse_card_or_invite(card)
-    new = Newcomer.make(name, passphrase, entropy=read_phrase(phrase))
-    made, recovered = _run(recover_home(home_folder(home), new, contact))
-    ids = (format_id(made.owner), format_id(made.network), format_id(made.node))
-    return RecoveredHome(str(made.root), *ids, recovered.keys, recovered.answered, recovered.others)
-
-
-def _told(home: Home, new: Newcomer, *, admitted: bool = True) -> NewHome:
-    ids = (format_id(home.owner), format_id(home.network), format_id(home.node))
-    return NewHome(str(home.root), *ids, new.phrase(), admitted)
+    return _run(recover_home(home_folder(home), read_phrase(phrase), contact, name=name, passphrase=passphrase))
 
 
 def _run(work: Coroutine[Any, Any, T]) -> T:
@@ -113,7 +110,7 @@ def _run(work: Coroutine[Any, Any, T]) -> T:
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Newcomer:
+class _Newcomer:
     """An owner, new or known, and the keys of a new home; without a `passphrase` the owner's keys lie in the open."""
 
     entropy: bytes
@@ -123,7 +120,7 @@ class Newcomer:
     passphrase: str | None
 
     @classmethod
-    def make(cls, name: str, passphrase: str | None, *, entropy: bytes | None = None) -> Newcomer:
+    def make(cls, name: str, passphrase: str | None, *, entropy: bytes | None = None) -> _Newcomer:
         """Draw the keys; `entropy` is that of an owner who comes back.
 
         Raises `UsageError` on a name or a passphrase that is unfit.
@@ -159,9 +156,13 @@ class Newcomer:
             root, HomeContents(network, secret, self.entropy, self.device_seed, self.name, credentials, sealed)
         )
 
-    def phrase(self) -> str:
-        """Return the owner's entropy as 24 English words (BIP-39)."""
-        return phrase_of(self.entropy)
+    def result(self, home: Home, *, admitted: bool = True) -> NewHome:
+        """Return a home that was made, with the recovery words."""
+        return NewHome(*_ids(home), phrase_of(self.entropy), admitted)
+
+
+def _ids(home: Home) -> tuple[str, str, str, str]:
+    return str(home.root), format_id(home.owner), format_id(home.network), format_id(home.node)
 
 
 def check_is_free(root: Path) -> None:
@@ -170,29 +171,18 @@ def check_is_free(root: Path) -> None:
         raise RefusedError(f"There is already a home in {root}.", "Choose another folder with --home.")
 
 
-def found_network(root: Path, new: Newcomer, *, copies: int) -> Home:
-    """Make a home for a new owner in a new network, which keeps so many copies on other nodes."""
-    random = SystemEntropy()
-    founding = statements.found(
-        new.owner.signing, nonce=random.take(_NONCE_SIZE), created=new.created, name=new.name, copies=copies
-    )
-    network = statements.network_id(founding)
-    credentials = Credentials((encode_signed(founding), new.certificate(network)), ())
-    return new.lay_out(root, network, random.take(_SECRET_SIZE), credentials)
-
-
-def check_invite(invite: Invite) -> None:
-    """Raise `RefusedError` if it has expired."""
+def read_invite(text: str) -> Invite:
+    """Return the invite in a text; `UsageError` if there is none, `RefusedError` if it has expired."""
+    invite = parse_invite(text)
     expires = invite.grant.expires
     if expires and SystemClock().now() > expires:
         raise RefusedError(f"This invite expired at {rfc3339(expires)}.", "Ask for a new one.")
+    return invite
 
 
-async def join_network(root: Path, new: Newcomer, invite: Invite) -> tuple[Home, bool]:
-    """Make a home for a new owner in the network of an invite; whether a member admitted it already.
-
-    `RefusedError` if no member will: then no home is left.
-    """
+async def join_network(root: Path, invite: Invite, *, name: str, passphrase: str | None) -> NewHome:
+    """Do what `join` does. Raises `RefusedError` if no member will admit the new owner: then no home is left."""
+    new = _Newcomer.make(name, passphrase)
     joined = statements.join(invite.one_time, new.owner.signing, invite.network, created=new.created, name=new.name)
     signed = (invite.card.founding_statement, invite.grant_statement, joined)
     credentials = Credentials((*map(encode_signed, signed), new.certificate(invite.network)), _addresses(invite.card))
@@ -200,12 +190,12 @@ async def join_network(root: Path, new: Newcomer, invite: Invite) -> tuple[Home,
     home = new.lay_out(root, invite.network, invite.card.secret, credentials)
     try:
         if not credentials.addresses:
-            return home, False
+            return new.result(home, admitted=False)
         async with connect_home(root) as connection:
             facts = await _seek_admission(connection.link, _ADMISSION_SECONDS, _AFTER_REFUSAL_SECONDS)
         if facts.refusal and not facts.admitted:
             raise RefusedError("Invite rejected: it was used before, or has been revoked.", "Ask for a new one.")
-        return home, facts.admitted
+        return new.result(home, admitted=facts.admitted)
     except RefusedError:
         _remove_what_is_new(root, before)
         raise
@@ -235,13 +225,15 @@ def is_home_of(root: Path, owner: OwnerKeys, card: ContactCard) -> bool:
     return True
 
 
-async def recover_home(root: Path, new: Newcomer, card: ContactCard) -> tuple[Home, Recovered]:
-    """Make a further device of an owner, and read what the members keep; a repeat in the same folder asks them again.
+async def recover_home(
+    root: Path, entropy: bytes, card: ContactCard, *, name: str, passphrase: str | None
+) -> RecoveredHome:
+    """Do what `recover` does, for the owner of this entropy.
 
     Raises `UnreachableError` if no member answers, `RefusedError` if those that do know no such owner: then no home is
     left that was not there before.
     """
-    before = _content(root)
+    new, before = _Newcomer.make(name, passphrase, entropy=entropy), _content(root)
     fresh = not is_home_of(root, new.owner, card)
     if fresh:
         credentials = Credentials(
@@ -269,11 +261,34 @@ async def recover_home(root: Path, new: Newcomer, card: ContactCard) -> tuple[Ho
                     f"CARD.{'' if fresh else ' If this computer was revoked, choose a new folder with --home.'}",
                 )
             met = True  # from now on the home is good for something
-            return connection.home, recovered
+            return RecoveredHome(
+                *_ids(connection.home), recovered.keys, recovered.answered, recovered.others, _warnings(recovered)
+            )
     except BaseException:
         if fresh and not met:
             _remove_what_is_new(root, before)
         raise
+
+
+def _warnings(recovered: Recovered) -> tuple[str, ...]:
+    """Say why files may be missing after a recovery."""
+    warnings = [_few_answers(recovered.answered, recovered.others)] if recovered.answered < ANSWERS_WANTED else []
+    for devices, sentence in (
+        (recovered.fallen_back, _FALLEN_BACK),
+        (recovered.unreadable, _UNREADABLE),
+        (recovered.behind, _BEHIND),
+    ):
+        warnings += [sentence.format(format_id(device)) for device in devices]
+    return tuple(warnings)
+
+
+def _few_answers(answered: int, others: int) -> str:
+    if answered >= others:
+        return f"Only {count_of(others, 'other member')} could be asked; very recent files may be missing."
+    return (
+        f"Only {answered} of {others} other members answered; very recent files may be missing. Run 'capsa recover' "
+        "here again when more are online."
+    )
 
 
 def _addresses(card: ContactCard) -> tuple[str, ...]:

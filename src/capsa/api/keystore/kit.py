@@ -13,10 +13,10 @@ from typing import Final
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.recovery_phrase import phrase_of
+from capsa.api.keystore.unlock import Unlocker
 from capsa.api.members.network import make_contact_card
 from capsa.client.members import read_roster
 from capsa.core.keystore.kit import Kit
-from capsa.core.members.cards import ContactCard
 from capsa.core.text.times import rfc3339
 from capsa.errors import UnknownKindError
 from capsa.runtime import Clock
@@ -25,10 +25,10 @@ from capsa.stores.ownership import write_file
 _TRIED_FILE: Final = "recovery.tried"
 
 
-async def make_kit(connection: HomeConnection, entropy: bytes, card: ContactCard | None = None) -> Kit:
-    """Return the kit of an owner with this entropy; by default with the contact card as it is now."""
-    card = card or await make_contact_card(connection)
+async def make_kit(connection: HomeConnection, unlocker: Unlocker) -> Kit:
+    """Return the kit of the home's owner, with the contact card as it is now."""
     home = connection.home
+    entropy, card = await unlocker.reveal(home, connection.link), await make_contact_card(connection)
     name = home.name
     with suppress(UnknownKindError):  # the running node may be older than this program
         # A recovered computer's home has a name of its own.

@@ -1,23 +1,20 @@
-"""How a program opens the owner's keys of a home."""
+"""Open the owner's keys of a home, and change their passphrase."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from functools import partial
 from typing import Final, TypeAlias
 
-from capsa.api.home.connection import Unlock
 from capsa.api.home.folder import Home
 from capsa.api.runtime import SystemEntropy, ThreadWorkers
 from capsa.client.link import HomeLink
 from capsa.core.control.commands import (
-    KEYS_SECONDS_MAX,
     AreKeysKept,
     Done,
     DropKeys,
-    KeepKeys,
     KeysKept,
     KeysTaken,
     TakeKeys,
@@ -29,8 +26,6 @@ from capsa.errors import LockedError, UnknownKindError
 from capsa.runtime import Lane, Workers
 
 VARIABLE: Final = "CAPSA_PASSPHRASE"
-OPEN_SECONDS_MAX: Final = KEYS_SECONDS_MAX
-"""For how long a node keeps keys open at most."""
 
 Passphrase: TypeAlias = str | Callable[[], str] | None
 """A passphrase, or what asks for one; it is called only where it is needed, on a thread."""
@@ -41,44 +36,51 @@ def only_unlocked() -> str:
     raise LockedError("The keys of this home are locked.", "Give the passphrase, or run 'capsa unlock'.")
 
 
-def unlock_with(passphrase: Passphrase) -> Unlock:
-    """Open keys with this passphrase, else with `CAPSA_PASSPHRASE`, else as the home's node keeps them open."""
+class Unlocker:
+    """Opens the owner's keys: with a passphrase that was given, else as the node keeps them open, else by asking.
 
-    async def unlock(home: Home, link: HomeLink) -> OwnerKeys:
-        return OwnerKeys.from_entropy(await reveal_with(passphrase)(home, link))
+    It is an `Unlock`. A face with other sources of passphrases overrides `given` and `ask`.
+    """
 
-    return unlock
+    def __init__(self, passphrase: Passphrase = None) -> None:
+        self._passphrase = passphrase
 
+    async def __call__(self, home: Home, link: HomeLink) -> OwnerKeys:
+        return OwnerKeys.from_entropy(await self.reveal(home, link))
 
-def reveal_with(passphrase: Passphrase) -> Callable[[Home, HomeLink], Awaitable[bytes]]:
-    """Do as `unlock_with` for the owner's entropy, from which all keys come."""
-
-    async def reveal(home: Home, link: HomeLink) -> bytes:
+    async def reveal(self, home: Home, link: HomeLink | None = None) -> bytes:
+        """Return the owner's entropy, from which all keys come; without a link the node is not asked."""
         keystore = home.keystore()
         if isinstance(keystore, OpenKeystore):
             return keystore.reveal(home.owner)
+        # Threads of our own: waiting for a person must not hold up what else runs on the caller's.
         with closing(ThreadWorkers()) as workers:
-            if isinstance(passphrase, str):
-                return await open_sealed(home, keystore, passphrases_in(passphrase), workers)
-            if passphrase is None and (known := os.environ.get(VARIABLE)):
-                return await open_sealed(home, keystore, passphrases_in(known), workers)
-            if (kept := await ask_node(link)) is not None:
+            if passphrases := await self.given(workers):
+                return await _open_sealed(home, keystore, passphrases, workers)
+            if link is not None and (kept := await _take_keys(link)) is not None:
                 return OpenKeystore(kept).reveal(home.owner)
-            typed = await workers.run(Lane.READ, passphrase or only_unlocked)
-            return await open_sealed(home, keystore, passphrases_in(typed), workers)
+            return await self.ask(home, keystore, workers)
 
-    return reveal
+    async def given(self, workers: Workers) -> Sequence[str]:
+        """Return what may be the passphrase, the likeliest first; nothing if it has to be asked for."""
+        known = (os.environ.get(VARIABLE) or None) if self._passphrase is None else self._passphrase
+        return passphrases_in(known) if isinstance(known, str) else ()
+
+    async def ask(self, home: Home, keystore: SealedKeystore, workers: Workers) -> bytes:
+        """Ask for the passphrase, and open the keystore with it; `LockedError` if that fails."""
+        typed = await workers.run(Lane.READ, self._passphrase if callable(self._passphrase) else only_unlocked)
+        return await _open_sealed(home, keystore, passphrases_in(typed), workers)
+
+
+def unlock_with(passphrase: Passphrase) -> Unlocker:
+    """Open keys with this passphrase, else with `CAPSA_PASSPHRASE`, else as the home's node keeps them open."""
+    return Unlocker(passphrase)
 
 
 def are_lent(home: Home, passphrase: Passphrase) -> bool:
     """Whether a program without a passphrase of its own has keys only as long as the home's node keeps them open."""
     has_none = passphrase is only_unlocked or (passphrase is None and not os.environ.get(VARIABLE))
     return has_none and isinstance(home.keystore(), SealedKeystore)
-
-
-async def keep_open(link: HomeLink, entropy: bytes, seconds: int) -> int:
-    """Have the home's node keep the keys open for its owner's programs; return for how many seconds it does."""
-    return (await link.ask(KeepKeys(entropy, seconds), KeysKept)).seconds
 
 
 async def stop_keeping(link: HomeLink) -> None:
@@ -112,7 +114,7 @@ async def change_passphrase(
         await workers.run(Lane.DISK, home.replace_keystore, before, after)
 
 
-async def ask_node(link: HomeLink) -> bytes | None:
+async def _take_keys(link: HomeLink) -> bytes | None:
     """Return the owner's entropy, if the home's node keeps it open."""
     try:
         return (await link.ask(TakeKeys(), KeysTaken)).entropy or None
@@ -120,7 +122,7 @@ async def ask_node(link: HomeLink) -> bytes | None:
         return None
 
 
-async def open_sealed(home: Home, keystore: SealedKeystore, passphrases: Sequence[str], workers: Workers) -> bytes:
+async def _open_sealed(home: Home, keystore: SealedKeystore, passphrases: Sequence[str], workers: Workers) -> bytes:
     """Open the keystore with the first of these that does; `LockedError` if none does."""
     for passphrase in passphrases[:-1]:
         with suppress(LockedError):

@@ -12,9 +12,8 @@ from urllib.parse import urlsplit
 
 from msgspec import Struct
 
-from capsa.api.home.create import check_invite
+from capsa.api.home.create import read_invite
 from capsa.api.results import moment_if
-from capsa.core.members.cards import parse_invite
 from capsa.core.peers.relays import is_relayed
 from capsa.errors import CapsaError, UnreachableError
 from capsa.net.connection_test import Refuser
@@ -43,8 +42,7 @@ class InviteFacts(Struct, frozen=True):
 
 async def try_invite(text: str) -> InviteFacts:
     """Connect to the members that an invite names, and end that at once; `UsageError` or `RefusedError` if bad."""
-    invite = parse_invite(text)
-    check_invite(invite)
+    invite = read_invite(text)
     founding = invite.card.founding
     found = [address for member in invite.card.members for address in member.addresses if not is_relayed(address)]
     addresses = list(dict.fromkeys(found))[:_TRIED_MAX]

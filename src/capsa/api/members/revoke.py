@@ -1,21 +1,29 @@
-"""Revocations of stolen devices: the network gets a new secret, which the thief never gets."""
+"""End the membership of an owner, or the access of a device; after a theft, change the network's secret."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
 from typing import TypedDict
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.members import roster as members
-from capsa.api.members.roster import Revocation
+from capsa.api.home.node_status import PeerLine, ask_peers
+from capsa.api.members.network import ask_balance
+from capsa.api.members.node_names import ID_SHOWN
+from capsa.api.members.roster import Member, MemberDevice, device_of, find_subjects, member_of
 from capsa.api.members.rotation import Rotation, rotate
-from capsa.client.members import read_statements
-from capsa.core.ids import OwnerId, parse_id
+from capsa.client.members import publish, read_roster, read_statements
+from capsa.core.catalog.chains import ChainReply, TellChain
+from capsa.core.control.members import PUBLISHED_MAX
+from capsa.core.ids import OwnerId, format_id, parse_id
+from capsa.core.members.member_list import MemberEntry, list_members
+from capsa.core.members.revocation import RevocationPlan, check_revoker, plan_revocation
 from capsa.core.members.roster import Roster
 from capsa.core.members.secrets import read_change
-from capsa.errors import UsageError
+from capsa.core.members.statements import CHAIN_NAME
+from capsa.errors import RefusedError, UsageError
 
 
 class RevokeArguments(TypedDict, total=False):
@@ -32,6 +40,35 @@ class RevokeArguments(TypedDict, total=False):
     shown: Collection[str] | None
 
 
+class Revocation(Struct, frozen=True):
+    """What revoking an owner, or one `device` of it, does or did.
+
+    `leaving` are the members that are none any more, `devices` those that get no connection any more. They store at
+    most `stored` bytes for others, and those copies are made again elsewhere. This computer keeps `kept_for` bytes for
+    those who leave, and they about `kept_by` for it. `staying` members were invited by the owner and stay. An owner
+    remains a member through its other `inviters`, until they revoke it, too. `final`: no invite brings this owner back.
+
+    `changed` is false if all this was done before. `told` is how many other nodes know it already, None before it is
+    carried out. `secret` is the network's new one, if it was changed because the device was stolen.
+    """
+
+    subject: str
+    name: str
+    owner: str
+    device: bool
+    leaving: tuple[Member, ...]
+    devices: tuple[MemberDevice, ...]
+    staying: int
+    stored: int
+    kept_for: int
+    kept_by: int
+    inviters: tuple[str, ...]
+    final: bool
+    changed: bool
+    told: int | None = None
+    secret: Rotation | None = None
+
+
 async def revoke(
     connection: HomeConnection,
     name: str,
@@ -41,14 +78,48 @@ async def revoke(
     preview: bool = False,
     shown: Collection[str] | None = None,
 ) -> Revocation:
-    """Revoke an owner or a device, as `RevokeArguments` says; raises as `members.revoke` and `rotate`."""
-    found = await members.revoke(connection, name, with_invitees=with_invitees, preview=True, shown=shown)
+    """Revoke an owner or a device, given by name or id, as `RevokeArguments` says. A repeat changes nothing.
+
+    Raises `NotFoundError` for an unknown name, `UsageError` for one with several meanings, `RefusedError` if this owner
+    may not, and as `rotate`.
+    """
+    roster = await read_roster(connection.link, connection.home.network)
+    lines = await ask_peers(connection.link)
+    peers, entries = {peer.node: peer for peer in lines}, list_members(roster, revoked=True)
+    me, here = connection.home.owner, connection.home.node
+
+    def may(subject: bytes) -> bool:
+        try:
+            check_revoker(roster, subject, me, here)
+        except RefusedError:
+            return False
+        return True
+
+    meant = await _find_chains(connection, roster, name) or find_subjects(name, entries, peers)
+    allowed = [subject for subject in meant if may(subject)] or meant[:1]
+    if len(allowed) > 1:
+        raise _ambiguous(name, allowed, entries, peers)
+    plan = plan_revocation(
+        roster,
+        allowed[0],
+        key=connection.keys.signing,
+        device=connection.home.device(),
+        now=int(connection.clock.now()),
+        with_invitees=with_invitees,
+    )
+    found = await _foresee(connection, roster, plan, entries, peers)
+    if shown is not None and {one.node for one in found.devices}.difference(shown):
+        raise RefusedError(
+            "The network changed meanwhile, and more members would leave.", "Look again at what this does."
+        )
     if stolen and not found.device:
         raise UsageError("Only a device can be stolen.", "Name one of yours: 'capsa members' lists them.")
     if preview:
         return found
-    done = await members.revoke(connection, found.subject, with_invitees=with_invitees, shown=shown)
-    return replace(done, secret=await rotate_after(connection, done.subject)) if stolen else done
+    told = 0
+    for start in range(0, len(plan.statements), PUBLISHED_MAX):
+        told = await publish(connection.link, plan.statements[start : start + PUBLISHED_MAX])
+    return replace(found, told=told, secret=await rotate_after(connection, found.subject) if stolen else None)
 
 
 async def rotate_after(connection: HomeConnection, device: str) -> Rotation | None:
@@ -63,3 +134,74 @@ async def rotate_after(connection: HomeConnection, device: str) -> Rotation | No
     if revocation is not None and any(change and revocation.digest in change.after for change in changes):
         return None
     return await rotate(connection)
+
+
+async def _find_chains(connection: HomeConnection, roster: Roster, word: str) -> list[bytes]:
+    """Return the ids that a word names under which other copied homes of this owner write.
+
+    They run no node and are in no list, but a message names one whose catalog cannot be read.
+    """
+    wanted = word.strip().casefold()
+    found = [
+        node
+        for node, certificates in roster.ledger.certificates.items()
+        if len(wanted) >= ID_SHOWN and format_id(node).startswith(wanted)
+        if any((one.signer, one.body.name) == (connection.home.owner, CHAIN_NAME) for one in certificates)
+    ]
+    own = (await connection.link.ask(TellChain(), ChainReply)).device if found else None
+    return [node for node in found if node != own]
+
+
+def _ambiguous(
+    word: str, subjects: Sequence[bytes], entries: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]
+) -> UsageError:
+    meanings = []
+    for entry in entries:
+        if entry.owner in subjects:
+            meanings.append(f"{format_id(entry.owner)[:ID_SHOWN]} (the member {entry.name})")
+        for device in entry.devices:
+            if device.node in subjects:
+                name = device_of(device, peers, 0.0).name
+                meanings.append(f"{format_id(device.node)[:ID_SHOWN]} ({entry.name}'s device {name})")
+    return UsageError(
+        f"{word!r} has several meanings.",
+        f"Give the id of the one that you mean, as 'capsa members' shows it: {', '.join(meanings)}.",
+    )
+
+
+async def _foresee(
+    connection: HomeConnection,
+    roster: Roster,
+    plan: RevocationPlan,
+    entries: Sequence[MemberEntry],
+    peers: Mapping[bytes, PeerLine],
+) -> Revocation:
+    """Say what a plan does, with the bytes that are affected."""
+    now = connection.clock.now()
+    members = [member_of(entry, peers, now, roster) for entry in entries]
+    leaving = tuple(one for one, entry in zip(members, entries, strict=True) if entry.owner in plan.leaving)
+    gone = {format_id(node) for node in plan.nodes}
+    devices = tuple(device for one in members for device in one.devices if device.node in gone)
+    names = {one.owner: one.name for one in members}
+    names |= {device.node: device.name for one in members for device in one.devices}
+    balance = await ask_balance(connection) if leaving else None
+    shares = [one for one in balance.owners if one.owner in {each.owner for each in leaving}] if balance else []
+    subject, owner = format_id(plan.subject), format_id(plan.owner)
+    return Revocation(
+        subject=subject,
+        name=names.get(subject, CHAIN_NAME),
+        owner=owner,
+        device=plan.is_device,
+        leaving=leaving,
+        devices=devices,
+        staying=0
+        if plan.is_device
+        else sum(one.inviter == owner and not one.revoked for one in members)
+        - sum(one.inviter == owner for one in leaving),
+        stored=sum(peer.capacity - peer.free for peer in peers.values() if peer.node in plan.nodes),
+        kept_for=sum(one.kept_for for one in shares),
+        kept_by=sum(one.kept_by for one in shares),
+        inviters=tuple(names.get(format_id(one), "") or format_id(one)[:ID_SHOWN] for one in sorted(plan.inviters)),
+        final=plan.is_device or connection.home.owner == roster.leader,
+        changed=bool(plan.statements),
+    )

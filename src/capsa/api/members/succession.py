@@ -96,11 +96,11 @@ async def succeed(connection: HomeConnection, *, seconds: float = CONFIRM_SECOND
     if roster.leader != me and not roster.succession.pending:
         await publish(connection.link, [_takeover(connection, roster)])
     ends = asyncio.get_running_loop().time() + seconds
-    while (told := await ask_successors(connection)).leader != format_id(me):
+    while (state := await ask_successors(connection)).leader != format_id(me):
         if asyncio.get_running_loop().time() >= ends:
             break
         await asyncio.sleep(_LOOK_SECONDS)
-    return told
+    return state
 
 
 def check_follower(roster: Roster, me: OwnerId) -> None:

@@ -11,7 +11,7 @@ from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_ho
 from capsa.api.publications.renewal import renewing
 from capsa.errors import HomeInUseError
 from capsa.faces.cli.homes import home_root
-from capsa.faces.cli.keys.passphrases import unlock_of
+from capsa.faces.cli.keys.passphrases import CommandUnlocker
 
 
 @asynccontextmanager
@@ -24,7 +24,7 @@ async def at_home(options: Namespace, *, keys: bool = False, members: bool = Fal
     root = home_root(options)
     async with connect_home(
         root,
-        unlock=unlock_of(options) if keys else None,
+        unlock=CommandUnlocker(options) if keys else None,
         settle=SETTLE_SECONDS if members else 0.0,
         on_lost=_tell_of_waiting,
         on_silent=tell_of_silence,

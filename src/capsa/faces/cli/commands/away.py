@@ -7,7 +7,6 @@ from typing import Final
 
 from capsa.api.members.absence import announce
 from capsa.core.text.quantities import count_of
-from capsa.core.text.times import rfc3339
 from capsa.errors import UsageError
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
@@ -35,9 +34,9 @@ async def main(options: Namespace, screen: Screen) -> None:
         raise UsageError("Give either a day or --back.", "Write it like --until 2027-08-15.")
     async with at_home(options, members=True) as context:
         absence = await announce(context, options.until or "", back=options.back)
-    until = rfc3339(absence.until.timestamp()) if absence.until else None
-    screen.document({"until": until, "told": absence.told})
-    screen.say(f"This computer is away until {until[:10]}." if until else "No absence is announced.")
+    screen.document(absence)
+    until = absence.until
+    screen.say(f"This computer is away until {until:%Y-%m-%d}." if until else "No absence is announced.")
     if options.until or options.back:
         if absence.told:
             screen.note(

@@ -9,7 +9,7 @@ from capsa.api.members.network import ask_balance
 from capsa.api.results import Balance, OwnerBalance
 from capsa.core.text.quantities import show_size
 from capsa.faces.cli.drawing.cells import cells, left
-from capsa.faces.cli.output import Screen, safe_line
+from capsa.faces.cli.output import Screen, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -27,24 +27,13 @@ async def main(options: Namespace, screen: Screen) -> None:
     """Tell how much this computer keeps for each other owner, and they for it."""
     async with at_home(options, members=True) as context:
         balance = await ask_balance(context)
-    owners = [
-        {
-            "owner": one.owner,
-            "name": one.name,
-            "kept_for": one.kept_for,
-            "kept_by": one.kept_by,
-            "limit": one.limit,
-            "limited": one.limited,
-        }
-        for one in balance.owners
-    ]
-    screen.document({"kept_for": balance.kept_for, "kept_by": balance.kept_by, "owners": owners})
+    screen.document(balance)
     screen.result("\n".join(balance_lines(balance)))
 
 
 def balance_lines(balance: Balance) -> list[str]:
     """Return the totals in a sentence, and a line for each owner."""
-    names = [safe_line(one.name) or one.owner[:12] for one in balance.owners]
+    names = [show_name(one.name, one.owner) for one in balance.owners]
     width = max(map(cells, names), default=0)
     return [
         f"You keep {show_size(balance.kept_for)} for others, others keep about {show_size(balance.kept_by)} for you.",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import Final
 
-from capsa.api.home.connection import HomeConnection
 from capsa.api.members.network import make_contact_card
 from capsa.core.members.cards import ContactCard, format_card
 from capsa.faces.cli.output import Screen
@@ -24,16 +23,10 @@ EXAMPLES: Final = (
 async def main(options: Namespace, screen: Screen) -> None:
     """Print the network's contact card."""
     async with at_home(options) as context:
-        text = format_card(await contact_card(context, screen))
-    screen.document({"card": text})
-    screen.result(text)
-
-
-async def contact_card(context: HomeConnection, screen: Screen) -> ContactCard:
-    """Return the card, as this home's node knows the network now."""
-    card = await make_contact_card(context)
+        card = await make_contact_card(context)
     note_loneliness(card, screen)
-    return card
+    screen.document({"card": format_card(card)})
+    screen.result(format_card(card))
 
 
 def note_loneliness(card: ContactCard, screen: Screen) -> None:

@@ -14,7 +14,7 @@ from capsa.core.catalog.siblings import Siblings
 from capsa.core.files.names import check_prefix
 from capsa.errors import CapsaError
 from capsa.faces.cli.homes import home_root
-from capsa.faces.cli.keys.passphrases import unlock_of
+from capsa.faces.cli.keys.passphrases import CommandUnlocker
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.runner import run
 
@@ -60,7 +60,7 @@ async def _keys(options: Namespace, screen: Screen) -> None:
         try:
             # No passphrase is asked for in the middle of a line.
             given = Namespace(**{**vars(options), "passphrase_file": None, "no_passphrase": True})
-            keys = await unlock_of(given)(home, link)
+            keys = await CommandUnlocker(given)(home, link)
             heads = await ask_heads(link)
             contents = await CurrentContents(link, Owner(keys, home.network, home.node, 0), heads, {}).read()
             names = Siblings(contents.roots.values(), prefix)

@@ -9,7 +9,7 @@ from capsa.api.copies.eviction import evict
 from capsa.api.results import EvictedOwner
 from capsa.core.text.quantities import show_size
 from capsa.errors import UsageError
-from capsa.faces.cli.output import Screen, safe_line
+from capsa.faces.cli.output import Screen, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -36,10 +36,10 @@ async def main(options: Namespace, screen: Screen) -> None:
         raise UsageError("--undo needs the owners to take back.", "'capsa evict' lists who is evicted.")
     async with at_home(options, members=True) as context:
         evicted = await evict(context, options.names, undo=options.undo)
-    screen.document({"owners": [{"owner": one.owner, "name": one.name, "left": one.left} for one in evicted]})
+    screen.document({"owners": evicted})
     screen.result("\n".join(map(_line, evicted)) or "No owner is evicted.")
 
 
 def _line(one: EvictedOwner) -> str:
     left = f"{show_size(one.left)} to be moved to other nodes" if one.left else "nothing is stored here"
-    return f"{safe_line(one.name) or one.owner[:12]}: {left}"
+    return f"{show_name(one.name, one.owner)}: {left}"

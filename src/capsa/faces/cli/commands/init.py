@@ -6,9 +6,8 @@ from argparse import ArgumentParser, Namespace
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.create import Newcomer, check_is_free, found_network
-from capsa.api.home.folder import Home
-from capsa.core.ids import format_id
+from capsa.api.home.create import check_is_free, create_home
+from capsa.api.results import NewHome, RecoveredHome
 from capsa.core.members.statements import check_name
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.inputs import whole_number
@@ -39,8 +38,8 @@ def main(options: Namespace, screen: Screen) -> None:
     """Make a home and a network."""
     root = free_place(options)
     copies = whole_number(options.copies, "--copies")
-    new = ask_newcomer(options, screen)
-    show_new_home(found_network(root, new, copies=copies), new, screen)
+    name = check_name(options.name)  # before the passphrase is asked for
+    show_new_home(create_home(root, name=name, passphrase=new_passphrase(options, screen), copies=copies), screen)
     screen.say("\nStart the node with 'capsa up'; then invite others with 'capsa invite'.")
 
 
@@ -51,31 +50,24 @@ def free_place(options: Namespace) -> Path:
     return root
 
 
-def ask_newcomer(options: Namespace, screen: Screen) -> Newcomer:
-    """Ask for a passphrase, where the options do not tell it; a bad name is refused first."""
-    name = check_name(options.name)
-    return Newcomer.make(name, new_passphrase(options, screen))
-
-
-def show_new_home(home: Home, new: Newcomer, screen: Screen, **more: object) -> None:
+def show_new_home(home: NewHome, screen: Screen, **more: object) -> None:
     """Show what was made, with the recovery words; `--json` has `more`."""
-    phrase = new.phrase()
-    screen.document({**ids_of(home), "phrase": phrase, **more})
+    screen.document({**ids_of(home), "phrase": home.phrase, **more})
     show_ids(home, screen)
     screen.result("\nThese 24 words bring your files back. Write them down, and keep them secret:\n")
-    words = phrase.split()
+    words = home.phrase.split()
     for start in range(0, len(words), _WORDS_A_LINE):
         screen.result("  " + " ".join(words[start : start + _WORDS_A_LINE]))
     screen.say("\nWhen others have joined, 'capsa kit' makes a page to print, with these words and members' addresses.")
 
 
-def ids_of(home: Home) -> dict[str, str]:
+def ids_of(home: NewHome | RecoveredHome) -> dict[str, str]:
     """Return whose home this is, of which network, and its node."""
-    return {"owner": format_id(home.owner), "network": format_id(home.network), "node": format_id(home.node)}
+    return {"owner": home.owner, "network": home.network, "node": home.node}
 
 
-def show_ids(home: Home, screen: Screen) -> None:
+def show_ids(home: NewHome | RecoveredHome, screen: Screen) -> None:
     """Show where the home is, and its ids."""
-    screen.result(f"home     {home.root}")
+    screen.result(f"home     {home.home}")
     for noun, identifier in ids_of(home).items():
         screen.result(f"{noun:8} {identifier}")

@@ -7,7 +7,6 @@ from typing import Final
 
 from capsa.api.members.network import make_invite
 from capsa.core.text.quantities import parse_duration, show_seconds
-from capsa.core.text.times import rfc3339
 from capsa.faces.cli.commands.card import note_loneliness
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen
@@ -34,7 +33,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     async with at_home(options, keys=True) as context:
         made, card = await make_invite(context, seconds)
     note_loneliness(card, screen)
-    screen.document({"invite": made.invite, "expires": rfc3339(made.expires.timestamp())})
+    screen.document(made)
     screen.result(made.invite)
     screen.note(
         f"This invite lets one person join within {show_seconds(seconds)}. Send it in a way that others cannot read."

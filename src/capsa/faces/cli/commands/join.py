@@ -5,11 +5,12 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.home.create import check_invite, join_network
-from capsa.core.members.cards import parse_invite
+from capsa.api.home.create import join_network, read_invite
+from capsa.core.members.statements import check_name
 from capsa.errors import NotFoundError, UsageError
-from capsa.faces.cli.commands.init import ask_newcomer, free_place, show_new_home
+from capsa.faces.cli.commands.init import free_place, show_new_home
 from capsa.faces.cli.inputs import STDIN, read_pasted
+from capsa.faces.cli.keys.passphrases import new_passphrase
 from capsa.faces.cli.keys.paste import read_or_paste
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen
@@ -35,12 +36,11 @@ def add_options(parser: ArgumentParser) -> None:
 def main(options: Namespace, screen: Screen) -> None:
     """Make a home, and let the network's members admit it."""
     root = free_place(options)
-    invite = parse_invite(_invite_text(options))
-    check_invite(invite)
-    new = ask_newcomer(options, screen)
-    home, admitted = run(join_network(root, new, invite))
-    show_new_home(home, new, screen, admitted=admitted)
-    if admitted:
+    invite = read_invite(_invite_text(options))
+    name = check_name(options.name)  # before the passphrase is asked for
+    home = run(join_network(root, invite, name=name, passphrase=new_passphrase(options, screen)))
+    show_new_home(home, screen, admitted=home.admitted)
+    if home.admitted:
         screen.say("\nYou are a member. Start the node with 'capsa up'.")
     else:
         screen.note("No member answers now. Run 'capsa up': joining completes by itself when one answers.")

@@ -15,9 +15,9 @@ from capsa.api.keystore.kit import make_kit
 from capsa.core.ids import format_id
 from capsa.core.keystore.kit import Kit, format_kit
 from capsa.core.members.cards import format_card
-from capsa.faces.cli.commands.card import contact_card
+from capsa.faces.cli.commands.card import note_loneliness
 from capsa.faces.cli.drawing.codes import code_rows
-from capsa.faces.cli.keys.passphrases import reveal_of
+from capsa.faces.cli.keys.passphrases import CommandUnlocker
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.outlets import is_stdout
 from capsa.faces.cli.output import Screen, is_terminal
@@ -56,11 +56,10 @@ async def main(options: Namespace, screen: Screen) -> None:
     form = options.format or (_HTML if path is not None and path.suffix.lower() in _PAGES else _TEXT)
     if path is not None:
         check_new(path)
-    reveal = reveal_of(options)
+    unlocker = CommandUnlocker(options)
     async with at_home(options) as context:
-        entropy = await reveal(context.home, context.link)
-        card = await contact_card(context, screen)
-        made = await make_kit(context, entropy, card)
+        made = await make_kit(context, unlocker)
+    note_loneliness(made.card, screen)
     if path is None:
         _show(made, form, screen)
         return

@@ -10,9 +10,9 @@ from typing import Final
 from capsa.api.copies.departure import Departure, is_last_device, leave, undo_leaving
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import RefusedError, UsageError
-from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
+from capsa.faces.cli.keys.prompts import confirm
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Json, Screen, is_terminal
+from capsa.faces.cli.output import Screen, is_terminal
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -45,19 +45,21 @@ async def main(options: Namespace, screen: Screen) -> None:
         raise UsageError("Give either --now or --undo.")
     async with at_home(options, keys=not options.undo, members=True) as context:
         if options.undo:
-            screen.document(_as_json(await undo_leaving(context)))
+            screen.document(await undo_leaving(context))
             screen.say("This computer stays in the network.")
             return
         if not options.yes:
-            if not somebody_is_there():
-                raise RefusedError("There is no terminal for the question, so nothing was done.", "Give --yes.")
             last = f"{textwrap.fill(_LAST, _WIDTH)}\n" if await is_last_device(context) else ""
-            if not await ask_whether(f"{last}Leave the network? [y/N] ", context.workers, instead="Give --yes."):
-                raise RefusedError("This computer stays in the network.", "Answer y to leave, or give --yes.")
+            await confirm(
+                f"{last}Leave the network?",
+                context.workers,
+                unasked=RefusedError("There is no terminal for the question, so nothing was done.", "Give --yes."),
+                declined=RefusedError("This computer stays in the network.", "Answer y to leave, or give --yes."),
+            )
         shown: Departure | None = None
         async for departure in leave(context, now=options.now):
             if departure != shown:
-                screen.document(_as_json(departure))
+                screen.document(departure)
                 if departure.moving and is_terminal(sys.stderr):
                     screen.note(f"{show_size(departure.moving)} to move to other nodes")
             shown = departure
@@ -71,13 +73,3 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.note("Some files of others have fewer copies now. Their nodes make new ones, as far as there is space.")
     if not shown.told:
         screen.note("No other node was told now. Leave this one running until it has met one.")
-
-
-def _as_json(departure: Departure) -> Json:
-    return {
-        "left": departure.left,
-        "moving": departure.moving,
-        "stuck": departure.stuck,
-        "alone": departure.alone,
-        "told": departure.told,
-    }

@@ -5,14 +5,15 @@ from __future__ import annotations
 import sys
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterator, Sequence
-from datetime import datetime
 from typing import Final
+
+from msgspec.structs import asdict
 
 from capsa.api.members.node_names import ID_SHOWN
 from capsa.api.members.roster import Member, MemberDevice, ask_members
 from capsa.core.ids import format_id
-from capsa.core.text.quantities import show_age
 from capsa.core.text.times import rfc3339
+from capsa.faces.cli.commands.peers import show_seen
 from capsa.faces.cli.drawing.cells import cells, left
 from capsa.faces.cli.drawing.terminal import columns_of
 from capsa.faces.cli.output import Json, Screen, safe_line
@@ -44,21 +45,9 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 def member_as_json(member: Member) -> Json:
     """Return what `--json` says of a member."""
-    return {
-        "owner": member.owner,
-        "name": member.name,
-        "inviter": member.inviter,
-        "since": _time(member.since),
-        "revoked": member.revoked,
-        "leads": member.leads,
-        "devices": [device_as_json(device) for device in member.devices],
-    }
-
-
-def device_as_json(device: MemberDevice) -> Json:
-    """Return what `--json` says of a member's device."""
-    seen = _time(device.seen) if device.seen else None
-    return {"node": device.node, "name": device.name, "since": _time(device.since), "seen": seen, "state": device.state}
+    fields = asdict(member)
+    fields["devices"] = fields.pop("devices")  # they come last
+    return fields
 
 
 def member_lines(members: Sequence[Member], here: str, now: float, width: int) -> list[str]:
@@ -84,11 +73,4 @@ def _rows(members: Sequence[Member], here: str, now: float) -> Iterator[tuple[st
 def _seen(device: MemberDevice, now: float) -> str:
     if device.state == "revoked":
         return "revoked"
-    if device.seen is None:
-        return "never seen"
-    age = show_age(max(0.0, now - device.seen.timestamp()))
-    return "online" if device.state == "alive" else f"seen {age}{'' if age == 'now' else ' ago'}"
-
-
-def _time(moment: datetime) -> str:
-    return rfc3339(moment.timestamp())
+    return "online" if device.state == "alive" and device.seen else show_seen(device.seen, now)

@@ -9,9 +9,10 @@ from typing import Final
 from capsa.api.home.folder import Home
 from capsa.api.keystore.unlock import change_passphrase
 from capsa.api.runtime import ThreadWorkers
+from capsa.core.keystore.passphrases import check_new_passphrase
 from capsa.errors import UsageError
 from capsa.faces.cli.homes import home_root
-from capsa.faces.cli.keys.passphrases import NO_PASSPHRASE, ask_new, fit, reveal_of
+from capsa.faces.cli.keys.passphrases import NO_PASSPHRASE, CommandUnlocker, ask_new
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen
 
@@ -38,9 +39,9 @@ async def main(options: Namespace, screen: Screen) -> None:
     """Set, change or remove the passphrase."""
     if options.remove and options.new_passphrase_file is not None:
         raise UsageError("--remove and --new-passphrase-file exclude each other.", "Leave out one of them.")
-    home, reveal = Home.open(home_root(options)), reveal_of(options)
+    home, unlocker = Home.open(home_root(options)), CommandUnlocker(options)
     before = home.keystore()
-    entropy = await reveal(home, None)
+    entropy = await unlocker.reveal(home)
     with closing(ThreadWorkers()) as workers:
         new = None if options.remove else await _new(options, screen, workers)
         await change_passphrase(home, before, entropy, new, workers)
@@ -57,4 +58,4 @@ async def _new(options: Namespace, screen: Screen, workers: ThreadWorkers) -> st
         return await ask_new(screen, workers, _WAYS)
     from capsa.faces.cli.keys.secretfiles import read_passphrases
 
-    return fit((await read_passphrases(options.new_passphrase_file, screen, workers))[0])
+    return check_new_passphrase((await read_passphrases(options.new_passphrase_file, screen, workers))[0])

@@ -6,17 +6,13 @@ from argparse import ArgumentParser, Namespace
 from contextlib import closing
 from typing import Final
 
-from capsa.api.home.create import Newcomer, is_home_of, recover_home
-from capsa.api.home.folder import Home
+from capsa.api.home.create import is_home_of, recover_home
 from capsa.api.home.recovery_phrase import read_phrase, wordlist
 from capsa.api.runtime import ThreadWorkers
-from capsa.client.catalog.recovery import ANSWERS_WANTED, Recovered
-from capsa.core.ids import format_id
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import ContactCard, parse_card_or_invite
 from capsa.core.text.armour import SCHEME_CARD, has_scheme
-from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError
 from capsa.faces.cli.commands.init import ids_of, show_ids
 from capsa.faces.cli.homes import home_root
@@ -59,8 +55,14 @@ def main(options: Namespace, screen: Screen) -> None:
     entropy, card = _given(options, screen)
     known = is_home_of(root, OwnerKeys.from_entropy(entropy), card)
     passphrase = None if known else new_passphrase(options, screen)
-    home, recovered = run(recover_home(root, Newcomer.make(options.name, passphrase, entropy=entropy), card))
-    _show(home, recovered, screen)
+    home = run(recover_home(root, entropy, card, name=options.name, passphrase=passphrase))
+    screen.document({**ids_of(home), "files": home.files, "answered": home.answered, "warnings": home.warnings})
+    show_ids(home, screen)
+    screen.result(f"files    {home.files}")
+    screen.result(f"answered {home.answered} of {home.others} other members")
+    for warning in home.warnings:
+        screen.note(warning)
+    screen.say("\nList your files with 'capsa ls', and fetch them with 'capsa get'. Start the node with 'capsa up'.")
 
 
 def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
@@ -131,45 +133,3 @@ def _phrase_text(path: str | None, screen: Screen) -> str:
             return await ask_hidden_lines(f"The {PHRASE_WORDS} recovery words: ", missing, workers)
 
     return run(ask())
-
-
-def _few_answers(answered: int, others: int) -> str:
-    if answered >= others:
-        return f"Only {count_of(others, 'other member')} could be asked; very recent files may be missing."
-    return (
-        f"Only {answered} of {others} other members answered; very recent files may be missing. Run 'capsa recover' "
-        "here again when more are online."
-    )
-
-
-def _warnings(recovered: Recovered) -> list[str]:
-    warnings = []
-    if recovered.answered < ANSWERS_WANTED:
-        warnings.append(_few_answers(recovered.answered, recovered.others))
-    for devices, sentence in (
-        (
-            recovered.fallen_back,
-            "The newest list of files from device {} is not available; the last complete one is used.",
-        ),
-        (
-            recovered.unreadable,
-            "The list of files from device {} is not available now; try again when more nodes are online.",
-        ),
-        (
-            recovered.behind,
-            "No member that answered has the newest list of files from device {}; try again when more are online.",
-        ),
-    ):
-        warnings += [sentence.format(format_id(device)) for device in devices]
-    return warnings
-
-
-def _show(home: Home, recovered: Recovered, screen: Screen) -> None:
-    warnings = _warnings(recovered)
-    screen.document({**ids_of(home), "files": recovered.keys, "answered": recovered.answered, "warnings": warnings})
-    show_ids(home, screen)
-    screen.result(f"files    {recovered.keys}")
-    screen.result(f"answered {recovered.answered} of {recovered.others} other members")
-    for warning in warnings:
-        screen.note(warning)
-    screen.say("\nList your files with 'capsa ls', and fetch them with 'capsa get'. Start the node with 'capsa up'.")

@@ -8,16 +8,16 @@ from collections.abc import Sequence
 from typing import Final
 
 from capsa.api.members.node_names import ID_SHOWN
-from capsa.api.members.revoke import rotate_after
-from capsa.api.members.roster import Revocation, revoke
+from capsa.api.members.revoke import Revocation, revoke, rotate_after
+from capsa.api.members.rotation import Rotation
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError, UsageError
-from capsa.faces.cli.commands.members import device_as_json, member_as_json
-from capsa.faces.cli.commands.revoke_stolen import advise, rotation_as_json
-from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
+from capsa.faces.cli.commands.members import member_as_json
+from capsa.faces.cli.commands.rotate import show_nodes
+from capsa.faces.cli.keys.prompts import confirm
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Screen, safe_line
+from capsa.faces.cli.output import Json, Screen, and_more, safe_line, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -35,6 +35,18 @@ EXAMPLES: Final = (
 )
 _WIDTH: Final = 79
 _NAMED_MAX: Final = 8
+_ADVICE: Final = (
+    "The thief can no longer connect to any member with this device, nor fetch a file from one.",
+    "The thief can still:",
+    "- read what is on its disk, if that is not encrypted, or was unlocked: files that lay there, were open, or went "
+    "through its memory.",
+    "- do everything as you, if its capsa keys had no passphrase or the thief learns it. Then have the network's "
+    "leader revoke you, and join again with new recovery words. If you lead it, see 'capsa help succession'.",
+    "- join the network with an invite that lies there unused, until it expires. 'capsa members' shows who joined.",
+    "- know the names and addresses of members, and the old secret: an address answers to that, and then hangs up.",
+    "A cap that lies there opens its file for every member who gets hold of it, and for the thief if the file's blocks "
+    "are on that disk. To end a cap, fetch the file, remove it with 'capsa rm', and store it again with --private.",
+)
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -54,19 +66,19 @@ async def main(options: Namespace, screen: Screen) -> None:
         if options.stolen and not found.device:
             raise UsageError("--stolen is for a device.", "Name the stolen one: 'capsa members' lists yours.")
         if found.changed and not options.yes:
-            if not somebody_is_there():
-                raise RefusedError("Nothing was revoked: there is no terminal for the question.", "Give --yes.")
-            kind = "the device " if found.device else ""
-            question = f"{explain(found)}\nRevoke {kind}{_called(found)}? [y/N] "
-            if not await ask_whether(question, context.workers, instead="Give --yes."):
-                raise RefusedError("Nothing was revoked.", "Answer y to revoke, or give --yes.")
+            await confirm(
+                f"{explain(found)}\nRevoke {'the device ' if found.device else ''}{_called(found)}?",
+                context.workers,
+                unasked=RefusedError("Nothing was revoked: there is no terminal for the question.", "Give --yes."),
+                declined=RefusedError("Nothing was revoked.", "Answer y to revoke, or give --yes."),
+            )
         shown = {device.node for device in found.devices}
         done = await revoke(context, options.name, with_invitees=options.with_invitees, shown=shown)
         _tell(done, screen)
         changed = await rotate_after(context, done.subject) if options.stolen else None
-    screen.document(_as_json(done) | ({"secret": rotation_as_json(changed)} if options.stolen else {}))
+    screen.document(_as_json(done) | ({"secret": _rotation_as_json(changed)} if options.stolen else {}))
     if options.stolen:
-        advise(screen, changed)
+        _advise(screen, changed)
 
 
 def _tell(done: Revocation, screen: Screen) -> None:
@@ -131,13 +143,12 @@ def _stored(found: Revocation) -> list[str]:
 
 
 def _called(found: Revocation) -> str:
-    return safe_line(found.name) or found.subject[:ID_SHOWN]
+    return show_name(found.name, found.subject)
 
 
 def _list(names: Sequence[str]) -> str:
     """Return names in a row, the first ones of many."""
-    more = f" and {len(names) - _NAMED_MAX:,} more" if len(names) > _NAMED_MAX else ""
-    return ", ".join(safe_line(name) for name in names[:_NAMED_MAX]) + more
+    return ", ".join(map(safe_line, names[:_NAMED_MAX])) + and_more(len(names) - _NAMED_MAX)
 
 
 def _as_json(done: Revocation) -> dict[str, object]:
@@ -147,7 +158,25 @@ def _as_json(done: Revocation) -> dict[str, object]:
         "owner": done.owner,
         "changed": done.changed,
         "members": [member_as_json(one) for one in done.leaving],
-        "devices": [device_as_json(one) for one in done.devices],
-        "inviters": list(done.inviters),
+        "devices": done.devices,
+        "inviters": done.inviters,
         "told": done.told,
     }
+
+
+def _advise(screen: Screen, changed: Rotation | None) -> None:
+    """Say what the thief can and cannot do now, and what is left to be done."""
+    if changed is None:
+        screen.say("The network's secret was changed before.")
+    else:
+        screen.say(f"The network has a new secret; {count_of(changed.taken, 'other node')} took it at once.")
+        if changed.outdated:
+            names = show_nodes(changed.outdated)
+            screen.say(f"Update capsa on {names}, then run 'capsa rotate --finish': they still use the old secret.")
+    for sentence in _ADVICE:
+        screen.say(textwrap.fill(sentence, _WIDTH, subsequent_indent="  " if sentence.startswith("- ") else ""))
+
+
+def _rotation_as_json(changed: Rotation | None) -> Json | None:
+    """Return what `--json` says of the new secret; nothing if it was changed before."""
+    return None if changed is None else {"number": changed.number, "taken": changed.taken, "outdated": changed.outdated}

@@ -11,9 +11,9 @@ from capsa.api.members.rotation import find_outdated, rotate
 from capsa.api.results import NamedNode
 from capsa.core.text.quantities import count_of
 from capsa.errors import RefusedError
-from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
+from capsa.faces.cli.keys.prompts import confirm
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Screen, safe_line
+from capsa.faces.cli.output import Screen, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -41,19 +41,18 @@ async def main(options: Namespace, screen: Screen) -> None:
         if options.finish and not options.yes:
             await _make_sure(context)
         done = await rotate(context, finish=options.finish)
-    left = [{"node": one.node, "owner": one.owner, "name": one.name} for one in done.outdated]
-    screen.document({"number": done.number, "taken": done.taken, "outdated": left, "finished": done.finished})
+    screen.document(done)
     if done.finished:
         screen.say("Computers that cannot take the new secret are shut out now.")
         if done.outdated:
-            screen.say(f"Update capsa on {_names(done.outdated)}: until then, they are shut out.")
+            screen.say(f"Update capsa on {show_nodes(done.outdated)}: until then, they are shut out.")
         return
     screen.say(f"The network has a new secret. {count_of(done.taken, 'other computer')} took it; the rest will follow.")
     screen.say("Print a new recovery kit with 'capsa kit' when you can. The old one still works.")
     if done.outdated:
         screen.say(
-            f"Not yet able to take it, and still using the old one: {_names(done.outdated)}. Update capsa there, and "
-            "start its node. Then run 'capsa rotate --finish'."
+            f"Not yet able to take it, and still using the old one: {show_nodes(done.outdated)}. Update capsa there, "
+            "and start its node. Then run 'capsa rotate --finish'."
         )
 
 
@@ -62,14 +61,16 @@ async def _make_sure(context: HomeConnection) -> None:
     outdated = await find_outdated(context)
     if not outdated:
         return
-    shut_out = f"This shuts out {_names(outdated)}, where capsa is too old for a new secret"
+    shut_out = f"This shuts out {show_nodes(outdated)}, where capsa is too old for a new secret"
     hint = "Update capsa there and start its node, or give --yes."
-    if not somebody_is_there():
-        raise RefusedError(f"{shut_out}.", hint)
-    question = f"{shut_out}.\nUpdate capsa there first. Finish nevertheless? [y/N] "
-    if not await ask_whether(question, context.workers, instead="Give --yes."):
-        raise RefusedError("Nothing was changed.", hint)
+    await confirm(
+        f"{shut_out}.\nUpdate capsa there first. Finish nevertheless?",
+        context.workers,
+        unasked=RefusedError(f"{shut_out}.", hint),
+        declined=RefusedError("Nothing was changed.", hint),
+    )
 
 
-def _names(nodes: Sequence[NamedNode]) -> str:
-    return ", ".join(safe_line(one.name) or one.node[:12] for one in nodes)
+def show_nodes(nodes: Sequence[NamedNode]) -> str:
+    """Return the names of some nodes, in a row."""
+    return ", ".join(show_name(one.name, one.node) for one in nodes)

@@ -10,9 +10,9 @@ from typing import Final
 from capsa.api.members.succession import Successors, ask_successors, name_successor, succeed
 from capsa.core.ids import format_id
 from capsa.errors import RefusedError, UsageError
-from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
+from capsa.faces.cli.keys.prompts import confirm
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Json, Screen, safe_line
+from capsa.faces.cli.output import Json, Screen, safe_line, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -45,53 +45,54 @@ async def main(options: Namespace, screen: Screen) -> None:
     changes = options.name is not None or options.withdraw or options.take_over
     async with at_home(options, keys=changes, members=changes) as context:
         me = format_id(context.home.owner)
-        told = await ask_successors(context)
+        state = await ask_successors(context)
         if options.take_over:
-            if me == told.follower and not options.yes:
-                if not somebody_is_there():
-                    raise RefusedError("Nothing was done: there is no terminal for the question.", "Give --yes.")
-                question = f"{_warning(told)}\nTake over? [y/N] "
-                if not await ask_whether(question, context.workers, instead="Give --yes."):
-                    raise RefusedError("Nothing was done.", "Answer y to take over, or give --yes.")
-            told = await succeed(context)
+            if me == state.follower and not options.yes:
+                await confirm(
+                    f"{_warning(state)}\nTake over?",
+                    context.workers,
+                    unasked=RefusedError("Nothing was done: there is no terminal for the question.", "Give --yes."),
+                    declined=RefusedError("Nothing was done.", "Answer y to take over, or give --yes."),
+                )
+            state = await succeed(context)
         elif changes:
-            told = await name_successor(context, options.name)
-    screen.document(_as_json(told))
-    screen.result("\n".join(textwrap.fill(line, _WIDTH) for line in explain(told, me)))
+            state = await name_successor(context, options.name)
+    screen.document(_as_json(state))
+    screen.result("\n".join(textwrap.fill(line, _WIDTH) for line in explain(state, me)))
 
 
-def explain(told: Successors, me: str) -> list[str]:
+def explain(state: Successors, me: str) -> list[str]:
     """Return who leads the network and who follows, in sentences."""
-    you = told.leader == me
-    lines = [f"{'You lead' if you else f'{_name(told.leader_name, told.leader)} leads'} the network."]
-    if told.follower is None:
+    you = state.leader == me
+    lines = [f"{'You lead' if you else f'{show_name(state.leader_name, state.leader)} leads'} the network."]
+    if state.follower is None:
         hint = " Name somebody with 'capsa succession MEMBER'." if you else ""
         return [*lines, f"Nobody may take over.{hint}"]
-    witnesses = _listed(one.name for one in told.witnesses)
-    who = "You" if told.follower == me else _name(told.follower_name, told.follower)
-    if told.pending:
-        done = sum(one.confirmed for one in told.witnesses)
+    witnesses = _listed(one.name for one in state.witnesses)
+    who = "You" if state.follower == me else show_name(state.follower_name, state.follower)
+    if state.pending:
+        done = sum(one.confirmed for one in state.witnesses)
         lines.append(
-            f"{who} asked to take over: {done} of {told.needed} confirmations. Nodes of {witnesses} confirm by "
+            f"{who} asked to take over: {done} of {state.needed} confirmations. Nodes of {witnesses} confirm by "
             "themselves when they are on."
         )
     else:
-        lines.append(f"{who} may take over, once {told.needed} of these confirm: {witnesses}.")
-    if gone := [one.name for one in told.witnesses if not one.able and not one.confirmed]:
+        lines.append(f"{who} may take over, once {state.needed} of these confirm: {witnesses}.")
+    if gone := [one.name for one in state.witnesses if not one.able and not one.confirmed]:
         hint = (
             "Name the follower again, to choose others."
             if you
             else "They can again once they run 'capsa recover' on a computer."
         )
         lines.append(f"Not able to confirm, without a computer in the network: {_listed(gone)}. {hint}")
-    if told.waits_for:
-        lines.append(f"This takes effect when all nodes of {_listed(told.waits_for)} run this version of capsa.")
+    if state.waits_for:
+        lines.append(f"This takes effect when all nodes of {_listed(state.waits_for)} run this version of capsa.")
     return lines
 
 
-def _warning(told: Successors) -> str:
+def _warning(state: Successors) -> str:
     """Return what taking over means."""
-    leader = _name(told.leader_name, told.leader)
+    leader = show_name(state.leader_name, state.leader)
     sentences = (
         f"You will lead this network instead of {leader}: you can revoke every member, {leader} included, and name who "
         f"follows you. {leader} remains a member, and can lead again only if you name them.",
@@ -100,23 +101,16 @@ def _warning(told: Successors) -> str:
     return "\n".join(textwrap.fill(each, _WIDTH) for each in sentences)
 
 
-def _name(name: str, owner: str) -> str:
-    return safe_line(name) or owner[:12]
-
-
 def _listed(names: Iterable[str]) -> str:
     return ", ".join(map(safe_line, names))
 
 
-def _as_json(told: Successors) -> Json:
+def _as_json(state: Successors) -> Json:
     return {
-        "leader": {"owner": told.leader, "name": told.leader_name},
-        "follower": None if told.follower is None else {"owner": told.follower, "name": told.follower_name},
-        "witnesses": [
-            {"owner": one.owner, "name": one.name, "confirmed": one.confirmed, "able": one.able}
-            for one in told.witnesses
-        ],
-        "needed": told.needed,
-        "pending": told.pending,
-        "waits_for": list(told.waits_for),
+        "leader": {"owner": state.leader, "name": state.leader_name},
+        "follower": None if state.follower is None else {"owner": state.follower, "name": state.follower_name},
+        "witnesses": state.witnesses,
+        "needed": state.needed,
+        "pending": state.pending,
+        "waits_for": state.waits_for,
     }

@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.home.folder import Home
-from capsa.api.keystore.keychain import remember_keys
-from capsa.api.keystore.unlock import OPEN_SECONDS_MAX, keep_open
+from capsa.api.keystore.keyring import OPEN_SECONDS_MAX, unlock_home
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.core.text.quantities import parse_duration, show_seconds
-from capsa.core.text.times import rfc3339
-from capsa.errors import RefusedError, UsageError
+from capsa.errors import UsageError
 from capsa.faces.cli.homes import home_root
-from capsa.faces.cli.keys.passphrases import NO_PASSPHRASE, reveal_of
+from capsa.faces.cli.keys.passphrases import NO_PASSPHRASE, CommandUnlocker
 from capsa.faces.cli.options import PASSPHRASE, add_keys
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
@@ -46,24 +43,14 @@ async def main(options: Namespace, screen: Screen) -> None:
     seconds = parse_duration(options.time)
     if seconds > OPEN_SECONDS_MAX:
         raise UsageError(f"--for takes at most {OPEN_SECONDS_MAX // 86400}d.", "Give a shorter time.")
-    reveal = reveal_of(options)
+    unlocker = CommandUnlocker(options)
     if isinstance(Home.open(home_root(options)).keystore(), OpenKeystore):
         screen.document({"unlocked": True, "until": None})
         screen.say(f"{NO_PASSPHRASE} There is nothing to unlock.")
         return
     async with at_home(options) as context:
-        if not context.facts.serving:
-            raise RefusedError(
-                "No node runs in this home, and only a node can keep the keys unlocked.",
-                "Start one with 'capsa up', then run 'capsa unlock' again.",
-            )
-        # The passphrase is wanted even where the node still has the keys: who has none cannot make them stay.
-        entropy = await reveal(context.home, None)
-        if options.keychain:
-            await asyncio.to_thread(remember_keys, context.home, entropy)
-        kept = await keep_open(context.link, entropy, seconds)
-        until = context.clock.now() + kept
-    screen.document({"unlocked": True, "until": rfc3339(until)})
-    screen.say(f"The keys are unlocked for {show_seconds(kept)}, or until 'capsa lock' runs or the node ends.")
+        keys = await unlock_home(context, unlocker, options.time, keychain=options.keychain)
+    screen.document({"unlocked": True, "until": keys.until})
+    screen.say(f"The keys are unlocked for {show_seconds(seconds)}, or until 'capsa lock' runs or the node ends.")
     if options.keychain:
         screen.say("The keychain has them until 'capsa lock --keychain'.")

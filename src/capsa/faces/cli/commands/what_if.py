@@ -5,15 +5,16 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
+from msgspec.structs import asdict
+
 from capsa.api.copies.what_if import predict
 from capsa.api.members.network import ask_balance
-from capsa.api.members.node_names import ID_SHOWN
 from capsa.api.results import Loss
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Screen, safe_line
+from capsa.faces.cli.output import Screen, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -40,17 +41,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         loss = await predict(context, options.names)
         here = any(one.node == format_id(context.home.node) for one in loss.nodes)
         kept = (await ask_balance(context)).kept_for if here else 0
-    screen.document(
-        {
-            "nodes": [{"node": one.node, "owner": one.owner, "name": one.name, "zone": one.zone} for one in loss.nodes],
-            "files": loss.files,
-            "lost": loss.lost,
-            "one_copy": loss.one_copy,
-            "fewer": loss.fewer,
-            "unknown": loss.unknown,
-            "safe": loss.safe,
-        }
-    )
+    nodes = [{"node": one.node, "owner": one.owner, "name": one.name, "zone": one.zone} for one in loss.nodes]
+    screen.document(asdict(loss) | {"nodes": nodes, "safe": loss.safe})
     screen.result("\n".join(loss_lines(loss)))
     if kept:
         screen.note(
@@ -64,7 +56,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
 def loss_lines(loss: Loss) -> list[str]:
     """Return the answer for people: what is left, and whether that is all."""
-    names = ", ".join(dict.fromkeys(safe_line(one.name) or one.node[:ID_SHOWN] for one in loss.nodes))
+    names = ", ".join(dict.fromkeys(show_name(one.name, one.node) for one in loss.nodes))
     left = [f"{count_of(loss.lost, 'file') if loss.lost else 'no file'} of yours lost"]
     if loss.one_copy:
         left.append(f"{loss.one_copy:,} with one copy left")

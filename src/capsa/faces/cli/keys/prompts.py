@@ -10,7 +10,7 @@ from collections.abc import Callable
 from io import RawIOBase
 from typing import Final
 
-from capsa.errors import UsageError
+from capsa.errors import CapsaError, UsageError
 from capsa.faces.cli.descriptors import Wakeable
 from capsa.faces.cli.output import is_terminal, printable
 from capsa.runtime import Lane, Workers
@@ -77,6 +77,14 @@ async def ask_whether(prompt: str, workers: Workers, *, instead: str) -> bool:
     """
     answer = await _ask(_Question(prompt, hidden=False, instead=instead), workers)
     return answer.strip().lower() in _YES
+
+
+async def confirm(question: str, workers: Workers, *, unasked: CapsaError, declined: CapsaError) -> None:
+    """Ask what `--yes` would skip; raise `unasked` without a terminal, `declined` unless the answer is yes."""
+    if not somebody_is_there():
+        raise unasked
+    if not await ask_whether(f"{question} [y/N] ", workers, instead="Give --yes."):
+        raise declined
 
 
 async def _ask(question: _Question, workers: Workers) -> str:
