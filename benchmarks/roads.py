@@ -26,7 +26,7 @@ from benchmarks.telling import binary
 from benchmarks.workloads.file import put
 from benchmarks.workloads.uplink import DELAY_SECONDS, LOSS, RATE
 from capsa.core.text.quantities import parse_size
-from capsa.net.transports.table import WAYS
+from capsa.net.transports.table import SCHEMES
 from tests.net.certificates import make_certificate
 
 _BLOCK_SIZE: Final = 1024 * 1024
@@ -113,9 +113,9 @@ def compare_puts(title: str, schemes: Sequence[str], near: Place, far: Place, *,
 
 
 def main() -> None:
-    roads = [PLAIN, *(scheme for scheme in WAYS if scheme != "iroh")]  # which sends multicast
+    roads = [PLAIN, *(scheme for scheme in SCHEMES if scheme != "iroh")]  # which sends multicast
     parser = argparse.ArgumentParser(prog="python -m benchmarks.roads", description="Compare all transports.")
-    parser.add_argument("schemes", nargs="*", metavar="SCHEME", default=roads, help=f"of {', '.join(WAYS)}")
+    parser.add_argument("schemes", nargs="*", metavar="SCHEME", default=roads, help=f"of {', '.join(SCHEMES)}")
     parser.add_argument("--turns", type=int, default=3, help="how often each is measured; the best counts")
     parser.add_argument("--put", type=parse_size, metavar="SIZE", help="compare `put` of a file of this size instead")
     parser.add_argument("--mbit", type=float, default=RATE * 8 / 1e6, help="the slow line's rate, in Mbit/s")

@@ -13,5 +13,5 @@ ROAD: Final = "CAPSA_TEST_ROAD"
 
 if __name__ == "__main__":
     road = os.environ[ROAD]
-    vars(table)["WAYS"] = {road: table.WAYS[road]}
+    vars(table)["SCHEMES"] = {road: table.SCHEMES[road]}
     sys.exit(main())

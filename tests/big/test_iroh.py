@@ -16,8 +16,7 @@ import pytest
 from capsa.core.keys import Ed25519Key
 from capsa.errors import ProtocolError, RefusedError, UnreachableError, UsageError
 from capsa.faces.cli.demo.processes import NodeProcess, run_well, stop_all
-from capsa.net.transports.iroh import IrohTransport
-from capsa.net.transports.iroh_package import ALPN
+from capsa.net.transports.iroh import ALPN, IrohTransport
 from capsa.testing.sessions import SESSION_CHECKS, SessionCheck
 from capsa.testing.transports import TRANSPORT_CHECKS, Recorder, TransportCheck, opened
 from tests.big.network import wait_for
@@ -32,7 +31,7 @@ HERE = "iroh://127.0.0.1:0"
 SECRET = bytes(range(32))
 FAILING = """
 import asyncio
-from capsa.net.transports.iroh_package import bind, load
+from capsa.net.transports.iroh import bind, load
 iroh = load("iroh://192.0.2.1:1")
 try:
     asyncio.run(bind(["192.0.2.1:1"], None, ""))

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.net.base import Transport
-from capsa.net.transports.table import WAYS
+from capsa.net.transports.table import SCHEMES
 from tests.net.certificates import make_certificate
 
 Road = Callable[[Path], tuple[Transport, str]]
@@ -21,10 +21,10 @@ _PATHS: Final = {"ws": "/capsa", "http": "/capsa"}
 
 
 def _make(scheme: str, folder: Path) -> tuple[Transport, str]:
-    return WAYS[scheme].make(make_certificate(folder), bytes(32)), f"{scheme}://127.0.0.1:0{_PATHS.get(scheme, '')}"
+    return SCHEMES[scheme].make(make_certificate(folder), bytes(32)), f"{scheme}://127.0.0.1:0{_PATHS.get(scheme, '')}"
 
 
-WITHOUT_TLS: Final = [scheme for scheme in WAYS if f"{scheme}s" in WAYS or scheme in {"tcp", "iroh"}]
+WITHOUT_TLS: Final = [scheme for scheme in SCHEMES if f"{scheme}s" in SCHEMES or scheme in {"tcp", "iroh"}]
 """The schemes of transports that need no certificate."""
 
-ROADS: Final[Mapping[str, Road]] = {scheme: partial(_make, scheme) for scheme in WAYS if scheme != "iroh"}
+ROADS: Final[Mapping[str, Road]] = {scheme: partial(_make, scheme) for scheme in SCHEMES if scheme != "iroh"}

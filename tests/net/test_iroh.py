@@ -11,8 +11,7 @@ from iroh import iroh_ffi
 from capsa.api.home.addresses import listen_addresses
 from capsa.errors import UsageError
 from capsa.installation import how_to_add
-from capsa.net.transports.iroh import Address, IrohTransport, parse_address
-from capsa.net.transports.iroh_package import speed_up
+from capsa.net.transports.iroh import Address, IrohTransport, parse_address, speed_up
 from capsa.net.transports.urls import Url
 from capsa.testing.transports import Recorder, pattern
 

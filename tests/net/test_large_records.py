@@ -15,12 +15,11 @@ from capsa.core.wire import records
 from capsa.core.wire.frames import FrameReader, FrameWriter, Outgoing
 from capsa.core.wire.records import LARGE_PLAINTEXT_SIZE_MAX, PLAINTEXT_SIZE_MAX, NoiseOpener, NoiseSealer
 from capsa.errors import ProtocolError
-from capsa.net import outbound
-from capsa.net.inbound import Inbound
+from capsa.net import secure
 from capsa.net.memory import BulkMemory
-from capsa.net.outbound import Outbound
 from capsa.net.pool import VERSION, Pool
 from capsa.net.rpc import Answer
+from capsa.net.secure import Inbound, Outbound
 from capsa.net.session import Session
 from capsa.net.transports.tcp import TcpTransport
 from tests.net.cast import make_pool, running
@@ -130,7 +129,7 @@ async def test_both_hellos_must_name_the_feature(monkeypatch: pytest.MonkeyPatch
         return make_pool(name, TcpTransport(), echo, greet=lambda session: hello)
 
     monkeypatch.setattr(NoiseSealer, "seal_into", watched)
-    monkeypatch.setattr(outbound, "FAST_RATE", 0)
+    monkeypatch.setattr(secure, "FAST_RATE", 0)
     near, far = pool("near"), pool("far")
     async with running(near, far):
         session = await near.dial((await far.listen("tcp://127.0.0.1:0")).address)

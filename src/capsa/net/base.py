@@ -116,6 +116,33 @@ class Transport(Protocol):
         ...
 
 
+class CallbackListener:
+    """A `Listener` that has nothing to close but what `on_close` does."""
+
+    def __init__(self, address: str, on_close: Callable[[], object]) -> None:
+        self.address = address
+        self._on_close = on_close
+
+    async def close(self) -> None:
+        self._on_close()
+
+
+class Refuser:
+    """A receiver that ends its connection at once: for a test of whether a connection is possible."""
+
+    def connected(self, connection: Connection) -> None:
+        connection.abort()
+
+    def get_buffer(self) -> memoryview:
+        return memoryview(bytearray(1))
+
+    def buffer_updated(self, size: int) -> None: ...
+
+    def writable(self) -> None: ...
+
+    def disconnected(self, error: Exception | None) -> None: ...
+
+
 class Server(TaskOwner):
     """Owns listeners, and the tasks that serve their connections."""
 

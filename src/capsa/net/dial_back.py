@@ -29,13 +29,13 @@ def addresses_back(remote: str, advertised: Iterable[str]) -> tuple[str, ...]:
     found = []
     for address in advertised:
         try:
-            told = urlsplit(address)
-            port = told.port
+            url = urlsplit(address)
+            port = url.port
         except ValueError:
             continue
-        if told.scheme in _NAMELESS and port:
+        if url.scheme in _NAMELESS and port:
             host = f"[{source.hostname}]" if ":" in source.hostname else source.hostname
-            found.append(told._replace(netloc=f"{host}:{port}").geturl())
+            found.append(url._replace(netloc=f"{host}:{port}").geturl())
     return tuple(dict.fromkeys(found))[:DIALLED_BACK_MAX]
 
 

@@ -27,7 +27,7 @@ from capsa.core.peers.relays import (
     parse_relay_address,
 )
 from capsa.errors import CapsaError, NotFoundError, ProtocolError, RefusedError, UnreachableError, UsageError
-from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory
+from capsa.net.base import CallbackListener, Connection, Listener, Receiver, ReceiverFactory
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.runtime import Entropy
@@ -204,7 +204,7 @@ class RelayedConnection:
     # --- the end ---------------------------------------------------------------------------------
 
     def ended(self, error: Exception | None = None) -> None:
-        """Take the end that the relay told of, or that of the session with it."""
+        """Handle the end that the relay reported, or that of the session with it."""
         if self._over:
             return
         self._over = True
@@ -224,21 +224,10 @@ class RelayedConnection:
             self.ended(error)
 
 
-class RelayedListener:
-    """A `Listener` for connections that members pass on."""
-
-    def __init__(self, address: str, on_close: Callable[[], None]) -> None:
-        self.address = address
-        self._on_close = on_close
-
-    async def close(self) -> None:
-        self._on_close()
-
-
 class RelayedTransport:
     """A `Transport` through the members with which this node has a session, in `sessions`.
 
-    It listens at `relay://HERE/HERE`, for what any of them passes on. `on_failed` is told the address of a connection
+    It listens at `relay://HERE/HERE`, for what any of them passes on. `on_failed` gets the address of a connection
     that was not made, or that this side did not close: the relay may have changed or held back bytes.
     """
 
@@ -267,7 +256,7 @@ class RelayedTransport:
         if self._accept is not None:
             raise RefusedError("This node accepts relayed connections already.")
         self._accept = accept
-        return RelayedListener(address, self._stop_listening)
+        return CallbackListener(address, self._stop_listening)
 
     def _stop_listening(self) -> None:
         self._accept = None
@@ -303,7 +292,7 @@ class RelayedTransport:
         self._connections[number] = connection
         return connection
 
-    # --- told by sessions ------------------------------------------------------------------------
+    # --- called by sessions ----------------------------------------------------------------------
 
     async def offered(self, session: Session, message: OfferRelayed, payload: memoryview) -> Answer:
         """Accept a connection from `origin`."""

@@ -2,7 +2,7 @@
 
 On the wire each handshake message follows its length (2 bytes, big-endian), as each record does. Before the other
 side has shown that it knows the network's secret, a channel holds no more than the 50 bytes in which it must do so;
-the buffers for records are made after the handshake and grow with use.
+the buffers for records are made after the handshake and grow with use. Memory for a large record is only borrowed.
 """
 
 from __future__ import annotations
@@ -12,14 +12,24 @@ from functools import partial
 from typing import Final
 
 from capsa.core.keys import Label
-from capsa.core.wire.records import LENGTH_SIZE, RECORDS_WORN, TAG_SIZE
+from capsa.core.meters import RecentRate
+from capsa.core.wire.frames import LARGE_FRAME_SIZE_MAX, FrameReader, FrameWriter
+from capsa.core.wire.records import (
+    LARGE_LENGTH_SIZE,
+    LARGE_PLAINTEXT_SIZE_MAX,
+    LENGTH_SIZE,
+    PLAINTEXT_SIZE_MAX,
+    RECORD_SIZE_MAX,
+    RECORDS_WORN,
+    TAG_SIZE,
+    NoiseOpener,
+    NoiseSealer,
+)
 from capsa.errors import ProtocolError
 from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.identity import PROOF_SIZE_MAX, Authenticator, Role
-from capsa.net.inbound import Inbound
 from capsa.net.memory import BulkMemory
 from capsa.net.noise import Handshake, secret_of, static_public
-from capsa.net.outbound import Outbound
 from capsa.net.throttle import LimitedConnection
 
 _KEY: Final = 32
@@ -29,6 +39,19 @@ _MESSAGE_SIZES_MAX: Final = (
     _KEY + _KEY + TAG_SIZE + PROOF_SIZE_MAX + TAG_SIZE,
     _KEY + TAG_SIZE + PROOF_SIZE_MAX + TAG_SIZE,
 )
+_BUFFER_SIZE_MIN: Final = 16 * 1024
+_BUFFER_SIZE_MAX: Final = 256 * 1024
+_BEHIND_SIZE: Final = 8 * 1024
+"""Room behind a record, so that the same read brings the length of the next large one."""
+FAST_RATE: Final = 16e6
+"""Bytes a second from which on records are large: one of them leaves within 65 ms."""
+_MEASURED_SECONDS: Final = 0.25
+_SLOW_SECONDS: Final = 0.25
+"""If a write takes longer than this, the next ones are smaller."""
+_WRITE_SIZE_MIN: Final = 8 * 1024
+_WRITE_SIZE_WITHOUT_BULK: Final = 24 * 1024
+_WRITE_SIZE_MAX: Final = 5 * RECORD_SIZE_MAX
+_LARGE_SIZE: Final = LARGE_PLAINTEXT_SIZE_MAX + 32 * 1024
 
 
 class SecureChannel(Channel):
@@ -161,3 +184,120 @@ class SecureChannel(Channel):
             return None
         self.secret = secret
         return begin(secret=secret)
+
+
+class Inbound:
+    """Opens the records that arrive, and hands their plaintext to the reader of frames."""
+
+    def __init__(self, key: bytes, reader: FrameReader, memory: BulkMemory) -> None:
+        self.opener = NoiseOpener(key)
+        self.may_switch = True
+        """Whether an empty record announces large ones. It may come before the other side's hello is looked at."""
+        self._reader = reader
+        self._memory = memory
+        self._length_size = LENGTH_SIZE
+        self._buffer = self._own = memoryview(bytearray(_BUFFER_SIZE_MIN))
+        self._end = 0
+        """The bytes of `_buffer` up to here are the beginning of a record."""
+
+    def room(self) -> memoryview:
+        """Return where the next bytes are to land."""
+        return self._buffer[self._end :]
+
+    def landed(self, size: int) -> None:
+        """Take `size` bytes from the start of `room`; `ProtocolError` if they are no records of this session."""
+        data, start, end, awaited = self._buffer, 0, self._end + size, 0
+        while (body := start + self._length_size) <= end:
+            length = int.from_bytes(data[start:body], "big")
+            if length < TAG_SIZE:
+                raise ProtocolError("The other side sent a record shorter than its tag.")
+            if length > LARGE_PLAINTEXT_SIZE_MAX + TAG_SIZE:
+                raise ProtocolError(f"The other side sent a record of {length} bytes, which is too large.")
+            if body + length > end:
+                awaited = self._length_size + length
+                break
+            start = body + length
+            self._open(data[body:start])
+        self._end = end - start
+        if start or awaited > len(data):
+            self._buffer = self._fitting(awaited, bulk=end == len(data))
+            self._buffer[: self._end] = data[start:end]
+
+    def _fitting(self, record_size: int, *, bulk: bool) -> memoryview:
+        if record_size > _BUFFER_SIZE_MAX:
+            return self._memory.take(record_size + _BEHIND_SIZE)
+        if len(self._own) < _BUFFER_SIZE_MAX and (bulk or record_size > len(self._own)):
+            self._own = memoryview(bytearray(_BUFFER_SIZE_MAX))
+        return self._own
+
+    def _open(self, body: memoryview) -> None:
+        reader, size = self._reader, len(body) - TAG_SIZE
+        if 0 < size <= len(reader.room):
+            self.opener.open_into(reader.room[:size], body)
+            reader.advance(size)
+            return
+        plain = self._memory.take(size)
+        self.opener.open_into(plain, body)
+        reader.feed(plain)
+        if not size and self.may_switch:
+            self._length_size, reader.frame_size_max = LARGE_LENGTH_SIZE, LARGE_FRAME_SIZE_MAX
+
+
+class Outbound:
+    """Seals waiting frames into records, as many for one write as suit the speed of the line.
+
+    Large writes and records cost less processor time, but a small message waits for the end of a write, and of a frame.
+    """
+
+    def __init__(self, key: bytes, writer: FrameWriter, memory: BulkMemory, size_max: int | None = None) -> None:
+        """Write at most `size_max` bytes at once, if given."""
+        self.sealer = NoiseSealer(key)
+        self.may_switch = False
+        """Whether the other side takes large records."""
+        self._writer = writer
+        self._memory = memory
+        self._size = self._size_max = min(size_max or _WRITE_SIZE_MAX, _WRITE_SIZE_MAX)
+        self._own = memoryview(b"")
+        self._rate = RecentRate(_MEASURED_SECONDS)
+        self._wrote_at = 0.0
+
+    def next(self, now: float) -> memoryview:
+        """Return what to write next; empty when nothing is pending. `ProtocolError` when the key is used up."""
+        if not self._writer.pending:
+            return self._own[:0]
+        fast = (
+            self.may_switch and self._writer.bulky and self._size == _WRITE_SIZE_MAX and self._rate.at(now) >= FAST_RATE
+        )
+        data = self._large() if fast else self._usual()
+        self._rate.note(len(data), now)
+        self._wrote_at = now
+        return data
+
+    def left(self, now: float) -> None:
+        """Note that the last write, which had clogged the connection, has left."""
+        took = now - self._wrote_at
+        if took > _SLOW_SECONDS:
+            self._size = min(max(self._size // 4, _WRITE_SIZE_MIN), self._size_max)
+        elif took < _SLOW_SECONDS / 4:
+            self._size = min(self._size * 2, self._size_max)
+
+    def _usual(self) -> memoryview:
+        wanted = self._size if self._writer.bulky else min(_WRITE_SIZE_WITHOUT_BULK, self._size)
+        if len(self._own) < wanted:
+            self._own = memoryview(bytearray(wanted))
+        self._writer.limit_frames(self._size)
+        return self._fill(self._own[: self._size], 0, PLAINTEXT_SIZE_MAX)
+
+    def _large(self) -> memoryview:
+        out = self._memory.take(_LARGE_SIZE)
+        self._writer.limit_frames(len(out), large=True)
+        at = self.sealer.switch_into(out) if self.sealer.length_size == LENGTH_SIZE else 0
+        return self._fill(out, at, LARGE_PLAINTEXT_SIZE_MAX)
+
+    def _fill(self, out: memoryview, at: int, plaintext_size_max: int) -> memoryview:
+        """Seal records into `out` from `at` on, while one of the usual size fits; return all that it holds then."""
+        end = len(out) - self.sealer.length_size - TAG_SIZE
+        last = end - min(PLAINTEXT_SIZE_MAX, end)
+        while at <= last and (plaintext := self._writer.next(min(plaintext_size_max, end - at))):
+            at += self.sealer.seal_into(out[at:], plaintext)
+        return out[:at]

@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, Self, TypeAlias
 
 from capsa.core.ids import Buffer
 from capsa.core.messages import PAYLOAD_SIZE_MAX, Failure, Hello, Message
@@ -21,7 +21,6 @@ from capsa.errors import (
     from_wire,
 )
 from capsa.net.channel import Channel, ChannelOwner
-from capsa.net.deadlines import MovingDeadline
 from capsa.net.identity import Peer
 from capsa.net.rpc import (
     HANDLERS_MAX,
@@ -50,6 +49,10 @@ raises; other errors are logged, and reach the caller as a plain failure."""
 MessageHandler: TypeAlias = "Callable[[Session, Any, memoryview], Awaitable[Answer]]"
 """The same for one type of message."""
 Handlers: TypeAlias = "Mapping[type[Message], MessageHandler]"
+SLOWEST_RATE: Final = 4096
+"""A line counts as stalled below this many bytes a second."""
+PATIENCE_SECONDS: Final = 300.0
+"""The longest time for bulk data: half of what a command waits for its node, which may wait for others."""
 
 
 class _Call:
@@ -72,6 +75,48 @@ class _Request:
         self.number = number
         self.message = message
         self.payload = payload
+
+
+class MovingDeadline:
+    """Extends a deadline while data moves, until the bulk data has left or arrived: a slow line has long queues."""
+
+    def __init__(self, deadline: asyncio.Timeout, seconds: float, moved: Callable[[], int]) -> None:
+        """Extend `deadline` by `seconds` while `moved` grows, the count of bytes in the direction of the bulk data."""
+        self._loop = asyncio.get_running_loop()
+        self._deadline = deadline
+        self._seconds = seconds
+        self._moved = moved
+        self._before = moved()
+        self._last = self._loop.time() + max(seconds, PATIENCE_SECONDS)
+        self._timer: asyncio.TimerHandle | None = None
+
+    def __enter__(self) -> Self:
+        self._await_look()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+    def left(self) -> None:
+        """Wait only for the answer from now on: the bulk data has left, maybe long after the call was given up."""
+        if self._timer is not None:
+            self._put_off(self._loop.time() + self._seconds)
+            self.__exit__()
+
+    def _await_look(self) -> None:
+        self._timer = self._loop.call_later(self._seconds / 2, self._look)
+
+    def _look(self) -> None:
+        before, self._before = self._before, self._moved()
+        if self._before - before >= SLOWEST_RATE * self._seconds / 2:
+            self._put_off(min(self._last, self._loop.time() + self._seconds))
+        self._await_look()
+
+    def _put_off(self, when: float) -> None:
+        if not self._deadline.expired():
+            self._deadline.reschedule(when)
 
 
 class Session:
@@ -161,7 +206,7 @@ class Session:
         been handled or not; the caller decides whether to repeat it. The buffers of `payload` stay untouched until the
         call returns. Cancellation withdraws a request that has not begun to leave.
 
-        `while_moving` extends the deadline while bulk data moves on a slow line (`capsa.net.deadlines`): that of the
+        `while_moving` extends the deadline while bulk data moves on a slow line (`MovingDeadline`): that of the
         payload until it has left, or that of the answer to a request without one. `answer_size` is the approximate size
         of a large answer; smaller calls overtake those that wait for one.
         """

@@ -96,8 +96,8 @@ def client_context(files: TlsFiles) -> ssl.SSLContext:
 def _other_bundle() -> str:
     """Return the system's file of authorities if OpenSSL finds none, and no variable tells it where to look."""
     known = ssl.get_default_verify_paths()
-    told = known.openssl_cafile_env in os.environ or known.openssl_capath_env in os.environ
-    if told or known.cafile or _hashed(known.capath):
+    is_set = known.openssl_cafile_env in os.environ or known.openssl_capath_env in os.environ
+    if is_set or known.cafile or _hashed(known.capath):
         return ""
     return next((path for path in BUNDLES if _version(path)), "")
 

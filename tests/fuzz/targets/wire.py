@@ -24,9 +24,9 @@ from capsa.core.wire.frames import FrameReader, FrameWriter, Outgoing
 from capsa.core.wire.records import PLAINTEXT_SIZE_MAX, NoiseSealer
 from capsa.errors import ProtocolError
 from capsa.net.identity import Role
-from capsa.net.inbound import Inbound
 from capsa.net.memory import BulkMemory
 from capsa.net.noise import Handshake
+from capsa.net.secure import Inbound
 from capsa.testing.transports import pattern
 from tests.core.cast import seed
 from tests.core.genuine import CAST, HEAD, RECORD

@@ -9,7 +9,7 @@ from typing import Final
 
 from capsa.core.members.statements import ADDRESS_LENGTH_MAX, ADDRESSES_MAX, check_address
 from capsa.errors import FormatError, UsageError
-from capsa.net.transports.table import WAYS, parse_url
+from capsa.net.transports.table import SCHEMES, parse_url
 
 NOWHERE: Final = "none"
 """In place of addresses: listen nowhere, advertise nothing."""
@@ -54,13 +54,13 @@ def _spelt_out(text: str, what: str, *, listening: bool = False) -> str:
     `listening` at a port alone is on all interfaces. What is no address stays as it is. Raises `UsageError`.
     """
     start, colon, rest = text.strip().partition(":")
-    if colon and start.lower() in WAYS and not rest.startswith("//"):
+    if colon and start.lower() in SCHEMES and not rest.startswith("//"):
         raise UsageError(f"{what} {text} is not a complete address.", f"Write it as {start.lower()}://{rest}.")
     scheme, mark, bare = text.strip().partition("://")
     scheme, bare = (scheme.lower(), bare) if mark else (_TCP, scheme)
-    if scheme not in WAYS:
+    if scheme not in SCHEMES:
         return text
-    usual = WAYS[scheme].port
+    usual = SCHEMES[scheme].port
     bare, slash, path = bare.partition("/")
     path = slash + path if path else ""
     if path and not mark and _HOST.fullmatch(bare.partition(":")[0]):

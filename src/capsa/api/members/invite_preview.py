@@ -16,7 +16,7 @@ from capsa.api.home.create import read_invite
 from capsa.api.results import moment_if
 from capsa.core.peers.relays import is_relayed
 from capsa.errors import CapsaError, UnreachableError
-from capsa.net.connection_test import Refuser
+from capsa.net.base import Refuser
 from capsa.net.dialler import connect, race
 from capsa.net.tls import TlsFiles
 from capsa.net.transports.table import make_transports, parse_url

@@ -1,1 +1,4 @@
-"""Transports: ordered bytes, both ways, over whatever carries them."""
+"""Transports: ordered bytes, both ways, over whatever carries them. `table` lists them by URL scheme; begin with `tcp`.
+
+Some share `stream` (asyncio's sockets), `queued` (a library's own streams), `urls` and `proxies`.
+"""

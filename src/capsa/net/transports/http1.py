@@ -1,4 +1,4 @@
-"""Read HTTP/1.1 messages (RFC 9112), for the `http` transport and for proxies. Every part has a limit.
+"""HTTP/1.1 (RFC 9112) as both sides of the `http` transport use it, and proxies. Every part of a message has a limit.
 
 h11 parses and checks each head. It also accepts heads that a web server on the way may read differently, by which
 requests can be smuggled: these are refused here. Bodies do not pass through h11, which copies each byte three times,
@@ -7,6 +7,7 @@ and refuses a space before a chunk's extension: they land in the receiver's buff
 
 from __future__ import annotations
 
+import asyncio
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
@@ -17,13 +18,17 @@ from typing import Final, NamedTuple
 import h11
 
 from capsa.errors import ProtocolError
-from capsa.net.base import Connection
+from capsa.net.base import Connection, Receiver
 
 HEAD_SIZE_MAX: Final = 16 * 1024
 """The most bytes of the head of a request or an answer, with its empty line."""
 _LINE_END: Final = b"\r\n"
 HEAD_END: Final = b"\r\n\r\n"
 """The end of a head: an empty line."""
+FIELD: Final = "Capsa"
+"""The field that tells the requests and answers of nodes from others."""
+GREETING: Final = b"\n"
+"""The first byte of each answer with a body; it belongs to no data."""
 _LENGTH_DIGITS_MAX: Final = 15
 _CHUNK_LINE_MAX: Final = 256
 _CHUNK_LINE: Final = re.compile(rb"([0-9A-Fa-f]{1,8})[ \t]*(;[^\r\n]*)?")
@@ -259,3 +264,63 @@ class MessageStream(ABC):
         data = bytes(self._data[self._start : at])
         self._start = at + len(end)
         return data
+
+
+class HttpConnection(ABC):
+    """A `Connection` that consists of requests and answers, at either side."""
+
+    def __init__(self, remote: str = "", local: str = "") -> None:
+        self.remote = remote
+        self.local = local
+        self.ended = False
+        """Whether nothing more is taken from either side; what was written may still be on its way."""
+        self.over = False
+        self._receiver: Receiver
+        self._loop = asyncio.get_running_loop()
+        self._left = memoryview(b"")  # the rest of a write
+        self._waiting = False  # the receiver waits until it may write again
+        self._paused = False
+        self._closing = False  # it ends once all is sent
+
+    def write(self, data: memoryview) -> bool:
+        if self.ended:
+            return True
+        self._left = data
+        self.flush()
+        self._waiting = bool(self._left)
+        return not self._waiting
+
+    def pause_reading(self) -> None:
+        self._paused = True
+
+    def resume_reading(self) -> None:
+        if self._paused:
+            self._paused = False
+            self._resume()
+
+    def close(self) -> None:
+        if not self.ended:
+            self.ended = self._closing = True
+            self.flush()
+
+    def abort(self) -> None:
+        self.finish(None)
+
+    def room(self) -> memoryview:
+        """Return the receiver's buffer; empty while it takes nothing."""
+        return memoryview(b"") if self._paused or self.ended else self._receiver.get_buffer()
+
+    def landed(self, size: int) -> None:
+        self._receiver.buffer_updated(size)
+
+    @abstractmethod
+    def flush(self) -> None:
+        """Send what is left, as far as that goes now."""
+
+    @abstractmethod
+    def finish(self, error: Exception | None) -> None:
+        """End now. A repeat does nothing."""
+
+    @abstractmethod
+    def _resume(self) -> None:
+        """Have the stream that brings data read on."""

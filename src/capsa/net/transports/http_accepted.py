@@ -10,7 +10,7 @@ from typing import Final
 
 from capsa.errors import ProtocolError
 from capsa.net.base import Connection, Receiver, ReceiverFactory
-from capsa.net.transports.http1 import Head, MessageStream
+from capsa.net.transports.http1 import FIELD, GREETING, Head, HttpConnection, MessageStream
 
 ANSWER_SECONDS: Final = 20.0
 """How long an answer lasts at most: proxies end those that take a minute, or are silent for so long."""
@@ -21,11 +21,7 @@ RETURN_SECONDS: Final = 5.0
 IDLE_SECONDS: Final = 60.0
 """How long a stream may be without a request."""
 IDLE_MAX: Final = 256
-"""How many streams may be without a request; beyond that, the oldest ends. Who needs it connects again."""
-FIELD: Final = "Capsa"
-"""The field that tells the requests and answers of nodes from others."""
-GREETING: Final = b"\n"
-"""The first byte of each answer with a body; it belongs to no data."""
+"""How many streams may be without a request; beyond that, the oldest ends. Its client connects again."""
 
 _ORDER: Final = re.compile(r"([0-9a-f]{32}) (receive|fetch|send|end) ([0-9]{1,18})")
 _CHUNK_SIZE_MAX: Final = 1024 * 1024
@@ -206,61 +202,29 @@ class Visit(MessageStream):
             self.on_lost()
 
 
-class AcceptedHttp:
+class AcceptedHttp(HttpConnection):
     """The `Connection` of the listening side. It writes while there is a request to answer."""
 
     def __init__(self, forget: Callable[[], object], remote: str, local: str) -> None:
-        self.remote = remote
-        self.local = local
+        super().__init__(remote, local)
         self._forget = forget
-        self._loop = asyncio.get_running_loop()
-        self._receiver: Receiver
         self._answer: Visit | None = None  # where to write
         self._whole = False  # an answer must be complete before the other side gets any of it
         self._answered: Visit | None = None  # where the last answer was written, until the next request
         self._asked = 0  # how often the other side asked for data
         self._written = False  # the other side was sent data
-        self._left = memoryview(b"")  # the rest of a write
-        self._waiting = False  # the receiver waits until it may write again
         self._inflow: Visit | None = None  # where data comes from
         self._received = 0
         self._skipped = 0  # so many bytes come once more
-        self._paused = False
-        self._ended = False  # nothing more is taken from either side
-        self._closing = False  # it ends once all is sent
-        self._over = False
         self._alarm: asyncio.TimerHandle | None = None
 
     def open(self, receiver: Receiver) -> None:
         self._receiver = receiver
         receiver.connected(self)
 
-    # --- Connection ------------------------------------------------------------------------------
-
-    def write(self, data: memoryview) -> bool:
-        if self._ended:
-            return True
-        self._left = data
-        self.flush()
-        self._waiting = bool(self._left)
-        return not self._waiting
-
-    def pause_reading(self) -> None:
-        self._paused = True
-
-    def resume_reading(self) -> None:
-        if self._paused:
-            self._paused = False
-            if self._inflow is not None:
-                self._loop.call_soon(self._inflow.read_on)
-
-    def close(self) -> None:
-        if not self._ended:
-            self._ended = self._closing = True
-            self.flush()
-
-    def abort(self) -> None:
-        self._finish(None)
+    def _resume(self) -> None:
+        if self._inflow is not None:
+            self._loop.call_soon(self._inflow.read_on)
 
     # --- out: requests for data, and their answers -----------------------------------------------
 
@@ -269,7 +233,7 @@ class AcceptedHttp:
         if number == 0 and self._asked == 1 and not self._written and self._answer is not None:
             answer, self._answer, self._asked = self._answer, None, 0
             answer.abort()
-        return not self._over and self._answer is None and number == self._asked
+        return not self.over and self._answer is None and number == self._asked
 
     def give(self, visit: Visit, *, whole: bool) -> None:
         """Answer with data from now on."""
@@ -277,7 +241,7 @@ class AcceptedHttp:
         self._forget_answered()
         if self._closing and not self._left:
             visit.answer_over()
-            self._finish(None)
+            self.finish(None)
             return
         self._answer, self._whole = visit, whole
         if not whole:
@@ -288,7 +252,6 @@ class AcceptedHttp:
         self.flush()
 
     def flush(self) -> None:
-        """Write what is left, as far as that goes now."""
         while self._left and self._answer is not None and not self._answer.clogged:
             self._written = True
             piece, self._left = self._left[:_CHUNK_SIZE_MAX], self._left[_CHUNK_SIZE_MAX:]
@@ -317,7 +280,7 @@ class AcceptedHttp:
             answer.end_answer()
 
     def _await_request(self, seconds: float) -> None:
-        self._await(seconds, self._finish, TimeoutError("the other side asks for no more data"))
+        self._await(seconds, self.finish, TimeoutError("the other side asks for no more data"))
 
     def _forget_answered(self) -> None:
         if self._answered is not None:
@@ -328,7 +291,7 @@ class AcceptedHttp:
 
     def sent_from(self, visit: Visit, number: int) -> bool:
         """Take data from this byte of the stream on; false if some before it is missing."""
-        if self._over or number > self._received:
+        if self.over or number > self._received:
             return False
         if self._inflow is not None and self._inflow is not visit:
             self._inflow.abort()  # it was cut, or given up: this is its repetition
@@ -339,20 +302,20 @@ class AcceptedHttp:
     def room(self) -> memoryview:
         if self._skipped:
             return memoryview(bytearray(min(self._skipped, _CHUNK_SIZE_MAX)))
-        return memoryview(b"") if self._paused or self._ended else self._receiver.get_buffer()
+        return super().room()
 
     def landed(self, size: int) -> None:
         if self._skipped:
             self._skipped -= size
         else:
             self._received += size
-            self._receiver.buffer_updated(size)
+            super().landed(size)
 
     def taken(self, *, last: bool) -> None:
         """Take the end of a request with data."""
         self._inflow = None
         if last:
-            self._finish(None)
+            self.finish(None)
 
     # --- the end ---------------------------------------------------------------------------------
 
@@ -361,12 +324,12 @@ class AcceptedHttp:
         if visit is self._inflow:
             self._inflow = None
         elif visit is self._answer:
-            self._finish(error)
+            self.finish(error)
 
-    def _finish(self, error: Exception | None) -> None:
-        if self._over:
+    def finish(self, error: Exception | None) -> None:
+        if self.over:
             return
-        self._over = self._ended = True
+        self.over = self.ended = True
         self._left = memoryview(b"")
         self._forget()
         self._forget_answered()

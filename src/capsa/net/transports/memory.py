@@ -6,7 +6,7 @@ import asyncio
 from typing import Final
 
 from capsa.errors import RefusedError, UnreachableError, UsageError
-from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory
+from capsa.net.base import CallbackListener, Connection, Listener, Receiver, ReceiverFactory
 
 BUFFER_SIZE_MAX: Final = 256 * 1024
 """What one direction holds before it clogs, in bytes."""
@@ -104,17 +104,6 @@ class MemoryConnection:
             self._loop.call_soon(self._receiver.disconnected, error)
 
 
-class MemoryListener:
-    """A `Listener` of a `MemoryNetwork`."""
-
-    def __init__(self, accepting: dict[str, ReceiverFactory], address: str) -> None:
-        self._accepting = accepting
-        self.address = address
-
-    async def close(self) -> None:
-        self._accepting.pop(self.address, None)
-
-
 class MemoryNetwork:
     """A `Transport` within one process: all users of the same object can dial each other."""
 
@@ -128,7 +117,7 @@ class MemoryNetwork:
         if address in self._accepting:
             raise RefusedError(f"{address} is already in use.", "Choose another name.")
         self._accepting[address] = accept
-        return MemoryListener(self._accepting, address)
+        return CallbackListener(address, lambda: self._accepting.pop(address, None))
 
     async def dial(self, address: str, receiver: Receiver) -> Connection:
         _check(address)

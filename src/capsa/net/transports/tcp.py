@@ -9,16 +9,17 @@ import ipaddress
 import os
 import socket
 import ssl
+from asyncio.sslproto import SSLProtocol
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final
+from typing import Final, cast
 from urllib.parse import urlsplit
 
 from capsa.errors import RefusedError, UnreachableError, UsageError
+from capsa.net.accept_limiter import AcceptLimiter
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory
 from capsa.net.tls import HANDSHAKE_SECONDS, explain
 from capsa.net.transports.stream import ACCEPTS_AT_ONCE, Describe, StreamConnection, StreamListener
-from capsa.net.transports.tls_listener import TlsAcceptor
 from capsa.net.transports.urls import Url
 
 _BACKLOG: Final = 512
@@ -32,7 +33,9 @@ _UNSENT_FAST: Final = 2 * 1024 * 1024
 _SLOW_SECONDS: Final = 0.25
 """A line is slow if the longer queue would take more than this to leave, at the rate at which the last write did."""
 _WHERE_KNOWN: Final = (
-    *(("TCP_KEEPIDLE", 30), ("TCP_KEEPINTVL", 10), ("TCP_KEEPCNT", 6)),
+    ("TCP_KEEPIDLE", 30),
+    ("TCP_KEEPINTVL", 10),
+    ("TCP_KEEPCNT", 6),
     ("TCP_KEEPALIVE", 30),  # what macOS calls TCP_KEEPIDLE
     ("TCP_NOTSENT_LOWAT", _UNSENT_MAX),
 )
@@ -223,3 +226,67 @@ def why_not(error: BaseException) -> str:
     if isinstance(error, OSError) and error.errno:
         return os.strerror(error.errno)
     return str(error) or "the other side ended the connection"  # asyncio gives no text during a TLS handshake
+
+
+class TlsAcceptor:
+    """Accepts connections with TLS for a server without it, and limits those whose handshake is unfinished.
+
+    asyncio's own server with TLS keeps any number of them, each with a buffer of 256 KiB and a descriptor, until they
+    time out.
+    """
+
+    def __init__(
+        self,
+        accept: Callable[[], asyncio.BaseProtocol],
+        describe: Callable[[object], str],
+        context: ssl.SSLContext,
+        seconds: float,
+    ) -> None:
+        """Hand each connection whose handshake ends within so many seconds to a protocol that `accept` makes.
+
+        `describe` makes a URL of a socket's name.
+        """
+        self.accept = accept
+        self.describe = describe
+        self.context = context
+        self.seconds = seconds
+        self.limiter = AcceptLimiter()
+
+    def __call__(self) -> asyncio.BaseProtocol:
+        return _Accepted(self)
+
+
+class _Accepted(asyncio.Protocol):
+    """A connection until its handshake begins, and its entry in the limiter until that ends."""
+
+    def __init__(self, acceptor: TlsAcceptor) -> None:
+        self._acceptor = acceptor
+        self._transport: asyncio.Transport
+        self.remote = ""
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        acceptor, loop = self._acceptor, asyncio.get_running_loop()
+        self._transport = cast(asyncio.Transport, transport)
+        self.remote = acceptor.describe(transport.get_extra_info("peername"))
+        handshake = loop.create_future()
+        # What `loop.create_server` does for `ssl`.
+        protocol = SSLProtocol(
+            loop,
+            acceptor.accept(),
+            acceptor.context,
+            handshake,
+            server_side=True,
+            ssl_handshake_timeout=acceptor.seconds,  # type: ignore[arg-type] # it need not be a whole number
+            ssl_shutdown_timeout=acceptor.seconds,
+        )
+        acceptor.limiter.enter(self)
+        handshake.add_done_callback(self._finished)
+        self._transport.set_protocol(protocol)
+        protocol.connection_made(self._transport)
+
+    def abort(self) -> None:
+        self._transport.abort()
+
+    def _finished(self, handshake: asyncio.Future[None]) -> None:
+        handshake.exception()  # marks it as retrieved: strangers fail in many ways
+        self._acceptor.limiter.leave(self)

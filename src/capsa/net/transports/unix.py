@@ -1,4 +1,8 @@
-"""Unix sockets: `unix:PATH`. The socket's file is for its owner only (mode 0600)."""
+"""Unix sockets: `unix:PATH`. The socket's file is for its owner only (mode 0600).
+
+On file systems without sockets, such as exFAT, PATH is a stand-in: a small file that says where the socket is. That
+lies in a folder of its own among the machine's temporary files, which only the user can enter.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +16,12 @@ import stat
 import sys
 import tempfile
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from capsa.errors import RefusedError, UnreachableError, UsageError
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory
-from capsa.net.transports.standins import make_stand_in, remove_stand_in, socket_of
 from capsa.net.transports.stream import ACCEPTS_AT_ONCE, StreamConnection, StreamListener
 
 _PATH_SIZE_MAX: Final = 103  # sockaddr_un: 108 bytes with the final zero on Linux, 104 on macOS
@@ -29,6 +33,8 @@ _FAULTS: Final = (errno.EADDRINUSE, errno.ENOENT, errno.ENOTDIR, errno.EACCES, e
 """Errors on file systems that have sockets. Those without report various others: EPERM, EIO, ENOTSUP."""
 _NO_MODES: Final = (errno.EINVAL, errno.ENOTSUP, errno.EOPNOTSUPP)
 """Errors of file systems shared by virtual machines, on which sockets have no permissions of their own."""
+_STAND_IN_MARK: Final = b"capsa socket: "
+_STAND_IN_SIZE_MAX: Final = 4096
 
 
 def _parse(address: str) -> Path:
@@ -53,6 +59,48 @@ def _short(path: Path) -> Iterator[str]:
         with tempfile.TemporaryDirectory(prefix="capsa-") as short:
             Path(short, "home").symlink_to(path.parent)
             yield f"{short}/home/{path.name}"
+
+
+def make_stand_in(path: Path) -> Path:
+    """Make `path` refer to a place where a socket can be bound, and return that place."""
+    real = Path(tempfile.mkdtemp(prefix="capsa-"), "socket")
+    try:
+        descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
+        with os.fdopen(descriptor, "wb") as file:
+            file.write(_STAND_IN_MARK + os.fsencode(real))
+    except OSError:
+        real.parent.rmdir()
+        raise
+    return real
+
+
+def socket_of(path: Path) -> Path:
+    """Return where the socket of this name is: `path` itself, unless it is a stand-in that this user made."""
+    try:
+        descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC)
+    except OSError:  # a socket cannot be opened
+        return path
+    with os.fdopen(descriptor, "rb") as file:
+        text = file.read(_STAND_IN_SIZE_MAX)
+    if not text.startswith(_STAND_IN_MARK):
+        return path
+    real = Path(os.fsdecode(text.removeprefix(_STAND_IN_MARK)))
+    with suppress(OSError):
+        if real.parent.lstat().st_uid != os.geteuid():
+            return path
+    return real
+
+
+def remove_stand_in(path: Path, real: Path) -> None:
+    """Remove a stand-in, if it is still that of `real`, and the folder that was made for it."""
+    if real == path:
+        return
+    with suppress(OSError):
+        if socket_of(path) == real:
+            path.unlink()
+    with suppress(OSError):
+        real.unlink(missing_ok=True)
+        real.parent.rmdir()
 
 
 def _open(path: Path) -> tuple[socket.socket, Path]:
