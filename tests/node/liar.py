@@ -41,11 +41,10 @@ from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.net.transports.tcp import TcpTransport
-from capsa.node.members.identity import Identity
-from capsa.node.members.membership import Members
 from capsa.node.state.tables import State
 from capsa.runtime import Lane
 from tests.node.network import ROOMY, Network
+from tests.node.stubs import first_identity, members_of
 
 M = TypeVar("M", bound=Message)
 Lie = Callable[[Session, Message, memoryview], Answer]
@@ -66,8 +65,8 @@ class Liar:
         self._network = network
         self._workers = ThreadWorkers()
         self._state = State(apsw.Connection(":memory:"))
-        self._members = Members(self.config, state=self._state, workers=self._workers)
-        identity = Identity(self.config, self._members, SystemClock())
+        self._members = members_of(self.config, state=self._state, workers=self._workers)
+        identity = first_identity(self.config, self._members, SystemClock())
         messages = (*PEER_MESSAGES, *SECRET_MESSAGES, *PROBE_MESSAGES, *PUBLICATION_MESSAGES)
         self.pool = Pool({"tcp": transport}, identity, self._handle, entropy=SystemEntropy(), messages=messages)
 

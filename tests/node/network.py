@@ -40,7 +40,7 @@ from capsa.net.transports.tcp import TcpTransport
 from capsa.net.transports.unix import UnixTransport
 from capsa.net.transports.ws import WebSocketTransport
 from capsa.node.app import Node, Ready
-from capsa.node.control.shutdown import Shutdown
+from capsa.node.control.server import Shutdown
 from capsa.node.settings import NodeConfig, Timing
 from capsa.runtime import Clock
 from capsa.stores.disk import Disk, SystemDisk

@@ -12,12 +12,12 @@ import apsw
 from capsa.core.signatures import Signed, encode_signed
 from capsa.net.identity import Peer, Role
 from capsa.node.members.identity import Identity
-from capsa.node.members.membership import Members
 from capsa.node.settings import NodeConfig
 from capsa.node.state.tables import State
 from capsa.testing.store_cast import TestClock
 from tests.core.cast import seed
 from tests.core.genuine import CAST, NETWORK
+from tests.node.stubs import first_identity, members_of
 from tests.stores.rigs import InlineWorkers
 
 STATIC: Final = seed("static key")
@@ -33,9 +33,9 @@ def identity(name: str, credentials: Sequence[Signed]) -> Identity:
         owner=CAST.owner(name),
         credentials=tuple(map(encode_signed, credentials)),
     )
-    members = Members(config, state=State(apsw.Connection(":memory:")), workers=InlineWorkers())
+    members = members_of(config, state=State(apsw.Connection(":memory:")), workers=InlineWorkers())
     asyncio.run(members.open())
-    return Identity(config, members, TestClock())
+    return first_identity(config, members, TestClock())
 
 
 def judge() -> Identity:

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from typing import Any
 
+from capsa.api.runtime import SystemClock
+from capsa.net.identity import Standing
 from capsa.node.context import NodeContext
+from capsa.node.members.identity import Identity
+from capsa.node.members.membership import Members
 from capsa.node.storage import Storage
 
 
@@ -18,3 +23,16 @@ class StubStorage(Storage):
 def stub_context(config: Any, *, workers: Any = None, clock: Any = None, entropy: Any = None, **storage: Any) -> Any:
     """Return a context in which all that is not given is missing."""
     return NodeContext(config, StubStorage(config, **storage), workers, clock, entropy)
+
+
+def members_of(config: Any, *, state: Any, workers: Any) -> Members:
+    """Return what a home knows of its network, without the rest of a node."""
+    return Members(stub_context(config, state=state, workers=workers, clock=SystemClock()))
+
+
+def first_identity(config: Any, members: Members, clock: Any) -> Identity:
+    """Return the identity of a node that knows only the secret that its home was made with."""
+    secrets: Any = SimpleNamespace(
+        all=(config.secret,), standing=lambda secret, features: Standing.CURRENT, hear=lambda peer, secret: None
+    )
+    return Identity(stub_context(config, clock=clock), members, secrets)

@@ -20,6 +20,7 @@ from capsa.node.members.membership import Members
 from capsa.node.settings import NodeConfig
 from capsa.node.state.tables import State
 from tests.node.network import Network
+from tests.node.stubs import members_of
 
 
 class Home:
@@ -32,7 +33,7 @@ class Home:
 
     async def members(self) -> Members:
         """As after a start."""
-        members = Members(self.config, state=self.state, workers=self.workers)
+        members = members_of(self.config, state=self.state, workers=self.workers)
         await members.open()
         return members
 

@@ -38,9 +38,9 @@ from capsa.net.base import Transport
 from capsa.net.pool import VERSION, Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
-from capsa.node.members.identity import Identity
 from tests.node.liar import Liar, Lie, lying
 from tests.node.network import FAST, PATIENCE_SECONDS, Client, Network, live, secret_of, until
+from tests.node.stubs import first_identity
 
 
 class Keeper(Liar):
@@ -49,7 +49,7 @@ class Keeper(Liar):
     def __init__(self, network: Network, name: str, lie: Lie, transport: Transport) -> None:
         super().__init__(network, name, lie, transport)
         hello = Hello(VERSION, time.time(), bytes(16), (PUBLICATIONS,))
-        identity = Identity(self.config, self._members, SystemClock())
+        identity = first_identity(self.config, self._members, SystemClock())
         messages = (*PEER_MESSAGES, *PROBE_MESSAGES, *PUBLICATION_MESSAGES)
         self.pool = Pool(
             *({"tcp": transport}, identity, self._handle),

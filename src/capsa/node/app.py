@@ -1,4 +1,4 @@
-"""The composition root: build a node from its parts.
+"""The composition root: build a node from its components.
 
 The simulated world runs this very class; it replaces only disk, transports, clock, entropy and workers.
 """
@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from urllib.parse import urlsplit
 
 from msgspec import Struct
@@ -23,13 +22,13 @@ from capsa.net.lan import Discovery
 from capsa.net.local import CommandServer
 from capsa.net.session import Handler, Session
 from capsa.node.context import NodeContext
-from capsa.node.control.server import Control
-from capsa.node.control.shutdown import Shutdown
+from capsa.node.control.server import CommandHandlers, Shutdown
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.observer import NodeObserver
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.node.peers.stack import PeerStack
+from capsa.node.periodic import wait_at_most
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
 from capsa.runtime import Clock, Entropy, Workers
@@ -68,49 +67,40 @@ class Node:
         self._observer: NodeObserver | None = None
         self._boot = entropy.take(16)
         self.shutdown = Shutdown()
-        """The owner's request to end it, which who runs this node heeds."""
+        """The owner's request to end it, for which the caller of `run` waits."""
 
     async def run(self, ready: Callable[[Ready], None] = lambda ready: None) -> None:
         """Serve until cancelled; `ready` is called once everything listens.
 
         Raises `HomeError` if the home was written by a newer capsa, `RefusedError` if an address is taken.
         """
-        clock, entropy, workers = self._clock, self._entropy, self._workers
+        config, clock, entropy, workers = self._config, self._clock, self._entropy, self._workers
         try:
-            async with Storage.open(
-                self._config, disk=self._disk, clock=clock, entropy=entropy, workers=workers
-            ) as storage:
-                await self._run(storage, ready)
+            async with Storage.open(config, disk=self._disk, clock=clock, entropy=entropy, workers=workers) as storage:
+                await self._run(NodeContext(config, storage, workers, clock, entropy), ready)
         except BaseExceptionGroup as errors:
             raise leading(errors) from None
 
-    async def _run(self, storage: Storage, ready: Callable[[Ready], None]) -> None:
-        config, clock, entropy, workers = self._config, self._clock, self._entropy, self._workers
-        context = NodeContext(config, storage, workers, clock, entropy)
+    async def _run(self, context: NodeContext, ready: Callable[[Ready], None]) -> None:
+        config = context.config
         peers = PeerStack(
-            config,
-            storage=storage,
+            context,
             transports=self._between_nodes(),
             make_session=self._make_session,
             discovery=self._discovery,
             boot=self._boot,
-            workers=workers,
-            clock=clock,
-            entropy=entropy,
         )
         await peers.open()
         replication = ReplicationStack(context, peers)
         await replication.open()
         maintenance = Maintenance(context, peers, replication)
-        control = Control(context, peers, replication, maintenance, self.shutdown)
-        self._observer = NodeObserver(
-            config, storage=storage, peers=peers, replication=replication, maintenance=maintenance
-        )
-        handlers = PeerHandlers(config, storage=storage, peers=peers, replication=replication)
+        control = CommandHandlers(context, peers, replication, maintenance, self.shutdown)
+        self._observer = NodeObserver(context, peers, replication, maintenance)
+        handlers = PeerHandlers(context, peers, replication, maintenance)
         commands = self._commands = CommandServer(control.handle, COMMAND_MESSAGES, on_close=control.closed)
 
         async with asyncio.TaskGroup() as group:
-            group.create_task(storage.guests.run())
+            group.create_task(context.storage.guests.run())
             group.create_task(peers.serve(handlers.handle, replication.met))
             group.create_task(commands.run())
             await peers.listeners.listen()
@@ -121,10 +111,8 @@ class Node:
             group.create_task(replication.run())
             if config.serving:
                 group.create_task(maintenance.run())
-            if peers.members.admitted:
-                with suppress(TimeoutError):  # an invite made now has to say where this node listens
-                    async with asyncio.timeout(config.timing.ask):
-                        await peers.listeners.announced.wait()
+            if peers.members.admitted:  # an invite made now has to say where this node listens
+                await wait_at_most(config.timing.ask, peers.listeners.announced)
             ready(Ready(config.node, peers.listeners.addresses()))
 
     async def look(self) -> Observation | None:
@@ -137,10 +125,10 @@ class Node:
             await self._commands.wait_unused()
 
     def _between_nodes(self) -> Mapping[str, Transport]:
-        """The transports that lead to other machines: an address that a peer names must not be a socket of this one."""
+        """Return the transports to other machines: an address that a peer names must not be a local socket."""
         local = urlsplit(self._config.control or "").scheme
         return {scheme: one for scheme, one in self._transports.items() if scheme != local} or self._transports
 
     def _make_session(self, channel: Callable[[ChannelOwner], Channel], codec: Codec, handler: Handler) -> Session:
-        """A session with another node: all that is said to others passes one, so that a test's liar can sit there."""
+        """Make a session with another node. The simulated world overrides this to watch, or to lie."""
         return Session(channel, codec, handler)

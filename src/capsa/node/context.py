@@ -7,6 +7,8 @@ from typing import ParamSpec, TypeVar
 
 from msgspec import Struct
 
+from capsa.core.encoding import decode, encode
+from capsa.errors import FormatError
 from capsa.node.settings import NodeConfig
 from capsa.node.storage import Storage
 from capsa.runtime import Clock, Entropy, Lane, Workers
@@ -40,3 +42,15 @@ class Component:
     async def _on_disk(self, job: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Run `job` on the disk lane, as every use of `state.db` must."""
         return await self._workers.run(Lane.DISK, job, *args, **kwargs)
+
+    async def _load_value(self, key: str, kind: type[R], *, size_max: int) -> R | None:
+        """Return the value that `_save_value` stored under a key; None if there is none, or it cannot be decoded."""
+        stored = await self._on_disk(self._state.value, key)
+        try:
+            return decode(kind, stored, size_max=size_max) if stored else None
+        except FormatError:
+            return None
+
+    async def _save_value(self, key: str, value: Struct) -> None:
+        """Store a value in `state.db`, durably; raises `NoSpaceError` or `DiskError`."""
+        await self._on_disk(self._state.set_value, key, encode(value))

@@ -22,12 +22,12 @@ from capsa.core.signatures import encode_signed
 from capsa.errors import CapsaError, NotMemberError
 from capsa.net.pool import JOINER_SECONDS, Pool
 from capsa.net.session import Session
+from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links
 from capsa.node.peers.prober import Prober
-from capsa.node.settings import NodeConfig
-from capsa.node.state.tables import State
-from capsa.runtime import Clock, Entropy, Lane, Workers
+from capsa.node.periodic import wait_at_most
+from capsa.runtime import loop_time
 
 _log = logging.getLogger(__name__)
 _EXCHANGE_ROUNDS = 4
@@ -40,48 +40,33 @@ FANOUT: Final = 8
 """Nodes that are told news at once in a large network. All but one in e^8 hear it so, the others by exchanged lists."""
 
 
-class Gossiper:
-    """Keeps this node and its peers of one mind about the network."""
+class Gossiper(Component):
+    """Keeps this node's statements, records and heads in step with its peers'."""
 
-    def __init__(
-        self,
-        config: NodeConfig,
-        *,
-        pool: Pool,
-        members: Members,
-        links: Links,
-        state: State,
-        workers: Workers,
-        clock: Clock,
-        entropy: Entropy,
-    ) -> None:
-        self._config = config
+    def __init__(self, context: NodeContext, pool: Pool, members: Members, links: Links) -> None:
+        super().__init__(context)
         self._pool = pool
         self._members = members
         self._links = links
-        self._state = state
-        self._workers = workers
-        self._clock = clock
-        self._entropy = entropy
-        self.prober = Prober(config, pool=pool, members=members, links=links, entropy=entropy)
+        self.prober = Prober(context, pool, members, links)
         self._news: asyncio.Queue[tuple[Sync, NodeId | None]] = asyncio.Queue()
         self._telling: set[NodeId] = set()
         self._late: set[NodeId] = set()
-        """Of those that are being told something: who was not told what came up since."""
+        """The nodes in `_telling` for which more news came up meanwhile."""
         self._opened: asyncio.Queue[Session] = asyncio.Queue()
         self._retry_at: dict[str, tuple[float, float]] = {}
-        self._untried = set(config.bootstrap)
-        self._leads = set(config.bootstrap) - set(config.named)
+        self._untried = set(self._config.bootstrap)
+        self._leads = set(self._config.bootstrap) - set(self._config.named)
         """Addresses from the invite or card at which the network may yet be found; none once a member answered."""
         self._answered: dict[str, NodeId] = {}
         """The node that answered last at an address we were given."""
         self._heard_out: set[NodeId] = set()
         self._caught_up = asyncio.Event()
 
-    # --- told by the pool and by requests
+    # --- called by the pool and by requests
 
     def opened(self, session: Session) -> None:
-        """A session opened: lists are exchanged with it; not each time where sessions come and go all the time."""
+        """Exchange lists over a new session; in a large network, where sessions come and go, once for each node."""
         if session.peer.admitted:
             self.prober.opened(session)
             self._links.changed()
@@ -89,16 +74,16 @@ class Gossiper:
                 self._opened.put_nowait(session)
 
     def closed(self, session: Session) -> None:
-        """A session ended."""
+        """Note that a session ended."""
         self._links.changed()
         self.prober.closed(session)
 
     def heard(self, session: Session) -> None:
-        """Something came from a peer."""
+        """Note that a message came from a peer."""
         self.prober.heard(session)
 
     async def answer(self, session: Session, sync: Sync) -> Sync:
-        """A peer's list: take it in, pass on what is news, tell what the peer lacks.
+        """Take in a peer's list, pass on what is news, and return what the peer lacks.
 
         Heads that this makes us forget are told to their owner's devices: maybe another copy of a home signed them.
         """
@@ -120,13 +105,11 @@ class Gossiper:
         A home that was taken back to an older state learns so of its own newest head, before it signs another. Nodes
         that answer nothing delay this by `Timing.ask` at the most.
         """
-        with suppress(TimeoutError):
-            async with asyncio.timeout(self._config.timing.ask):
-                await self._caught_up.wait()
+        await wait_at_most(self._timing.ask, self._caught_up)
         self._caught_up.set()
 
     async def ask_all(self) -> set[NodeId]:
-        """Exchange lists with every member that can be reached, until none has more to tell; who answered."""
+        """Exchange lists with every member that can be reached, until none has more; return those that answered."""
         await self.catch_up()
         answered: set[NodeId] = set()
         in_turn = asyncio.Semaphore(_ASKED_AT_ONCE)
@@ -140,7 +123,7 @@ class Gossiper:
         return answered
 
     async def _hear_out(self, node: NodeId, in_turn: asyncio.Semaphore) -> bool:
-        """Whether a node answered; all its lists are taken in then."""
+        """Take in all lists of a node; return whether it answered."""
         async with in_turn:
             try:
                 session = self._pool.sessions.get(node) or await self._links.session(node)
@@ -161,7 +144,7 @@ class Gossiper:
         if not self._config.serving or not self._members.admitted:
             return Sync()
         floor = int(self._clock.now())
-        incarnation = await self._workers.run(Lane.DISK, self._state.next_number, _INCARNATION, floor)
+        incarnation = await self._on_disk(self._state.next_number, _INCARNATION, floor)
         values = NodeRecord(
             owner=self._config.owner,
             addresses=tuple(addresses)[:16],
@@ -180,13 +163,13 @@ class Gossiper:
         return learned.news()
 
     async def spread(self, news: Sync) -> int:
-        """Tell all connected members now; how many have it."""
+        """Tell all connected members now; return how many have the news."""
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(self._tell(news, node)) for node in self._links.connected()]
         return sum(task.result() for task in tasks)
 
     async def publish(self, statements: Sequence[bytes]) -> int:
-        """Tell all connected members of new statements, and act on them here; how many have them."""
+        """Tell all connected members of new statements, and act on them here; return how many have them."""
         self._end_revoked()
         self._links.changed()
         return await self.spread(Sync(statements=tuple(statements)))
@@ -217,20 +200,20 @@ class Gossiper:
 
     async def _exchange_with_random(self) -> None:
         while True:
-            await asyncio.sleep(self._config.timing.sync)
+            await asyncio.sleep(self._timing.sync)
             connected = self._links.connected()
             if connected and self._members.admitted:
                 choice = int.from_bytes(self._entropy.take(4), "big") % len(connected)
                 await self._exchange(self._pool.sessions[connected[choice]])
 
     async def _exchange(self, session: Session) -> bool | None:
-        """Until neither has what the other lacks and takes, or a few rounds: large sets go on next time.
+        """Exchange lists until both sides agree, or for a few rounds: large sets go on next time.
 
-        Whether something was learnt; None if the other side does not answer.
+        Return whether something was learnt; None if the other side does not answer.
         """
         news = False
         try:
-            reply = await session.call(self._members.compare(), timeout=self._config.timing.ask)
+            reply = await session.call(self._members.compare(), timeout=self._timing.ask)
             if not isinstance(reply.body, Sync):
                 return None
             self.heard(session)
@@ -246,20 +229,20 @@ class Gossiper:
         return news
 
     async def _compare_names(self, say: Sync, session: Session) -> bool:
-        """Tell what we have and what the other lacks, until neither lacks anything; whether something was learnt."""
+        """Send names and what the peer lacks, until neither lacks anything; return whether something was learnt."""
         news = False
-        told: set[bytes] = set()
+        sent: set[bytes] = set()
         for _ in range(_EXCHANGE_ROUNDS):
-            reply = await session.call(say, timeout=self._config.timing.ask)
+            reply = await session.call(say, timeout=self._timing.ask)
             if not isinstance(reply.body, Sync):
                 break
             self.heard(session)
             news = await self._take_in(reply.body, session) or news
             say = self._members.answer(reply.body)
             blobs = {*say.statements, *say.records, *say.heads, *(say.others or ())}
-            if blobs <= told:
+            if blobs <= sent:
                 break
-            told |= blobs
+            sent |= blobs
         return news
 
     async def _take_in(self, sync: Sync, session: Session) -> bool:
@@ -300,7 +283,7 @@ class Gossiper:
         return Lots(self._entropy.take(16)).shuffled(connected)[:FANOUT]
 
     async def _tell_in_turn(self, news: Sync, node: NodeId) -> None:
-        """Tell a member, and all that came up meanwhile at once: nobody waits for it, and nothing piles up."""
+        """Send news to a node, then all later news in one exchange, so that none piles up for a slow node."""
         try:
             there = await self._tell(news, node)
             while there and node in self._late:
@@ -312,12 +295,10 @@ class Gossiper:
             self._late.discard(node)
 
     async def _tell(self, news: Sync, node: NodeId) -> bool:
-        """Whether a member has taken the news."""
+        """Send news to a node; return whether it took them."""
         try:
-            session = await self._links.session(node)
-            reply = await session.call(news, timeout=self._config.timing.ask)
-            if isinstance(reply.body, Sync):
-                await self._members.absorb(reply.body)
+            if isinstance(reply := await self._links.ask(node, news), Sync):
+                await self._members.absorb(reply)
             return True
         except CapsaError as error:
             _log.debug("news did not reach node %s: %s", node.hex()[:8], error.message)
@@ -325,15 +306,14 @@ class Gossiper:
 
     async def _dial_bootstrap(self, group: asyncio.TaskGroup) -> None:
         """Dial the addresses we were given, less and less often, for as long as they are needed."""
-        timing = self._config.timing
         while True:
             if self._members.admitted:
                 for address in self._needed_addresses():
-                    due, pause = self._retry_at.get(address, (0.0, timing.dial_retry))
-                    if self._now() >= due:
-                        self._retry_at[address] = (self._now() + pause, min(2 * pause, timing.dial_retry_max))
+                    due, pause = self._retry_at.get(address, (0.0, self._timing.dial_retry))
+                    if loop_time() >= due:
+                        self._retry_at[address] = (loop_time() + pause, min(2 * pause, self._timing.dial_retry_max))
                         group.create_task(self._dial(address))
-            await asyncio.sleep(timing.tick)
+            await asyncio.sleep(self._timing.tick)
 
     def _needed_addresses(self) -> Sequence[str]:
         """Return all given addresses while no node is connected; members' own are pinged anyway.
@@ -375,15 +355,12 @@ class Gossiper:
     async def _let_in(self, session: Session, address: str) -> None:
         """Wait while a node that is no member's yet asks to be admitted; it ends the session then."""
         self._untried.discard(address)
-        _, pause = self._retry_at.get(address, (0.0, self._config.timing.dial_retry))
-        self._retry_at[address] = (self._now() + JOINER_SECONDS, pause)
+        _, pause = self._retry_at.get(address, (0.0, self._timing.dial_retry))
+        self._retry_at[address] = (loop_time() + JOINER_SECONDS, pause)
         try:
             with suppress(TimeoutError):
                 async with asyncio.timeout(JOINER_SECONDS):
                     await session.wait_closed()
         finally:
             session.close()
-            self._retry_at[address] = (self._now() + pause, pause)
-
-    def _now(self) -> float:
-        return asyncio.get_running_loop().time()
+            self._retry_at[address] = (loop_time() + pause, pause)

@@ -1,4 +1,4 @@
-"""Run garbage collection, scrubbing, repair and refilling of the store."""
+"""Put together what looks after the store: limits, garbage collection, scrubbing, repair and refilling."""
 
 from __future__ import annotations
 
@@ -8,9 +8,13 @@ import logging
 from capsa.node.context import NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
-from capsa.node.state.active_puts import ActivePuts
+from capsa.node.store.active_puts import ActivePuts
+from capsa.node.store.allowance import PageAllowance
+from capsa.node.store.balances import Balances
 from capsa.node.store.block_repair import BlockRepairer
 from capsa.node.store.collector import Collector
+from capsa.node.store.former_members import FormerMemberClaims
+from capsa.node.store.owner_limits import OwnerLimits
 from capsa.node.store.refill import Refiller
 from capsa.node.store.scrubber import Scrubber
 
@@ -18,36 +22,24 @@ _log = logging.getLogger(__name__)
 
 
 class Maintenance:
-    """All that is done for what lies here already."""
+    """The components that bound what the store takes, and keep what it has intact."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
-        config, storage, workers, clock = context.config, context.storage, context.workers, context.clock
-        state, guests = storage.state, storage.guests
-        self.active_puts = ActivePuts(state, workers)
-        self._segments = storage.segments
+        self.active_puts = ActivePuts(context)
+        self.balances = Balances(context, peers)
+        self.limits = OwnerLimits(context, self.balances)
+        self.allowance = PageAllowance(context)
+        self.former_members = FormerMemberClaims(context, peers.members)
+        self._segments = context.storage.segments
         self._peers = peers
-        self.collector = Collector(
-            config,
-            store=guests,
-            state=state,
-            members=peers.members,
-            clocks=peers.clocks,
-            duplicates=peers.duplicates,
-            workers=workers,
-            clock=clock,
-            active=self.active_puts,
-            former_members=replication.former_members,
-            released=storage.released,
-            discarded=guests.measure,
-            settle_pending=storage.segments.settle_pending,
-        )
+        self.collector = Collector(context, peers, self.active_puts, self.former_members)
         wanted = replication.offloader.without_unneeded
         self._repairer = repairer = BlockRepairer(context, replication.fetcher, wanted)
-        self.scrubber = Scrubber(config, store=guests, state=state, workers=workers, clock=clock, found=repairer.wake)
-        self._refiller = Refiller(context, peers, replication)
+        self.scrubber = Scrubber(context, found=repairer.wake)
+        self._refiller = Refiller(context, peers, replication, self.limits)
 
     async def run(self) -> None:
-        """Care for the store until cancelled."""
+        """Maintain the store until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self.collector.run())
             group.create_task(self.scrubber.run())

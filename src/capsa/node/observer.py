@@ -5,30 +5,22 @@ from __future__ import annotations
 from capsa.core.health.event_log import Observation, OtherNode
 from capsa.core.ids import NodeId
 from capsa.core.peers.failure_detector import NodeState
+from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
-from capsa.node.members.node_lists import peer_lines
+from capsa.node.members.node_lists import other_lines
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
 
 _OWN = "this home"
 
 
-class NodeObserver:
-    """Looks at the node's parts; it asks no other node, and reads next to nothing from the disk."""
+class NodeObserver(Component):
+    """Looks at the node's components; it asks no other node, and reads next to nothing from the disk."""
 
     def __init__(
-        self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
-        peers: PeerStack,
-        replication: ReplicationStack,
-        maintenance: Maintenance,
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, maintenance: Maintenance
     ) -> None:
-        self._config = config
-        self._storage = storage
+        super().__init__(context)
         self._peers = peers
         self._replication = replication
         self._maintenance = maintenance
@@ -41,8 +33,7 @@ class NodeObserver:
         return Observation(
             others=tuple(
                 OtherNode(NodeId(line.node), line.name, line.state == NodeState.ALIVE, line.seen_seconds_ago)
-                for line in peer_lines(members, self._config.node)
-                if line.node != self._config.node
+                for line in other_lines(members, self._config.node)
             ),
             full=await self._storage.is_full(),
             failure=failure.message if failure else "",
@@ -53,9 +44,8 @@ class NodeObserver:
         )
 
     def _copied(self) -> dict[str, int]:
-        roster = self._peers.members.roster
         totals = {_OWN: self._replication.replicator.progress.total}
         for owner, size in self._replication.orphans.sent_for.items():
-            name = roster.name_of(owner) or owner.hex()[:8]
+            name = self._peers.members.name_of(owner)
             totals[name] = totals.get(name, 0) + size
         return totals

@@ -65,22 +65,22 @@ from capsa.errors import (
     UnknownKindError,
 )
 from capsa.net.rpc import Answer
-from capsa.net.session import MessageHandler, Session
+from capsa.net.session import Handlers, Session
+from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
+from capsa.node.maintenance import Maintenance
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
 
 
-class PeerHandlers:
-    """Answers members."""
+class PeerHandlers(Component):
+    """Answers the nodes of members, and joiners that ask to be admitted."""
 
     def __init__(
-        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, replication: ReplicationStack
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, maintenance: Maintenance
     ) -> None:
-        self._config = config
-        self._store = storage.store
-        self._guests = storage.guests
+        super().__init__(context)
+        self._store = self._storage.store
+        self._guests = self._storage.guests
         self._members = peers.members
         self._gossiper = peers.gossiper
         self._admissions = peers.admissions
@@ -88,17 +88,15 @@ class PeerHandlers:
         self._sender = replication.sender
         self._transfers = replication.transfers
         self._releases = replication.releases
-        self._signed_releases = storage.segments.releases
-        self._retained = storage.segments.retained
         self._reputations = peers.reputations
         self._offloader = replication.offloader
         self._rebalancer = replication.rebalancer
-        self._limits = replication.limits
-        self._allowance = replication.allowance
-        self._former_members = replication.former_members
+        self._limits = maintenance.limits
+        self._allowance = maintenance.allowance
+        self._former_members = maintenance.former_members
         self._orphans = replication.orphans
         self._reading_whole = asyncio.Lock()
-        self._handlers: dict[type[Message], MessageHandler] = {
+        self._handlers: Handlers = {
             Ping: self._ping,
             Sync: self._sync,
             Admit: self._admit,
@@ -161,8 +159,7 @@ class PeerHandlers:
         return self._duplicates.answer(message), ()
 
     async def _put(self, session: Session, message: Put, payload: memoryview) -> Answer:
-        if not self._config.capacity:
-            raise RefusedError("This node stores nothing for others.")
+        self._check_stores()
         owner = self._owner_of(session)
         self._rebalancer.check_welcome(owner)
         await self._former_members.check(ClaimId(message.claim))
@@ -174,6 +171,10 @@ class PeerHandlers:
             await self._allowance.put(owner, ClaimId(message.claim), batch, refusal)
         self._transfers.taken(session.peer.node, len(payload))
         return PutDone(), ()
+
+    def _check_stores(self) -> None:
+        if not self._config.capacity:
+            raise RefusedError("This node stores nothing for others.")
 
     def _owner_of(self, session: Session) -> OwnerId:
         owner = self._members.roster.owner_of(session.peer.node)
@@ -215,14 +216,14 @@ class PeerHandlers:
         return HeldWhole(tuple(proofs), tuple(damaged)), ()
 
     async def _held(self, blocks: Sequence[BlockId]) -> set[BlockId]:
-        """Those of the blocks that stay here: their claims are not released, or still retained."""
+        """Return those of the blocks that stay here: their claims are not released, or still retained."""
         held = set(await self._store.claimed(blocks))
         if others := [block for block in blocks if block not in held]:
-            held.update(await self._retained(others))
+            held.update(await self._storage.segments.retained(others))
         return {block for block in held if not self._rebalancer.is_leaving(block)}
 
     async def _prove(self, block: BlockId, nonce: bytes) -> bytes:
-        """A proof, or nothing where the bytes turn out to be lost: that says nothing of the blocks asked with it."""
+        """Return a proof; empty if the block turns out to be lost, so that the request's other blocks still count."""
         try:
             sample, length = await self._store.sample(block, sample_offset(nonce, block), SAMPLE_SIZE)
         except (IntegrityError, NotFoundError):
@@ -230,8 +231,7 @@ class PeerHandlers:
         return proof(nonce, self._config.node, block, sample, length)
 
     async def _claim(self, session: Session, message: Claim, payload: memoryview) -> Answer:
-        if not self._config.capacity:
-            raise RefusedError("This node stores nothing for others.")
+        self._check_stores()
         part = ClaimPart.parse(message.part, self._config.network)
         self._rebalancer.check_welcome(part.owner)
         if not self._members.roster.is_member(part.owner):
@@ -281,7 +281,7 @@ class PeerHandlers:
         return Got(), (await self._store.part(message.digest),)
 
     async def _missed(self, session: Session, message: Missed, payload: memoryview) -> Answer:
-        self._reputations.told(session.peer.node, message.blocks)
+        self._reputations.reported(session.peer.node, message.blocks)
         return Pong(), ()
 
     async def _given_up(self, session: Session, message: GivenUp, payload: memoryview) -> Answer:
@@ -295,10 +295,10 @@ class PeerHandlers:
 
     async def _get_releases(self, session: Session, message: GetReleases, payload: memoryview) -> Answer:
         claims = [ClaimId(claim) for claim in message.claims]
-        return Releases(tuple(await self._signed_releases(OwnerId(message.owner), claims, RELEASES_MAX))), ()
+        return Releases(tuple(await self._storage.segments.releases(OwnerId(message.owner), claims, RELEASES_MAX))), ()
 
 
 def several(found: Mapping[BlockId, Buffer]) -> Answer:
-    """The answer that carries these blocks."""
+    """Return the answer that carries these blocks."""
     ids, sizes, payload = pack(tuple(found.items()))
     return GotSeveral(ids, sizes), payload

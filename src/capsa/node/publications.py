@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
 
 from capsa.core.gossip.values import digest_of
 from capsa.core.lots import Lots
 from capsa.core.members.features import PUBLICATIONS
-from capsa.core.messages import LIST_MAX, Message
+from capsa.core.messages import LIST_MAX
 from capsa.core.publications import (
     KEPT_MAX,
     ComparePublications,
@@ -33,12 +33,12 @@ from capsa.core.publications import (
 from capsa.errors import CapsaError, DiskError, FormatError, IntegrityError, NoSpaceError, RefusedError
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
-from capsa.net.session import MessageHandler, Session
+from capsa.net.session import Handlers, Session
+from capsa.node.context import Component, NodeContext
 from capsa.node.gossip import FANOUT
 from capsa.node.members.membership import Members
-from capsa.node.settings import NodeConfig
-from capsa.node.state.tables import State
-from capsa.runtime import Entropy, Lane, Workers
+from capsa.node.peers.links import supports
+from capsa.node.periodic import wait_at_most
 
 _log = logging.getLogger(__name__)
 _KEY: Final = "publication "
@@ -47,21 +47,16 @@ _ROUNDS_MAX: Final = 64
 """Messages within which another node's values have come: its limit allows for no more."""
 
 
-class PublicationKeeper:
+class PublicationKeeper(Component):
     """Keeps the newest publications of all members in step with the other nodes'."""
 
-    def __init__(
-        self, config: NodeConfig, *, pool: Pool, members: Members, state: State, workers: Workers, entropy: Entropy
-    ) -> None:
-        self._config = config
+    def __init__(self, context: NodeContext, pool: Pool, members: Members) -> None:
+        super().__init__(context)
         self._pool = pool
         self._members = members
-        self._state = state
-        self._workers = workers
-        self._entropy = entropy
         self._kept: dict[bytes, SignedPublication] = {}
         self._stored: set[bytes] = set()
-        """Digests of those that are in `state.db`."""
+        """Digests of those that are in `self._state.db`."""
         self._declined: set[bytes] = set()
         """Digests of values that are not wanted again until something changes."""
         self._known_statements = -1
@@ -72,23 +67,19 @@ class PublicationKeeper:
         """New sessions over which the other node has not told yet what it keeps."""
         self._heard = asyncio.Event()
         self._heard.set()
-
-    @property
-    def handlers(self) -> Mapping[type[Message], MessageHandler]:
-        """Return what answers each kind of message from this home's commands."""
-        return {ListPublications: self._list, Publish: self._publish}
+        self.handlers: Handlers = {ListPublications: self._list, Publish: self._publish}
 
     async def open(self) -> None:
         """Recall what was kept; what is not valid any more is left out."""
-        kept = await self._workers.run(Lane.DISK, self._state.values_under, _KEY)
+        kept = await self._on_disk(self._state.values_under, _KEY)
         self._stored = {bytes.fromhex(digest) for digest in kept}
         for signed in kept.values():
             with suppress(IntegrityError):
                 self._take(signed)
 
     def opened(self, session: Session) -> None:
-        """A session opened: publications are exchanged with it."""
-        if session.peer.admitted and _knows(session):
+        """Exchange publications over a new session."""
+        if session.peer.admitted and supports(session, PUBLICATIONS):
             self._asking.add(session)
             self._heard.clear()
             self._opened.put_nowait(session)
@@ -158,7 +149,7 @@ class PublicationKeeper:
             new = {_KEY + digest.hex(): one.signed for digest, one in current.items() if digest not in self._stored}
             gone = [_KEY + digest.hex() for digest in self._stored - current.keys()]
             if new or gone:
-                await self._workers.run(Lane.DISK, self._state.change_values, new, gone)
+                await self._on_disk(self._state.change_values, new, gone)
                 self._stored = set(current)
 
     async def _save_or_warn(self) -> None:
@@ -184,18 +175,18 @@ class PublicationKeeper:
     async def _ask_some(self) -> None:
         """Ask a random node from time to time: news may have got lost on its way."""
         while True:
-            await asyncio.sleep(self._config.timing.announce)
+            await asyncio.sleep(self._timing.announce)
             for session in self._some(1):
                 await self._exchange(session)
 
     async def _pass_on(self) -> None:
-        """Keep what changed, and tell others; at most so often that nobody can make this node busy with it."""
+        """Keep what changed, and tell others; seldom enough that no member can keep this node busy."""
         while True:
             await self._changed.wait()
             self._changed.clear()
             await self._save_or_warn()
             await self._tell()
-            await asyncio.sleep(self._config.timing.sync)
+            await asyncio.sleep(self._timing.sync)
 
     async def _tell(self) -> int:
         """Exchange publications with connected nodes, in a large network with some; return how many have ours now."""
@@ -204,14 +195,14 @@ class PublicationKeeper:
         return sum(task.result() for task in tasks)
 
     def _some(self, count: int) -> list[Session]:
-        able = [session for _, session in sorted(self._pool.sessions.items()) if _knows(session)]
+        able = [session for _, session in sorted(self._pool.sessions.items()) if supports(session, PUBLICATIONS)]
         if len(able) <= count:
             return able
         return Lots(self._entropy.take(16)).shuffled(able)[:count]
 
     async def _exchange(self, session: Session) -> bool:
         """Have this node and another keep the same publications; return whether the other one answered."""
-        ask = self._config.timing.ask
+        ask = self._timing.ask
         try:
             mine = dict(self._current())
             reply = (await session.call(ComparePublications(sum_of(mine)), timeout=ask)).body
@@ -240,12 +231,11 @@ class PublicationKeeper:
         current = self._current()
         if message.sum == sum_of(current):
             return PublicationNames(same=True), ()
-        return PublicationNames(
-            False, tuple((*sorted(current), *sorted(self._declined - current.keys()))[:LIST_MAX])
-        ), ()
+        names = (*sorted(current), *sorted(self._declined - current.keys()))
+        return PublicationNames(False, names[:LIST_MAX]), ()
 
     async def trade(self, session: Session, message: TradePublications, payload: memoryview) -> Answer:
-        """Take in what the other node brings, and tell what it wants, in the order of its wishes."""
+        """Take in what the other node brings, and tell what it wants, in the order asked."""
         self._take_all(message.values)
         current = self._current()
         found = [current[digest] for digest in message.wanted if digest in current]
@@ -254,24 +244,16 @@ class PublicationKeeper:
     # --- this home's commands
 
     async def _list(self, session: Session, message: ListPublications, payload: memoryview) -> Answer:
-        await self._hear_all()
+        if not await wait_at_most(self._timing.ask, self._heard):  # for what the connected nodes keep
+            self._heard.set()
         found = [
             one
             for digest, one in sorted(self._current().items())
             if digest > message.after and (not message.own or one.owner == self._config.owner)
         ]
-        told = fitting(found)
-        return PublicationList(
-            tuple(one.signed for one in told), told[-1].digest if len(told) < len(found) else b""
-        ), ()
-
-    async def _hear_all(self) -> None:
-        """Wait until the nodes that are connected have told what they keep, but not for long."""
-        try:
-            async with asyncio.timeout(self._config.timing.ask):
-                await self._heard.wait()
-        except TimeoutError:
-            self._heard.set()
+        page = fitting(found)
+        last = page[-1].digest if len(page) < len(found) else b""
+        return PublicationList(tuple(one.signed for one in page), last), ()
 
     async def _publish(self, session: Session, message: Publish, payload: memoryview) -> Answer:
         value = SignedPublication.parse(message.value, self._config.network)
@@ -284,7 +266,3 @@ class PublicationKeeper:
             self._take(message.value)
         await self._save()
         return PublishReply(kept=True, told=await self._tell()), ()
-
-
-def _knows(session: Session) -> bool:
-    return session.hello is not None and PUBLICATIONS in session.hello.features

@@ -38,7 +38,7 @@ class Timing(Struct, frozen=True):
     replicate: float = 10.0
     """Between attempts to make missing copies and to hand on releases, when no event brings one about."""
     cheaper: float = 60.0
-    """Before a node with a dear road is tried at cheaper addresses of its own; doubles up to `cheaper_max`."""
+    """Before a node on a costly route is tried at cheaper addresses of its own; doubles up to `cheaper_max`."""
     cheaper_max: float = 3600.0
     transfer: float = 30.0
     """For one request that carries blocks."""

@@ -9,8 +9,7 @@ from contextlib import asynccontextmanager, suppress
 from capsa.core.claims import ClaimPart
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.settings import NodeConfig
-from capsa.node.state.emptied import note_loss
-from capsa.node.state.tables import STATE_NAME, State
+from capsa.node.state.tables import EMPTIED, REFILLING, STATE_NAME, State
 from capsa.runtime import Clock, Entropy, Lane, Workers
 from capsa.stores.disk import Disk
 from capsa.stores.segments import SegmentStore
@@ -63,16 +62,23 @@ class Storage:
             return state
 
         state = await workers.run(Lane.DISK, open_state)
-        state.count_on(segments.reserve)
+        state.database.count_on(segments.reserve)
         storage = cls(config, state=state, segments=segments, disk=disk, workers=workers)
         try:
             await storage.guests.open()
             with suppress(NoSpaceError):
-                await note_loss(storage.store, state, workers)
+                await storage._note_loss(workers)
             yield storage
         finally:
             await storage.guests.close()
             await workers.run(Lane.DISK, state.close)
+
+    async def _note_loss(self, workers: Workers) -> None:
+        """Note a store that lost all its blocks. Once a command has written to it, it would not seem empty again."""
+        if not (await self.store.stats()).blocks:
+            known = await workers.run(Lane.DISK, self.state.copies.known_parts)
+            if known:
+                await workers.run(Lane.DISK, self.state.set_value, REFILLING, EMPTIED)
 
     async def load_part(self, digest: bytes) -> ClaimPart:
         """Return a claim part of this store; `IntegrityError` if it is damaged, `NotFoundError` if it is not here."""

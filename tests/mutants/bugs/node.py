@@ -169,7 +169,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "two commands hold the head lock at once",
         {Invariant.READS_BACK, Invariant.HEADS_GROW},
         Edit(
-            "node/control/head_lock.py",
+            "node/control/catalog.py",
             """
         await self._lock.acquire()
         self._holder = session
@@ -179,7 +179,7 @@ NODE: Final[tuple[Mutant, ...]] = (
 """,
         ),
         Edit(
-            "node/control/head_lock.py",
+            "node/control/catalog.py",
             """
         return self._holder is session
 """,
@@ -188,7 +188,7 @@ NODE: Final[tuple[Mutant, ...]] = (
 """,
         ),
         Edit(
-            "node/control/head_lock.py",
+            "node/control/catalog.py",
             """
             self._holder = None
             self._lock.release()

@@ -20,9 +20,9 @@ from capsa.net.base import Transport
 from capsa.net.pool import VERSION, Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
-from capsa.node.members.identity import Identity
 from tests.node.liar import Liar, Lie, lying
 from tests.node.network import Network, live, noise, until, write
+from tests.node.stubs import first_identity
 
 NONCE = bytes(16)
 SIZE = 1_000
@@ -92,7 +92,7 @@ class Unwilling(Liar):
 
     def __init__(self, network: Network, name: str, lie: Lie, transport: Transport) -> None:
         super().__init__(network, name, lie, transport)
-        identity = Identity(self.config, self._members, SystemClock())
+        identity = first_identity(self.config, self._members, SystemClock())
         self.pool = Pool({"tcp": transport}, identity, self._handle, entropy=SystemEntropy(), greet=self._greet)
 
     def _greet(self, session: Session) -> Hello:

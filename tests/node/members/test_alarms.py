@@ -17,6 +17,7 @@ from capsa.core.signatures import encode_signed
 from capsa.node.members.membership import Members
 from capsa.node.state.tables import State
 from tests.node.network import Network, live
+from tests.node.stubs import members_of
 
 
 async def let_two_in(members: Members, network: Network) -> None:
@@ -59,7 +60,7 @@ async def test_an_invite_used_twice_and_a_fork_are_told_once(tmp_path: Path, cap
             ThreadWorkers(),
             State(apsw.Connection(":memory:")),
         )
-        members = Members(network.config("ann"), state=state, workers=workers)
+        members = members_of(network.config("ann"), state=state, workers=workers)
         await members.open()
         assert (members.alarms(), members.forked()) == ([], set())
         for _ in range(2):

@@ -25,6 +25,7 @@ from capsa.node.state.tables import State
 from tests.node.network import Network, secret_of
 from tests.node.proofs import STATIC as PROVEN
 from tests.node.proofs import judge, proofs
+from tests.node.stubs import first_identity, members_of
 
 STATIC = bytes(32)
 
@@ -33,9 +34,9 @@ STATIC = bytes(32)
 async def knowing(network: Network, name: str) -> AsyncIterator[tuple[Identity, Members]]:
     """What a home knows of its network, and the identity of its node."""
     workers = ThreadWorkers()
-    members = Members(network.config(name), state=State(apsw.Connection(":memory:")), workers=workers)
+    members = members_of(network.config(name), state=State(apsw.Connection(":memory:")), workers=workers)
     await members.open()
-    yield Identity(network.config(name), members, SystemClock()), members
+    yield first_identity(network.config(name), members, SystemClock()), members
     workers.close()
 
 
@@ -112,9 +113,9 @@ def _shown(network: Network, statements: list[Signed], role: Role) -> bytes:
     credentials = tuple(encode_signed(each) for each in (*network.founding(), *statements))
     config = replace(network.config("ann"), device=NEXT, owner=network.owner("bob").owner, credentials=credentials)
     workers = ThreadWorkers()
-    members = Members(config, state=State(apsw.Connection(":memory:")), workers=workers)
+    members = members_of(config, state=State(apsw.Connection(":memory:")), workers=workers)
     workers.close()
-    return Identity(config, members, SystemClock()).prove(role, STATIC)
+    return first_identity(config, members, SystemClock()).prove(role, STATIC)
 
 
 @pytest.mark.parametrize(

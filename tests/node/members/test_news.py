@@ -17,6 +17,7 @@ from capsa.errors import CapsaError, DeadlineError
 from capsa.node.gossip import Gossiper
 from capsa.testing.world.loop import run
 from capsa.testing.world.members import TIMING
+from tests.node.stubs import stub_context
 
 
 class Peer:
@@ -54,7 +55,7 @@ class Scene:
         self.revoked: set[NodeId] = set()
         self.sessions = {peer.peer.node: peer for peer in peers}
         parts: dict[str, Any] = {
-            "config": SimpleNamespace(timing=TIMING, bootstrap=(), named=()),
+            "context": stub_context(SimpleNamespace(timing=TIMING, bootstrap=(), named=())),
             "pool": SimpleNamespace(sessions=self.sessions),
             "members": SimpleNamespace(
                 admitted=False,
@@ -68,16 +69,19 @@ class Scene:
                 absorb=self.absorb,
             ),
             "links": SimpleNamespace(
-                connected=lambda: sorted(self.sessions), changed=lambda: None, session=self.session
+                connected=lambda: sorted(self.sessions), changed=lambda: None, session=self.session, ask=self.ask
             ),
         }
-        self.gossiper = Gossiper(**parts, state=None, workers=None, clock=None, entropy=None)  # type: ignore[arg-type]
+        self.gossiper = Gossiper(**parts)
 
     async def absorb(self, sync: Sync) -> Learned:
         return Learned()
 
     async def session(self, node: NodeId) -> Peer:
         return self.sessions[node]
+
+    async def ask(self, node: NodeId, request: Message) -> Message:
+        return (await self.sessions[node].call(request, timeout=TIMING.ask)).body
 
     def learn(self, number: int) -> None:
         signed = Signed("noise", bytes(32), bytes(32), number.to_bytes(4, "big"), bytes(64))

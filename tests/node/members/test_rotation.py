@@ -27,12 +27,12 @@ from capsa.core.members.secrets import (
 from capsa.core.messages import Ping, Pong
 from capsa.core.signatures import decode_signed, encode_signed
 from capsa.errors import CapsaError
-from capsa.node.members.membership import Members
 from capsa.node.members.secrets import NetworkSecrets
 from capsa.node.state.tables import State
 from capsa.stores.disk import SystemDisk
 from tests.node.liar import lying
 from tests.node.network import PATIENCE_SECONDS, Client, Network, live, secret_of, until
+from tests.node.stubs import members_of, stub_context
 
 FIRST = secret_of("network")
 
@@ -231,9 +231,9 @@ async def test_a_change_that_was_killed_midway_is_whole_or_absent(tmp_path: Path
     async with live(tmp_path, "ann ben") as network:
         await network.down("ann")
         state, home, workers = State.open(SystemDisk(tmp_path / "ann")), network.home("ann"), ThreadWorkers()
-        members = Members(network.config("ann"), state=state, workers=workers)
+        members = members_of(network.config("ann"), state=state, workers=workers)
         await members.open()
-        secrets = NetworkSecrets(network.config("ann"), state=state, members=members, workers=workers)
+        secrets = NetworkSecrets(stub_context(network.config("ann"), state=state, workers=workers), members)
         await secrets.keep([secret_of("second")])
         assert secrets.held[0] == FIRST
         state.close()  # as if the process had died here

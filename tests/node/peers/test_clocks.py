@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from types import SimpleNamespace
-from typing import Any, cast
+from typing import cast
 
 import pytest
 
@@ -14,6 +14,7 @@ from capsa.core.store.collection import Allowance
 from capsa.net.identity import Peer
 from capsa.net.session import Session
 from capsa.node.peers.clocks import Clocks
+from tests.node.stubs import stub_context
 
 ME, OTHER = OwnerId(b"m" * 32), OwnerId(b"o" * 32)
 NODE = NodeId(b"n" * 32)
@@ -27,8 +28,8 @@ def clocks(*, absent: set[NodeId] | None = None) -> Clocks:
         others=lambda: [NODE],
         table=SimpleNamespace(absent=lambda: absent or set()),
     )
-    facts: Any = {"members": members, "links": None, "greet": None, "config": SimpleNamespace(owner=ME)}
-    return Clocks(**facts, clock=SimpleNamespace(now=lambda: NOW))
+    context = stub_context(SimpleNamespace(owner=ME, timing=None), clock=SimpleNamespace(now=lambda: NOW))
+    return Clocks(context, members, links=None, greet=None)
 
 
 def session(clock: float, *, admitted: bool = True) -> Session:

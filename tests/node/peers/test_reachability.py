@@ -17,6 +17,7 @@ from capsa.node.peers.reachability import ASK_AGAIN_SECONDS, Reachability
 from capsa.node.settings import Timing
 from capsa.testing.world.loop import run
 from tests.node.network import Network, live, until
+from tests.node.stubs import stub_context
 
 
 async def reachable(network: Network, name: str, expected: str) -> None:
@@ -103,7 +104,9 @@ def among(members: list[Member]) -> Reachability:
     for node, member in sessions.items():
         member.peer = SimpleNamespace(node=node)  # type: ignore[attr-defined]
     config: Any = SimpleNamespace(serving=True, dialable=True, timing=Timing())
-    return Reachability(config, pool=cast(Any, SimpleNamespace(sessions=sessions)), members=cast(Any, None))
+    return Reachability(
+        stub_context(config), pool=cast(Any, SimpleNamespace(sessions=sessions)), members=cast(Any, None)
+    )
 
 
 def test_members_are_asked_seldom_and_anew_in_another_network() -> None:

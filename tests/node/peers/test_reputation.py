@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
-from typing import Any
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -31,6 +31,7 @@ from capsa.node.peers.reputation import Reputations
 from capsa.node.settings import NodeConfig
 from tests.node.liar import Liar, Lie, lying
 from tests.node.network import FAST, PATIENCE_SECONDS, live, noise, until, write
+from tests.node.stubs import stub_context
 
 
 def forgetting(config: NodeConfig) -> Lie:
@@ -111,8 +112,7 @@ async def test_a_loss_that_takes_long_to_find_counts_once(tmp_path: Path) -> Non
 
 
 async def test_a_member_that_misses_blocks_all_the_time_fills_no_log(caplog: pytest.LogCaptureFixture) -> None:
-    facts: Any = None
-    reputations = Reputations(facts, state=facts, workers=facts)
+    reputations = Reputations(stub_context(SimpleNamespace(timing=None)))
     for missing in range(1, 100):
-        reputations.told(NodeId(bytes(32)), missing)
+        reputations.reported(NodeId(bytes(32)), missing)
     assert len(caplog.records) == 1 and reputations.missed == 99

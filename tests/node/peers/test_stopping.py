@@ -6,6 +6,7 @@ import asyncio
 import time
 from contextlib import closing
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import apsw
@@ -19,9 +20,10 @@ from capsa.core.ids import NodeId
 from capsa.core.members import statements as st
 from capsa.core.signatures import encode_signed
 from capsa.errors import NoSpaceError
-from capsa.node.state.addresses import AddressKeeper
+from capsa.node.peers.addresses import AddressKeeper
 from capsa.node.state.tables import State
 from tests.node.network import FAST, PATIENCE_SECONDS, live, until
+from tests.node.stubs import stub_context
 
 SELDOM = replace(FAST, announce=10 * PATIENCE_SECONDS)
 
@@ -51,7 +53,8 @@ async def test_all_addresses_that_answered_are_stored_at_a_stop() -> None:
     """They are stored only once in a while, and the second comes within that while."""
     state, node = State(apsw.Connection(":memory:")), NodeId(bytes(32))
     with closing(ThreadWorkers()) as workers:
-        before, after = (AddressKeeper(state=state, workers=workers, clock=SystemClock(), timing=SELDOM) for _ in "12")
+        context = stub_context(SimpleNamespace(timing=SELDOM), state=state, workers=workers, clock=SystemClock())
+        before, after = AddressKeeper(context), AddressKeeper(context)
 
         async def has_first() -> bool:
             await after.open()

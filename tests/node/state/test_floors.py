@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from capsa.core.signatures import encode_signed
 from capsa.node.members.membership import Members
 from capsa.node.state.tables import State
 from tests.node.network import Network, secret_of
+from tests.node.stubs import members_of
 
 LAPTOP, DESK = DeviceKey(secret_of("laptop")), DeviceKey(secret_of("desk"))
 
@@ -35,7 +37,7 @@ class Ann:
 
     async def members(self) -> Members:
         """As after a start."""
-        members = Members(self.network.config("ann"), state=self._state, workers=self.workers)
+        members = members_of(self.network.config("ann"), state=self._state, workers=self.workers)
         await members.open()
         devices = [st.certify(self.keys.signing, device, self.id, created=2) for device in (LAPTOP, DESK)]
         await members.learn(statements=[encode_signed(each) for each in devices])
@@ -83,12 +85,13 @@ async def test_a_head_that_another_device_has_seen_is_missed_until_it_comes(ann:
     assert members.behind() == {}
 
 
-async def test_an_old_head_that_comes_again_is_counted_and_not_used(ann: Ann) -> None:
+async def test_an_old_head_that_comes_again_is_logged_and_not_used(ann: Ann, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.DEBUG, "capsa.node.members.membership")
     members = await ann.members()
     complete = ann.head(LAPTOP, 8)
     await told(members, complete, ann.head(LAPTOP, 9, complete=complete))
     await told(members, ann.head(LAPTOP, 5), complete)
-    assert members.old_heads == 1
+    assert [line.split(" of node")[0] for line in caplog.messages] == ["received an old head (number 5)"]
     assert numbers(members) == {LAPTOP.node: 9}
     assert members.floor(LAPTOP.node) == 9
 

@@ -20,6 +20,7 @@ from capsa.node.members.membership import Members
 from capsa.node.state.tables import State
 from capsa.runtime import Lane
 from tests.node.network import Network
+from tests.node.stubs import members_of
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -49,7 +50,7 @@ async def member(root: Path) -> AsyncIterator[tuple[Members, State, Hindered, by
         network = Network(root, tasks, copies=1)
         config = network.config("ann")
         state, workers = State(apsw.Connection(":memory:")), Hindered()
-        members = Members(config, state=state, workers=workers)
+        members = members_of(config, state=state, workers=workers)
         await members.open()
         values = NodeRecord(config.owner, (), 1, 1, "", False, 1, "ann")
         yield members, state, workers, encode_signed(record(config.device, config.network, values))

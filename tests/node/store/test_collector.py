@@ -5,19 +5,20 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
+from capsa.core.control.commands import BinEmptied
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.peers.failure_detector import Membership
 from capsa.core.store.collection import Allowance
-from capsa.node.store.collector import Collector, Emptied
+from capsa.node.store.collector import Collector
 from capsa.stores.base import PENDING_SECONDS
 from capsa.stores.memory import MemoryStore
 from capsa.testing.store_cast import START, claim_id, claim_part, ids_of, make_blocks, release_of
 from tests.core.genuine import VALUES
 from tests.node.caring import SetClocks, Stage
+from tests.node.stubs import stub_context
 
 ALL, UNRETAINED, NOTHING = Allowance.ALL, Allowance.UNRETAINED, Allowance.NOTHING
 BLOCKS = make_blocks(*range(100, 108))
@@ -73,19 +74,19 @@ class Scene:
         async def discarded() -> None:
             self.measured += 1
 
-        parts: dict[str, Any] = {
-            "state": stage.state,
-            "members": stage.members,
-            "clocks": clocks,
-            "duplicates": stage.duplicates,
-            "workers": stage.workers,
-            "clock": stage.clock,
-            "active": SimpleNamespace(give_up_idle=self.give_up_idle),
-            "released": asyncio.Event(),
-            "settle_pending": lambda: asyncio.sleep(0),
-            "former_members": SimpleNamespace(look=self.look_for_former_members),
-        }
-        return Collector(stage.config, store=self.store, **parts, discarded=discarded)
+        self.store.measure = discarded
+        context = stub_context(
+            stage.config,
+            guests=self.store,
+            segments=SimpleNamespace(settle_pending=lambda: asyncio.sleep(0)),
+            released=asyncio.Event(),
+            state=stage.state,
+            workers=stage.workers,
+            clock=stage.clock,
+        )
+        peers = SimpleNamespace(members=stage.members, clocks=clocks, duplicates=stage.duplicates)
+        active = SimpleNamespace(give_up_idle=self.give_up_idle)
+        return Collector(context, peers, active, SimpleNamespace(look=self.look_for_former_members))
 
 
 async def test_what_is_claimed_while_it_is_discarded_stays_and_the_rest_goes() -> None:
@@ -104,7 +105,7 @@ async def test_what_is_claimed_while_it_is_discarded_stays_and_the_rest_goes() -
     await collector.collect(discarding=False)
     emptied = await collector.empty()
     assert raced == ["bin", "discard"]
-    assert emptied == Emptied(6, emptied.size_bytes, 0, 0)
+    assert emptied == BinEmptied(6, emptied.size_bytes, 0, 0)
     left = [block for block in IDS if block not in await scene.store.missing(IDS)]
     assert await scene.store.claimed(IDS) == left
     assert len(left) == 2

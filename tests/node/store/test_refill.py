@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId, OwnerId
 from capsa.core.messages import GetPart, Inventory, Message, Parts
 from capsa.errors import NoSpaceError, ProtocolError
-from capsa.node.state.emptied import UNDER_WAY
+from capsa.node.state.tables import REFILLING
 from capsa.node.store.refill import Refiller
 from capsa.runtime import wait_uncancelled
 from capsa.stores.base import StoreStats
@@ -65,7 +65,7 @@ class Scene:
 
     async def call(self, message: Message, *, timeout: float) -> Any:
         if isinstance(message, Inventory):
-            assert self.stage.state.value(UNDER_WAY)
+            assert self.stage.state.value(REFILLING)
             self.asked += 1
             return SimpleNamespace(body=Parts(tuple(sorted(part.digest for part in self.parts))), payload=b"")
         assert isinstance(message, GetPart)
@@ -101,14 +101,14 @@ class Scene:
             placement=SimpleNamespace(should_hold=lambda node, block, copies, home: block in self.picks),
             fetcher=SimpleNamespace(fetch_remote=self.fetch),
             rebalancer=SimpleNamespace(evicted=()),
-            limits=SimpleNamespace(fetching=lambda owner, size: nullcontext(enter_result=self.has_room)),
             claim_recovery=SimpleNamespace(
                 taking=lambda _: nullcontext(enter_result=()), review=lambda: asyncio.sleep(0)
             ),
         )
         stage = self.stage
         context = stub_context(stage.config, store=store, guests=store, state=stage.state, workers=stage.workers)
-        refiller = Refiller(context, peers, replication)
+        limits: Any = SimpleNamespace(fetching=lambda owner, size: nullcontext(enter_result=self.has_room))
+        refiller = Refiller(context, peers, replication, limits)
         running = asyncio.ensure_future(refiller.run())
         await asyncio.sleep(seconds)
         running.cancel()
@@ -125,7 +125,7 @@ def test_a_lost_part_is_asked_for_at_once_and_then_no_more() -> None:
         await scene.live(store, 20 * HOUR)
         assert PART.digest in await store.parts()
         assert scene.asked == 1
-        assert not scene.stage.state.value(UNDER_WAY)
+        assert not scene.stage.state.value(REFILLING)
 
     run(main())
 
@@ -171,7 +171,7 @@ def test_what_somebody_claimed_who_is_put_out_holds_up_nothing() -> None:
         await scene.put(store)
         await scene.live(store, HOUR)
         assert await store.parts() == [PART.digest]
-        assert not scene.stage.state.value(UNDER_WAY)
+        assert not scene.stage.state.value(REFILLING)
         assert scene.asked == 1
 
     run(main())
@@ -188,10 +188,10 @@ def test_a_member_that_gives_nothing_is_left_out_and_asked_again_later() -> None
         async with asyncio.TaskGroup() as group:
             group.create_task(scene.live(store, 8 * HOUR))
             await asyncio.sleep(60)
-            assert scene.stage.state.value(UNDER_WAY)
+            assert scene.stage.state.value(REFILLING)
             assert scene.asked == 1
             await asyncio.sleep(HOUR)
-            assert not scene.stage.state.value(UNDER_WAY), "one member keeps this one from collecting"
+            assert not scene.stage.state.value(REFILLING), "one member keeps this one from collecting"
             scene.liars.clear()
         assert scene.asked == 3  # both once more
         await scene.live(store, 20 * HOUR)
@@ -335,7 +335,7 @@ def test_a_home_that_is_alone_waits_for_nobody() -> None:
         async with asyncio.TaskGroup() as group:
             group.create_task(scene.live(store, 2 * HOUR))
             await asyncio.sleep(HOUR)
-            assert not scene.stage.state.value(UNDER_WAY)
+            assert not scene.stage.state.value(REFILLING)
             scene.others = [OTHER]
         assert scene.asked == 1
         assert await store.parts() == [PART.digest]
@@ -394,7 +394,7 @@ def test_a_put_at_the_end_of_a_refill_is_not_taken_for_lost() -> None:
                 return listed
 
         await scene.live(Busy(clock=scene.stage.clock), HOUR)
-        assert scene.asked and not scene.stage.state.value(UNDER_WAY)
+        assert scene.asked and not scene.stage.state.value(REFILLING)
         assert sorted(copies.known_parts()) == sorted(puts)
 
     run(main())

@@ -14,6 +14,7 @@ from capsa.stores.base import Scrubbed, StoreStats
 from capsa.stores.memory import MemoryStore
 from capsa.testing.world.loop import run
 from tests.node.caring import Stage
+from tests.node.stubs import stub_context
 
 DAY = 86400.0
 MB = 1_000_000
@@ -43,14 +44,8 @@ class Long(MemoryStore):
 
 
 def scrubber(stage: Stage, store: Long, found: list[str]) -> Scrubber:
-    return Scrubber(
-        stage.config,
-        store=store,
-        state=stage.state,
-        workers=stage.workers,
-        clock=stage.clock,
-        found=lambda: found.append("found"),
-    )
+    context = stub_context(stage.config, guests=store, state=stage.state, workers=stage.workers, clock=stage.clock)
+    return Scrubber(context, found=lambda: found.append("found"))
 
 
 async def for_seconds(one: Scrubber, seconds: float) -> None:

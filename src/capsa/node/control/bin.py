@@ -3,23 +3,21 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import TypeAlias
 
 from msgspec import Struct
 
 from capsa.core.control.claims import TakeBack, TakenBack, Whereabouts, WhereaboutsReply
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
-from capsa.core.messages import Find, Found, Message
+from capsa.core.messages import Find, Found
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, UnreachableError
 from capsa.net.rpc import Answer
-from capsa.net.session import MessageHandler, Session
+from capsa.net.session import Handlers, Session
 from capsa.node.blocks.fetcher import Fetcher
-from capsa.node.members.membership import Members
-from capsa.node.peers.links import Links
-from capsa.node.settings import NodeConfig
+from capsa.node.context import Component, NodeContext
+from capsa.node.peers.stack import PeerStack
 from capsa.runtime import flat_task_group
-from capsa.stores.base import BlockStore
 
 
 class _Had(Struct, frozen=True):
@@ -32,22 +30,16 @@ class _Had(Struct, frozen=True):
 _Outcome: TypeAlias = _Had | NotFoundError | UnreachableError
 
 
-class BinHandlers:
+class BinHandlers(Component):
     """Answers the commands that look into the bin, and take out of it."""
 
-    def __init__(
-        self, config: NodeConfig, *, store: BlockStore, members: Members, links: Links, fetcher: Fetcher
-    ) -> None:
-        self._store = store
-        self._members = members
-        self._links = links
+    def __init__(self, context: NodeContext, peers: PeerStack, fetcher: Fetcher) -> None:
+        super().__init__(context)
+        self._store = self._storage.store
+        self._members = peers.members
+        self._links = peers.links
         self._fetcher = fetcher
-        self._timing = config.timing
-
-    @property
-    def handlers(self) -> Mapping[type[Message], MessageHandler]:
-        """What answers each kind of message."""
-        return {Whereabouts: self._whereabouts, TakeBack: self._take_back}
+        self.handlers: Handlers = {Whereabouts: self._whereabouts, TakeBack: self._take_back}
 
     async def _whereabouts(self, session: Session, message: Whereabouts, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
@@ -65,19 +57,18 @@ class BinHandlers:
         ), ()
 
     async def _find(self, blocks: Sequence[BlockId]) -> tuple[set[BlockId], int]:
-        """Which of the blocks others say they have, in their bins or not, and how many of them did not answer."""
+        """Return the blocks that other nodes say they have, binned or not, and how many nodes did not answer."""
         found: set[BlockId] = set()
         silent: list[NodeId] = []
 
         async def ask(node: NodeId) -> None:
             try:
-                session = await self._links.session(node)
-                reply = await session.call(Find(tuple(blocks)), timeout=self._timing.ask)
+                reply = await self._links.ask(node, Find(tuple(blocks)))
             except CapsaError:
                 silent.append(node)
                 return
-            if isinstance(reply.body, Found):
-                found.update(blocks[index] for index in reply.body.indexes if index < len(blocks))
+            if isinstance(reply, Found):
+                found.update(blocks[index] for index in reply.indexes if index < len(blocks))
 
         async with asyncio.TaskGroup() as group:
             for node in self._members.others():
@@ -99,7 +90,7 @@ class BinHandlers:
         ), ()
 
     async def _have(self, block: BlockId) -> _Outcome:
-        """A block from here, if it has not rotted, or from whoever has it."""
+        """Read a block here if it is intact, else from a node that has it."""
         try:
             return _Had(await self._store.get(block), fetched=False)
         except (IntegrityError, NotFoundError):

@@ -6,8 +6,6 @@ them.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from capsa.core.claims import ClaimPart
 from capsa.core.control.claims import (
     BATCH_SIZE,
@@ -21,37 +19,28 @@ from capsa.core.control.claims import (
 from capsa.core.control.commands import Committed
 from capsa.core.copies.offload import freed_blocks
 from capsa.core.ids import BlockId, ClaimId
-from capsa.core.messages import LIST_MAX, Message
-from capsa.errors import IntegrityError, NotFoundError, ProtocolError, RefusedError
+from capsa.core.messages import LIST_MAX
+from capsa.errors import ProtocolError, RefusedError
 from capsa.net.rpc import Answer
-from capsa.net.session import MessageHandler, Session
+from capsa.net.session import Handlers, Session
+from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
-from capsa.runtime import Lane, Workers
 
 
-class ClaimHandlers:
+class ClaimHandlers(Component):
     """Answers the commands that claim stored blocks once more."""
 
-    def __init__(
-        self, config: NodeConfig, *, storage: Storage, peers: PeerStack, replication: ReplicationStack, workers: Workers
-    ) -> None:
-        self._config = config
-        self._store = storage.store
-        self._segments = storage.segments
-        self._copies = storage.state.copies
-        self._offloaded = storage.state.offloaded
+    def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
+        super().__init__(context)
+        self._store = self._storage.store
+        self._segments = self._storage.segments
+        self._copies = self._state.copies
+        self._offloaded = self._state.offloaded
         self._liveness = peers.liveness
         self._gossiper = peers.gossiper
         self._replicator = replication.replicator
-        self._workers = workers
-
-    @property
-    def handlers(self) -> Mapping[type[Message], MessageHandler]:
-        """Return what answers each kind of message."""
-        return {
+        self.handlers: Handlers = {
             TellBlocks: self._tell_blocks,
             Adopt: self._adopt,
             BatchClaims: self._batch_claims,
@@ -59,8 +48,7 @@ class ClaimHandlers:
         }
 
     async def _tell_blocks(self, session: Session, message: TellBlocks, payload: memoryview) -> Answer:
-        after = message.part, message.first
-        ranges = await self._workers.run(Lane.DISK, self._copies.ranges, message.claims, *after, LIST_MAX + 1)
+        ranges = await self._on_disk(self._copies.ranges, message.claims, message.part, message.first, LIST_MAX + 1)
         places = {claim: place for place, claim in enumerate(message.claims)}
         runs: list[tuple[int, int]] = []
         blocks: list[tuple[BlockId, int]] = []
@@ -74,7 +62,7 @@ class ClaimHandlers:
                 rest = one.part, first
                 break
             if one.digest != known:
-                known, part = one.digest, await self._part(one.digest)
+                known, part = one.digest, await self._storage.readable_part(one.digest)
             place = places[one.blocks.claim]
             if one.blocks.offloaded:
                 offloaded.add(place)
@@ -96,12 +84,6 @@ class ClaimHandlers:
             damaged=tuple(sorted(damaged)),
         ), ()
 
-    async def _part(self, digest: bytes) -> ClaimPart | None:
-        try:
-            return ClaimPart.parse(await self._store.part(digest), self._config.network)
-        except (IntegrityError, NotFoundError):
-            return None  # it is fetched from other nodes
-
     async def _adopt(self, session: Session, message: Adopt, payload: memoryview) -> Answer:
         part = ClaimPart.parse(message.part, self._config.network)
         if part.owner != self._config.owner or part.home != self._config.node:
@@ -110,7 +92,7 @@ class ClaimHandlers:
             raise ProtocolError("A command names items that its claim part does not have.")
         if not message.listed:
             batches = {item.claim[:BATCH_SIZE] for item in part.items}
-            await self._workers.run(Lane.DISK, self._offloaded.add_batches, batches)
+            await self._on_disk(self._offloaded.add_batches, batches)
         await self._store.claim(part)  # from now on nothing of it is deleted here
         missing = set(await self._store.missing([block for block, _, _ in part.blocks]))
         lacking = {item.claim for item in part.items if not missing.isdisjoint(item.ids)}
@@ -126,7 +108,7 @@ class ClaimHandlers:
         durable = await replicate(part, elsewhere)
         if message.listed and elsewhere:  # unlike a snapshot's, these come home if too few others have them
             sizes = {claim: tuple(freed_blocks(part, {claim}, self._config.page_size).values()) for claim in elsewhere}
-            await self._workers.run(Lane.DISK, self._offloaded.add, part.digest, sizes, self._liveness.holders())
+            await self._on_disk(self._offloaded.add, part.digest, sizes, self._liveness.holders())
         found = [count - (item.claim in damaged) for item, count in zip(part.items, durable, strict=True)]
         return Committed(tuple(found)), ()
 
@@ -138,14 +120,14 @@ class ClaimHandlers:
 
     async def _snapshot_claims(self, session: Session, message: SnapshotClaims, payload: memoryview) -> Answer:
         places = {root: place for place, root in enumerate(message.roots)}
-        batches = await self._workers.run(Lane.DISK, self._offloaded.batches)
-        ranges = await self._workers.run(Lane.DISK, self._copies.ranges, message.claims, 0, 0, 1) if batches else ()
+        batches = await self._on_disk(self._offloaded.batches)
+        ranges = await self._on_disk(self._copies.ranges, message.claims, 0, 0, 1) if batches else ()
         found: dict[ClaimId, int] = {}
         for one in ranges:
             for digest in await self._segments.parts_sharing(one.digest, [BlockId(root) for root in message.roots]):
-                part = await self._part(digest)
+                part = await self._storage.readable_part(digest)
                 for item in part.items if part is not None and part.home == self._config.node else ():
                     if item.claim[:BATCH_SIZE] in batches:
                         found.update((item.claim, places[block]) for block in item.ids if block in places)
-        told = list(found.items())[:LIST_MAX]
-        return ClaimsOfBatch(tuple(claim for claim, _ in told), tuple(place for _, place in told)), ()
+        page = list(found.items())[:LIST_MAX]
+        return ClaimsOfBatch(tuple(claim for claim, _ in page), tuple(place for _, place in page)), ()

@@ -3,10 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import math
 
+from capsa.core.control import commands as c
 from capsa.core.ids import OwnerId
 from capsa.core.keystore.key_file import OpenKeystore
-from capsa.runtime import Clock
+from capsa.errors import RefusedError
+from capsa.net.rpc import Answer
+from capsa.net.session import Handlers, Session
+from capsa.node.context import Component, NodeContext
+from capsa.runtime import Clock, loop_time
 
 
 class Keyring:
@@ -34,17 +40,16 @@ class Keyring:
         self._end = loop.call_later(seconds, self.drop)
 
     def take(self) -> bytes:
-        """The entropy, or nothing where none is kept."""
+        """Return the entropy; empty if none is kept."""
         if self._entropy and self.seconds_left() <= 0:
             self.drop()
         return self._entropy
 
     def seconds_left(self) -> float:
-        """For how long it is still kept; 0 where none is."""
+        """Return for how long it is still kept; 0 if none is."""
         if not self._entropy:
             return 0.0
-        now = asyncio.get_running_loop().time()
-        return max(0.0, min(self._deadline - now, self._until - self._clock.now()))
+        return max(0.0, min(self._deadline - loop_time(), self._until - self._clock.now()))
 
     def drop(self) -> None:
         """Forget it; a repeat does nothing."""
@@ -52,3 +57,35 @@ class Keyring:
         if self._end is not None:
             self._end.cancel()
             self._end = None
+
+
+class KeyringHandlers(Component):
+    """Answers the commands that unlock and lock the keys, or borrow them."""
+
+    def __init__(self, context: NodeContext) -> None:
+        super().__init__(context)
+        self._keyring = Keyring(self._config.owner, self._clock)
+        self.handlers: Handlers = {
+            c.KeepKeys: self._keep_keys,
+            c.DropKeys: self._drop_keys,
+            c.TakeKeys: self._take_keys,
+            c.AreKeysKept: self._are_keys_kept,
+        }
+
+    async def _keep_keys(self, session: Session, message: c.KeepKeys, payload: memoryview) -> Answer:
+        if not self._config.serving:
+            raise RefusedError(
+                "No node runs in this home that could keep the keys unlocked.", "Start one with 'capsa up'."
+            )
+        self._keyring.keep(message.entropy, message.seconds)
+        return c.KeysKept(message.seconds), ()
+
+    async def _drop_keys(self, session: Session, message: c.DropKeys, payload: memoryview) -> Answer:
+        self._keyring.drop()
+        return c.Done(), ()
+
+    async def _take_keys(self, session: Session, message: c.TakeKeys, payload: memoryview) -> Answer:
+        return c.KeysTaken(self._keyring.take()), ()
+
+    async def _are_keys_kept(self, session: Session, message: c.AreKeysKept, payload: memoryview) -> Answer:
+        return c.KeysKept(math.ceil(self._keyring.seconds_left())), ()

@@ -1,30 +1,34 @@
-"""Answer a home's commands that read the network's statements, or publish new ones."""
+"""Answer the commands about membership: list and publish statements, change the secret, announce an absence."""
 
 from __future__ import annotations
-
-from collections.abc import Mapping
 
 from capsa.core.control.members import ListStatements, PublishStatements, StatementList, StatementsPublished
 from capsa.core.gossip.sync import BLOBS_SIZE_MAX
 from capsa.core.gossip.values import digest_of
-from capsa.core.messages import LIST_MAX, Message
+from capsa.core.members.secrets import ChangeSecret
+from capsa.core.messages import LIST_MAX
+from capsa.core.peers.absences import Absent, AbsentReply
+from capsa.errors import RefusedError
 from capsa.net.rpc import Answer
-from capsa.net.session import MessageHandler, Session
-from capsa.node.gossip import Gossiper
-from capsa.node.members.membership import Members
+from capsa.net.session import Handlers, Session
+from capsa.node.context import Component, NodeContext
+from capsa.node.peers.stack import PeerStack
 
 
-class StatementHandlers:
-    """What commands ask about statements."""
+class MemberHandlers(Component):
+    """Answers the commands that speak for this home to all members."""
 
-    def __init__(self, members: Members, gossiper: Gossiper) -> None:
-        self._members = members
-        self._gossiper = gossiper
-
-    @property
-    def handlers(self) -> Mapping[type[Message], MessageHandler]:
-        """Return what answers each kind of message."""
-        return {PublishStatements: self._publish, ListStatements: self._list}
+    def __init__(self, context: NodeContext, peers: PeerStack) -> None:
+        super().__init__(context)
+        self._members = peers.members
+        self._gossiper = peers.gossiper
+        self._listeners = peers.listeners
+        self.handlers: Handlers = {
+            PublishStatements: self._publish,
+            ListStatements: self._list,
+            Absent: self._absent,
+            ChangeSecret: peers.secret_exchange.change,
+        }
 
     async def _publish(self, session: Session, message: PublishStatements, payload: memoryview) -> Answer:
         await self._members.learn(statements=message.statements)
@@ -39,3 +43,13 @@ class StatementHandlers:
                 break
             taken.append(blob)
         return StatementList(tuple(taken), digest_of(taken[-1]) if len(taken) < len(left) else b""), ()
+
+    async def _absent(self, session: Session, message: Absent, payload: memoryview) -> Answer:
+        absence, told = self._listeners.absence, 0
+        if message.until is not None:
+            if not self._config.serving:
+                raise RefusedError("No node runs in this home that could announce this.", "Start it with 'capsa up'.")
+            absence.set(message.until)
+            if news := await self._listeners.tell():
+                told = await self._gossiper.spread(news)
+        return AbsentReply(absence.until(), told), ()

@@ -2,49 +2,36 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 
 from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, batch_at, unpack
 from capsa.core.claims import ClaimPart
 from capsa.core.control import commands as c
-from capsa.core.control.commands import ForgetFiles, Recall, Recalled, Remember
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.messages import Message
 from capsa.core.meters import RecentRate
 from capsa.errors import ChangedError, RefusedError
 from capsa.net.rpc import Answer
-from capsa.net.session import MessageHandler, Session
+from capsa.net.session import Handlers, Session
+from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.state.emptied import EMPTIED, UNDER_WAY
-from capsa.node.storage import Storage
-from capsa.runtime import Clock, Lane, Workers
+from capsa.node.state.tables import EMPTIED, REFILLING
+from capsa.runtime import loop_time
 
 
-class PutHandlers:
+class PutHandlers(Component):
     """Answers the commands that put and release."""
 
     def __init__(
-        self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
-        peers: PeerStack,
-        replication: ReplicationStack,
-        maintenance: Maintenance,
-        workers: Workers,
-        clock: Clock,
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, maintenance: Maintenance
     ) -> None:
-        self._config = config
-        self._store = storage.store
-        self._pins = storage.segments.pins
-        self._state = storage.state
-        self._claims = storage.state.claims
+        super().__init__(context)
+        self._store = self._storage.store
+        self._pins = self._storage.segments.pins
+        self._claims = self._state.claims
         self._liveness = peers.liveness
         self._gossiper = peers.gossiper
         self._uplink = replication.uplink
@@ -53,15 +40,8 @@ class PutHandlers:
         self._releases = replication.releases
         self._collector = maintenance.collector
         self._active = maintenance.active_puts
-        self._workers = workers
-        self._clock = clock
         self._rate = RecentRate(MEASURED_SECONDS)
-        self._now = asyncio.get_running_loop().time
-
-    @property
-    def handlers(self) -> Mapping[type[Message], MessageHandler]:
-        """What answers each kind of message."""
-        return {
+        self.handlers: Handlers = {
             c.Offer: self._offer,
             c.Keep: self._keep,
             c.Commit: self._commit,
@@ -71,9 +51,9 @@ class PutHandlers:
             c.Copies: self._copies,
             c.CopiesWithout: self._copies_without,
             c.EndClaims: self._end_claims,
-            Recall: self._recall,
-            Remember: self._remember,
-            ForgetFiles: self._forget_files,
+            c.Recall: self._recall,
+            c.Remember: self._remember,
+            c.ForgetFiles: self._forget_files,
             c.Retire: self._retire,
             c.Reprieve: self._reprieve,
         }
@@ -100,12 +80,12 @@ class PutHandlers:
         await self._arrivals.keep(claim, copies, blocks, fresh, record=message.record)
         if not copies:  # they cross no line
             return c.Kept(new, BATCH_MAX), ()
-        self._rate.note(sum(len(data) for _, data in fresh), self._now())
+        self._rate.note(sum(len(data) for _, data in fresh), loop_time())
         return c.Kept(new, self._batch()), ()
 
     def _batch(self) -> int:
         """Return how many blocks to send together. Holders have no room to pass on two full batches at once."""
-        return 1 if self._uplink.passes_on else batch_at(self._rate.at(self._now()), self._config.batch_rate)
+        return 1 if self._uplink.passes_on else batch_at(self._rate.at(loop_time()), self._config.batch_rate)
 
     async def _commit(self, session: Session, message: c.Commit, payload: memoryview) -> Answer:
         part = ClaimPart.parse(message.part, self._config.network)
@@ -118,33 +98,31 @@ class PutHandlers:
         if await self._store.missing([block for block, _, _ in part.blocks]):  # before the claim kept them, none was
             raise ChangedError("Blocks of this claim were deleted while it was signed.", "Put the file again.")
         claims = [item.claim for item in part.items]
-        await self._workers.run(Lane.DISK, self._claims.touch, claims, self._clock.now())
+        await self._on_disk(self._claims.touch, claims, self._clock.now())
         if message.wait:
-            await self._gossiper.catch_up()  # a node that has just started knows of nobody to give a copy
+            await self._gossiper.catch_up()  # a node that has just started knows no node to give a copy
         replicate = self._replicator.replicate if message.wait else self._replicator.replicate_later
         return c.Committed(tuple(await replicate(part))), ()
 
     async def _open_puts(self, session: Session, message: c.OpenPuts, payload: memoryview) -> Answer:
         now = self._clock.now()
         self._active.add(session, message.claims)
-        kept = await self._workers.run(
-            Lane.DISK, self._claims.open, message.names, message.claims, now, message.secrets
-        )
+        kept = await self._on_disk(self._claims.open, message.names, message.claims, now, message.secrets)
         await self._active.forget_recorded(session)
         return c.PutsOpened(tuple(secret.claim for secret in kept), tuple(secret.sealed for secret in kept)), ()
 
     async def _forget_puts(self, session: Session, message: c.ForgetPuts, payload: memoryview) -> Answer:
-        await self._workers.run(Lane.DISK, self._claims.forget, message.names)
+        await self._on_disk(self._claims.forget, message.names)
         return c.Done(), ()
 
     async def _stale_puts(self, session: Session, message: c.StalePuts, payload: memoryview) -> Answer:
         if message.claims:
-            return c.PutsStale(tuple(await self._workers.run(Lane.DISK, self._claims.hand_out, message.claims))), ()
+            return c.PutsStale(tuple(await self._on_disk(self._claims.hand_out, message.claims))), ()
         now = self._clock.now()
-        before = now - self._config.timing.pending
+        before = now - self._timing.pending
         # A put that a command works on is not old, whatever a clock says that was set meanwhile.
-        await self._workers.run(Lane.DISK, self._claims.touch, sorted(self._active.all()), now)
-        return c.PutsStale(tuple(await self._workers.run(Lane.DISK, self._claims.take_due, before))), ()
+        await self._on_disk(self._claims.touch, sorted(self._active.all()), now)
+        return c.PutsStale(tuple(await self._on_disk(self._claims.take_due, before))), ()
 
     async def _copies(self, session: Session, message: c.Copies, payload: memoryview) -> Answer:
         return await self._count(message.claims)
@@ -154,11 +132,11 @@ class PutHandlers:
 
     async def _count(self, claims: Sequence[bytes], without: Collection[bytes] = ()) -> Answer:
         statuses = self._liveness.holders() | {NodeId(node): HolderStatus.LOST for node in without}
-        told, offline = await self._workers.run(Lane.DISK, self._state.copies.statuses, claims, statuses)
-        found = [one or CopyStatus(0, 0) for one in told]
-        emptied = await self._workers.run(Lane.DISK, self._state.value, UNDER_WAY) == EMPTIED
+        known, offline = await self._on_disk(self._state.copies.statuses, claims, statuses)
+        found = [one or CopyStatus(0, 0) for one in known]
+        emptied = await self._on_disk(self._state.value, REFILLING) == EMPTIED
         lost = emptied or self._pins.failure is not None or self._config.node in without  # the home's own copies
-        offloaded = await self._workers.run(Lane.DISK, self._state.offloaded.whole, claims)
+        offloaded = await self._on_disk(self._state.offloaded.whole, claims)
         own = [lost and claim not in offloaded for claim in claims]
         return c.CopiesReply(
             tuple(max(0, one.durable - gone) for one, gone in zip(found, own, strict=True)),
@@ -174,25 +152,25 @@ class PutHandlers:
         await self._releases.release(note)
         return c.Done(), ()
 
-    async def _recall(self, session: Session, message: Recall, payload: memoryview) -> Answer:
-        found = await self._workers.run(Lane.DISK, self._state.recall, message.names, message.stamps)
-        return Recalled(tuple(found)), ()
+    async def _recall(self, session: Session, message: c.Recall, payload: memoryview) -> Answer:
+        found = await self._on_disk(self._state.recall, message.names, message.stamps)
+        return c.Recalled(tuple(found)), ()
 
-    async def _remember(self, session: Session, message: Remember, payload: memoryview) -> Answer:
-        await self._workers.run(Lane.DISK, self._state.remember, message.names, message.stamps)
+    async def _remember(self, session: Session, message: c.Remember, payload: memoryview) -> Answer:
+        await self._on_disk(self._state.remember, message.names, message.stamps)
         return c.Done(), ()
 
-    async def _forget_files(self, session: Session, message: ForgetFiles, payload: memoryview) -> Answer:
-        await self._workers.run(Lane.DISK, self._state.forget_files, message.names)
+    async def _forget_files(self, session: Session, message: c.ForgetFiles, payload: memoryview) -> Answer:
+        await self._on_disk(self._state.forget_files, message.names)
         return c.Done(), ()
 
     async def _retire(self, session: Session, message: c.Retire, payload: memoryview) -> Answer:
         if len(message.claims) != len(message.successors):
             raise RefusedError("Each claim that is replaced needs a new one.")
         pairs = list(zip(message.claims, message.successors, strict=True))
-        await self._workers.run(Lane.DISK, self._claims.replace, pairs, self._clock.now())
+        await self._on_disk(self._claims.replace, pairs, self._clock.now())
         return c.Done(), ()
 
     async def _reprieve(self, session: Session, message: c.Reprieve, payload: memoryview) -> Answer:
-        await self._workers.run(Lane.DISK, self._claims.keep, message.claims)
+        await self._on_disk(self._claims.keep, message.claims)
         return c.Done(), ()

@@ -11,54 +11,46 @@ from msgspec.structs import astuple, replace
 from capsa.core.control import status as q
 from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.ids import BlockId, NodeId
-from capsa.core.messages import LIST_MAX, Message
+from capsa.core.messages import LIST_MAX
 from capsa.core.store.owner_limit import is_reached
 from capsa.errors import CapsaError, DiskError
 from capsa.net.rpc import Answer
-from capsa.net.session import MessageHandler, Session
+from capsa.net.session import Handlers, Session
+from capsa.node.context import Component, NodeContext
+from capsa.node.control.departure import DepartureHandlers
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
-from capsa.node.members.node_lists import contacts, name_nodes, name_slowed, page_of, peer_lines
+from capsa.node.members.node_lists import contacts, name_nodes, name_slowed, other_lines, page_of, peer_lines
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.state.emptied import UNDER_WAY
-from capsa.node.storage import Storage
-from capsa.runtime import Lane, Workers
+from capsa.node.state.tables import REFILLING
 from capsa.stores.base import StoreStats
 
 _FAILURE_SIZE_MAX: Final = 1024
 
 
-class Inquiries:
-    """Looks at the parts of a node, and changes nothing."""
+class StatusHandlers(Component):
+    """Looks at the components of a node, and changes nothing."""
 
     def __init__(
         self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
+        context: NodeContext,
         peers: PeerStack,
         replication: ReplicationStack,
         maintenance: Maintenance,
-        workers: Workers,
+        departure: DepartureHandlers,
     ) -> None:
-        self._config = config
-        self._storage = storage
+        super().__init__(context)
         self._peers = peers
         self._replication = replication
         self._maintenance = maintenance
-        self._workers = workers
-
-    @property
-    def handlers(self) -> Mapping[type[Message], MessageHandler]:
-        """Return what answers each kind of message."""
-        return {
+        self._departure = departure
+        self.handlers: Handlers = {
             q.Status: self._status,
-            q.Care: self._describe_care,
+            q.Care: self._describe_maintenance,
             q.Unfinished: self._unfinished,
             q.Examine: self._examine,
             q.Probe: self._probe,
-            q.FindRoads: self._find_roads,
+            q.FindRoads: self._find_routes,
             q.Peers: self._list_peers,
             q.Contacts: self._contacts,
             q.Transfers: self._transfers,
@@ -72,8 +64,8 @@ class Inquiries:
         peers, storage = self._peers, self._storage
         stats, damaged, failure = await self._figures()
         repairs = (self._replication.replicator.progress, self._replication.orphans.progress)
-        blocks = await self._workers.run(Lane.DISK, storage.state.copies.holders)
-        lines = [line for line in peer_lines(peers.members, self._config.node) if line.node != self._config.node]
+        blocks = await self._on_disk(self._state.copies.holders)
+        lines = other_lines(peers.members, self._config.node)
         states = [line.state for line in lines]
         return q.StatusReply(
             admitted=peers.members.roster.is_member(self._config.owner),
@@ -82,7 +74,7 @@ class Inquiries:
             alive=states.count("alive"),
             suspect=states.count("suspect"),
             gone=states.count("gone"),
-            underreplicated=await self._workers.run(Lane.DISK, storage.state.copies.under_replicated_count),
+            underreplicated=await self._on_disk(self._state.copies.under_replicated_count),
             reachable=peers.reachability.state(),
             listening=tuple(peers.listeners.addresses()),
             damaged=damaged,
@@ -101,18 +93,13 @@ class Inquiries:
             vanished=peers.liveness.vanished().nodes,
             refusing=name_nodes(peers.members, self._replication.sender.refusing()),
             keepers=name_nodes(peers.members, self._keepers(blocks), people=True),
-            left=self._left(),
+            left=self._departure.left,
             slowed=name_slowed(peers.members),
             announced=sum(line.away_until > 0 for line in lines if line.state != "alive"),
             joining=peers.members.chain.own.unsettled,
             joined=peers.members.chain.own.joined,
             flooding=tuple(peers.members.flooding()[:LIST_MAX]),
         ), ()
-
-    def _left(self) -> bool:
-        roster, node = self._peers.members.roster, self._config.node
-        is_out = roster.was_admitted(node) and roster.owner_of(node) is None
-        return is_out and self._replication.rebalancer.departure is not None
 
     async def _figures(self) -> tuple[StoreStats, int, CapsaError | None]:
         """Return what the store holds, how many blocks are damaged, and how it failed; zeros if it cannot count."""
@@ -133,7 +120,7 @@ class Inquiries:
         statuses = self._peers.liveness.holders()
         return [node for node in blocks if statuses.get(node, HolderStatus.LOST) is not HolderStatus.LOST]
 
-    async def _describe_care(self, session: Session, message: q.Care, payload: memoryview) -> Answer:
+    async def _describe_maintenance(self, session: Session, message: q.Care, payload: memoryview) -> Answer:
         stats, _, _ = await self._figures()
         progress = await self._maintenance.scrubber.progress()
         return q.CareReply(
@@ -147,9 +134,8 @@ class Inquiries:
         ), ()
 
     async def _unfinished(self, session: Session, message: q.Unfinished, payload: memoryview) -> Answer:
-        state = self._storage.state
-        lines = await self._workers.run(Lane.DISK, state.copies.under_replicated_summary)
-        refilling = await self._workers.run(Lane.DISK, state.value, UNDER_WAY)
+        lines = await self._on_disk(self._state.copies.under_replicated_summary)
+        refilling = await self._on_disk(self._state.value, REFILLING)
         return q.UnfinishedReply(tuple(q.ShortLine(*line) for line in lines), bool(refilling)), ()
 
     async def _examine(self, session: Session, message: q.Examine, payload: memoryview) -> Answer:
@@ -182,11 +168,11 @@ class Inquiries:
         return q.TransfersReply(tuple(lines[:LIST_MAX])), ()
 
     async def _balance(self, session: Session, message: q.Balance, payload: memoryview) -> Answer:
-        balances, limits, roster = self._replication.balances, self._replication.limits, self._peers.members.roster
+        balances, limits, roster = self._maintenance.balances, self._maintenance.limits, self._peers.members.roster
         kept_by, lines = await balances.kept_by(), []
         for owner in balances.others():
             kept_for, limit = await balances.kept_for(owner), await limits.limit(owner)
-            # A command without a node takes nothing from anybody: that says nothing of this owner.
+            # A command without a node stores for no other owner: that says nothing of this owner.
             limited = self._config.serving and kept_for > 0 and is_reached(kept_for, limit)
             lines.append(q.BalanceLine(owner, roster.name_of(owner), kept_for, kept_by[owner], limit, limited))
         if len(lines) > LIST_MAX:
@@ -214,5 +200,5 @@ class Inquiries:
         outcome, detail = await self._peers.routes.probe(message.address, NodeId(message.node))
         return q.Probed(outcome, detail[:1024]), ()
 
-    async def _find_roads(self, session: Session, message: q.FindRoads, payload: memoryview) -> Answer:
+    async def _find_routes(self, session: Session, message: q.FindRoads, payload: memoryview) -> Answer:
         return q.RoadsFound(await self._peers.routes.find()), ()

@@ -50,9 +50,7 @@ class LastCopies(Component):
         self._sender = sender
         self._shortages = shortages
         self._receipts = receipts
-        self._uptime = UptimeHistory(
-            context.config, state=self._state, peers=peers, workers=context.workers, clock=context.clock
-        )
+        self._uptime = UptimeHistory(context, peers)
         self._made_up = set[NodeId]()
         """The nodes that are back late, and whose blocks have been looked at."""
         self._failed = set[NodeId]()

@@ -30,7 +30,7 @@ from capsa.node.copies.audit import Auditor
 from capsa.node.copies.replicator import Replicator
 from capsa.node.peers.stack import PeerStack
 from capsa.node.state.copies import PartRange
-from capsa.node.state.emptied import EMPTIED, UNDER_WAY
+from capsa.node.state.tables import EMPTIED, REFILLING
 
 _log = logging.getLogger(__name__)
 _STEP_SECONDS: Final = 300.0
@@ -247,7 +247,7 @@ class Offloader(Component):
         ask again.
         """
         refused = RefusedError("Too few other nodes have these blocks, which are not at home.", "Ask again later.")
-        if digest == self._relied_on or await self._on_disk(self._state.value, UNDER_WAY) == EMPTIED:
+        if digest == self._relied_on or await self._on_disk(self._state.value, REFILLING) == EMPTIED:
             raise refused
         claims = await self._on_disk(self._offloaded.of_part, digest)
         if not claims:

@@ -26,18 +26,13 @@ from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.shortages import Shortages
 from capsa.node.peers.stack import PeerStack
-from capsa.node.store.allowance import PageAllowance
-from capsa.node.store.balances import Balances
-from capsa.node.store.former_members import FormerMemberClaims
-from capsa.node.store.owner_limits import OwnerLimits
 
 
 class ReplicationStack:
     """The parts that move blocks, and those that know where they are."""
 
     def __init__(self, context: NodeContext, peers: PeerStack) -> None:
-        config, storage = context.config, context.storage
-        workers, clock, entropy = context.workers, context.clock, context.entropy
+        config, storage, entropy = context.config, context.storage, context.entropy
         store, members, links = storage.store, peers.members, peers.links
         self.transfers = transfers = TransferTotals()
         self.placement = placement = Placement(members, links)
@@ -60,12 +55,6 @@ class ReplicationStack:
         self.rebalancer = Rebalancer(context, peers, placement, sender, shortages, receipts)
         self.last_copies = LastCopies(context, peers, placement, sender, shortages, receipts)
         self.claim_recovery = ClaimRecovery(context, peers, placement, shortages)
-        self.balances = Balances(config, storage=storage, peers=peers, workers=workers)
-        self.former_members = FormerMemberClaims(
-            config, storage=storage, members=peers.members, workers=workers, clock=clock
-        )
-        self.allowance = PageAllowance(storage, workers)
-        self.limits = OwnerLimits(config, storage=storage, balances=self.balances)
         self._serving = config.serving
         self._listeners = peers.listeners
 

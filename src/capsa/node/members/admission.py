@@ -18,9 +18,9 @@ from capsa.net.identity import Peer
 from capsa.net.pool import Pool
 from capsa.net.secret_choice import UnprovenError
 from capsa.net.session import Session
+from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.node.settings import NodeConfig
-from capsa.runtime import Clock
+from capsa.runtime import loop_time
 
 _log = logging.getLogger(__name__)
 _ASKED_AT_ONCE = 8
@@ -29,18 +29,17 @@ _ROUNDS = 16
 """Exchanges within which a member tells all that makes an owner a member, however much else it knows."""
 
 
-class Admissions:
+class Admissions(Component):
     """Both sides of an admission."""
 
-    def __init__(self, config: NodeConfig, *, members: Members, clock: Clock) -> None:
-        self._config = config
+    def __init__(self, context: NodeContext, members: Members) -> None:
+        super().__init__(context)
         self._members = members
-        self._clock = clock
         self._one_at_a_time = asyncio.Lock()
         self.refusal: CapsaError | None = None
         """Why a member would not admit this node, when last asked."""
         self._failures: dict[str, CapsaError] = {}
-        self._told: set[str] = set()
+        self._logged: set[str] = set()
         self._callers: asyncio.Queue[Session] = asyncio.Queue(_CALLERS_MAX)
         """Sessions that members opened with this node before it was admitted."""
 
@@ -51,7 +50,7 @@ class Admissions:
                 self._callers.put_nowait(session)
 
     async def admit(self, peer: Peer, message: Admit) -> tuple[Admitted, Learned]:
-        """Countersign a joiner's grant; the answer, and what is news for all members.
+        """Countersign a joiner's grant; return the reply, and what is news for all members.
 
         A repeat finds the first admission again.
         """
@@ -84,16 +83,16 @@ class Admissions:
         behind routers that let nothing in.
         """
         returning = self._returning()
-        pause = self._config.timing.dial_retry
+        pause = self._timing.dial_retry
         while not self._members.admitted:
             if returning:
                 await self._ask_all(pool)
             else:
                 await self._ask_in_turn(pool)
             if not self._members.admitted:
-                self._tell_failures()
+                self._log_failures()
                 await (asyncio.sleep(pause) if returning else self._ask_callers(pause))
-                pause = min(2 * pause, self._config.timing.dial_retry_max)
+                pause = min(2 * pause, self._timing.dial_retry_max)
 
     def _returning(self) -> bool:
         """Whether this device brings its owner's certificate alone: that owner is a member, or has no way in."""
@@ -110,7 +109,7 @@ class Admissions:
                 with suppress(CapsaError):  # noted
                     session = await self._dial(pool, address, returning=True)
                     try:
-                        await self._learn_standing(session)
+                        await self._learn_membership(session)
                     except CapsaError as error:
                         self._note(address, error, returning=True)
 
@@ -142,7 +141,7 @@ class Admissions:
 
     async def _ask_callers(self, seconds: float) -> None:
         """Ask each member that has connected to this node, or does so within a time."""
-        end = asyncio.get_running_loop().time() + seconds
+        end = loop_time() + seconds
         while not self._members.admitted:
             try:
                 async with asyncio.timeout_at(end):
@@ -168,9 +167,9 @@ class Admissions:
             raise
 
     def _note(self, address: str, error: CapsaError, *, returning: bool) -> None:
-        """Remember why a member did not let us in; that nobody answers is no reason."""
+        """Remember why a member did not let us in; silence is no refusal."""
         if isinstance(error, LostConnectionError) and not isinstance(error, UnprovenError):
-            # Who is nobody to them is told nothing, not even why.
+            # A member ends the connection of an unknown device without giving a reason.
             self.refusal = NotMemberError(
                 "A member refused this node: its owner may no longer be a member."
                 if returning
@@ -184,29 +183,29 @@ class Admissions:
             _log.debug("no member of the network answers at %s: %s", address, error.message)
             self._failures.setdefault(address, error)
 
-    def _tell_failures(self) -> None:
+    def _log_failures(self) -> None:
         """Log why each address failed and what to do about it, once for each, when none of them worked."""
         for address, error in self._failures.items():
-            if address not in self._told:
-                self._told.add(address)
-                told = f"{error.message} {error.hint}".rstrip()
-                _log.warning("no member of the network answers at %s: %s", address, told)
+            if address not in self._logged:
+                self._logged.add(address)
+                reason = f"{error.message} {error.hint}".rstrip()
+                _log.warning("no member of the network answers at %s: %s", address, reason)
 
     async def _be_admitted(self, session: Session) -> None:
         try:
             ask = Admit(tuple(self._members.joiner_credentials()))
-            reply = await session.call(ask, timeout=self._config.timing.ask)
+            reply = await session.call(ask, timeout=self._timing.ask)
             if not isinstance(reply.body, Admitted):
                 raise ProtocolError("A member sent an unexpected answer to a request for admission.")
             await self._members.absorb(Sync(statements=reply.body.statements))
         finally:
             session.close()  # it serves admission only: the next one proves membership
 
-    async def _learn_standing(self, session: Session) -> None:
+    async def _learn_membership(self, session: Session) -> None:
         """Take in what a member knows, until it shows that our owner is a member. The session stays: it is in full."""
         say = self._members.offer()
         for _ in range(_ROUNDS):
-            reply = await session.call(say, timeout=self._config.timing.ask)
+            reply = await session.call(say, timeout=self._timing.ask)
             if not isinstance(reply.body, Sync):
                 raise ProtocolError("A member sent an unexpected answer instead of its list of members.")
             await self._members.absorb(reply.body)

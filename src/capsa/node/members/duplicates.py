@@ -51,32 +51,27 @@ class Duplicates:
     # --- this node, asked by a peer
 
     def answer(self, message: Duplicate) -> Present:
-        """A peer says that there is a second process with our key: say that we are there; believe it if it is proven.
+        """Answer a peer that reports a second process with our key; believe the report if it has a proof.
 
-        `ProtocolError` if it names ourselves, or a proof that is none.
+        Raises `ProtocolError` if it names this process, or its proof is invalid.
         """
+        node, network = self._config.node, self._config.network
         if message.boot == self._boot:
             raise ProtocolError("A peer reported this process as its own duplicate.")
         if message.proof:
             try:
-                verify_presence(
-                    self._config.node,
-                    self._config.network,
-                    boot=message.boot,
-                    other=self._boot,
-                    proof=message.proof,
-                )
+                verify_presence(node, network, boot=message.boot, other=self._boot, proof=message.proof)
             except SignatureError:
                 raise ProtocolError("A peer reported a duplicate of this node, but its proof is invalid.") from None
             if not self.found:
                 _log.error("another process uses a copy of this home: this node stores nothing new")
             self.found = True
-        return Present(prove_presence(self._config.device, self._config.network, boot=self._boot, other=message.boot))
+        return Present(prove_presence(self._config.device, network, boot=self._boot, other=message.boot))
 
     # --- peers, watched by this node
 
     def suspect(self, old: Session, new: Session) -> None:
-        """A session with another boot id took the place of `old`, which is ended here, sooner or later."""
+        """Note that a session with another boot id replaced `old`, which this class ends sooner or later."""
         assert old.hello is not None and new.hello is not None
         node = new.peer.node
         if frozenset((old.hello.boot, new.hello.boot)) in self._proven:
@@ -88,7 +83,7 @@ class Duplicates:
             self._suspects.put_nowait((old, new))
 
     async def run(self) -> None:
-        """Ask those who may be duplicates, until cancelled."""
+        """Ask the suspected duplicates, until cancelled."""
         async with asyncio.TaskGroup() as group:
             while True:
                 group.create_task(self._settle(*await self._suspects.get()))
@@ -105,14 +100,14 @@ class Duplicates:
             self._asked.discard(node)
 
     def _keep_beside(self, node: NodeId, old: Session) -> None:
-        """Whoever loses its session dials at once, and would take the other's in turn, several times a second."""
+        """Keep both sessions: a process that lost its own would dial at once and oust the other, over and over."""
         if node in self._beside:
             self._beside[node].retire()
         self._beside[node] = old
         asyncio.get_running_loop().call_later(BESIDE_SECONDS, old.retire)
 
     async def _confront(self, node: NodeId, old: Session, new: Session) -> None:
-        """Tell each of the other, with its proof. Raises if either does not answer: whoever is dead proves nothing."""
+        """Tell each of the other, with its proof. Raises if either does not answer: a dead process proves nothing."""
         assert old.hello is not None and new.hello is not None
         first = await self._ask(old, new.hello.boot, b"")
         second = await self._ask(new, old.hello.boot, first)

@@ -11,22 +11,20 @@ from capsa.core.members.statements import say_features
 from capsa.core.signatures import encode_signed
 from capsa.net.pool import Pool
 from capsa.net.session import Session
+from capsa.node.context import Component, NodeContext
 from capsa.node.gossip import Gossiper
 from capsa.node.members.membership import Members
 from capsa.node.members.node_lists import name_nodes
-from capsa.node.settings import NodeConfig
-from capsa.runtime import Clock
 
 
-class NodeFeatures:
+class NodeFeatures(Component):
     """What each member's node can read, by its hello while it is connected, else by its last statement."""
 
-    def __init__(self, config: NodeConfig, *, pool: Pool, members: Members, gossiper: Gossiper, clock: Clock) -> None:
-        self._config = config
+    def __init__(self, context: NodeContext, pool: Pool, members: Members, gossiper: Gossiper) -> None:
+        super().__init__(context)
         self._pool = pool
         self._members = members
         self._gossiper = gossiper
-        self._clock = clock
         self._said: dict[NodeId, Collection[str]] = {}
         """By each node in its last hello."""
 

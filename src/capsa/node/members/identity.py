@@ -11,17 +11,16 @@ from msgspec import Meta
 from capsa.core.encoding import decode, encode
 from capsa.core.gossip.values import Statement, check_value
 from capsa.core.ids import NodeId, OwnerId
-from capsa.core.keys import DeviceKey, verify
+from capsa.core.keys import verify
 from capsa.core.members.admission import check_joiner
 from capsa.core.members.roster import PROOF_STATEMENTS_MAX, Roster
 from capsa.core.members.statements import Certificate, Hash32, read_statement
 from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import IntegrityError, NotMemberError
 from capsa.net.identity import PROOF_SIZE_MAX, Peer, Role, Standing, session_message
+from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.members.secrets import NetworkSecrets
-from capsa.node.settings import NodeConfig
-from capsa.runtime import Clock
 
 
 class _Proof(msgspec.Struct, frozen=True, array_like=True):
@@ -32,16 +31,12 @@ class _Proof(msgspec.Struct, frozen=True, array_like=True):
     statements: Annotated[tuple[bytes, ...], Meta(max_length=PROOF_STATEMENTS_MAX)]
 
 
-class Identity:
-    """The `Authenticator` of a node; without `secrets` it knows the one that its home was made with."""
+class Identity(Component):
+    """The `Authenticator` of a node."""
 
-    def __init__(
-        self, config: NodeConfig, members: Members, clock: Clock, secrets: NetworkSecrets | None = None
-    ) -> None:
-        self._device: DeviceKey = config.device
-        self._config = config
+    def __init__(self, context: NodeContext, members: Members, secrets: NetworkSecrets) -> None:
+        super().__init__(context)
         self._members = members
-        self._clock = clock
         self._secrets = secrets
 
     @property
@@ -58,21 +53,20 @@ class Identity:
 
     @property
     def secrets(self) -> Sequence[bytes]:
-        return (self._config.secret,) if self._secrets is None else self._secrets.all
+        return self._secrets.all
 
     def is_member(self, peer: Peer) -> bool:
         return self._members.roster.owner_of(peer.node) is not None
 
     def standing(self, secret: bytes, features: Collection[str]) -> Standing:
-        return Standing.CURRENT if self._secrets is None else self._secrets.standing(secret, features)
+        return self._secrets.standing(secret, features)
 
     def hear_secret(self, peer: Peer, secret: bytes) -> None:
-        if self._secrets is not None:
-            self._secrets.hear(peer, secret)
+        self._secrets.hear(peer, secret)
 
     def prove(self, role: Role, static_public: bytes) -> bytes:
-        """Our membership, or, before we are admitted, what entitles us to be."""
-        signature = self._device.sign(session_message(self.network, role, static_public))
+        """Return the proof of our membership or, before we are admitted, of our invite."""
+        signature = self._config.device.sign(session_message(self.network, role, static_public))
         if self._members.admitted:
             statements = [encode_signed(signed) for signed in self._members.roster.proof(self.node)]
         else:
@@ -80,7 +74,7 @@ class Identity:
         return encode(_Proof(self.node, signature, tuple(statements)))
 
     def check(self, role: Role, static_public: bytes, payload: bytes) -> Peer:
-        """Who the other side is; `NotMemberError` unless it is a member's device, or a joiner that we may admit.
+        """Return who the other side is; `NotMemberError` unless it is a member's device, or an admissible joiner.
 
         A device that its owner certified since the loss of all others is let in on that certificate alone.
         """
@@ -128,10 +122,10 @@ class Identity:
             return None
 
     def _certifier(self, node: NodeId, statements: list[Signed]) -> OwnerId | None:
-        """The member who says with one certificate, and nothing else, that a device unknown so far is its own.
+        """Return the member who claims an unknown device with one certificate and nothing else.
 
-        So comes who lost all devices and has only the recovery phrase: how its owner was admitted it cannot show, but
-        we know. A device that was revoked is known, and stays out.
+        An owner who lost all devices has only the recovery phrase, and cannot show their admission; we know it
+        already. A device that was revoked is known, and stays out.
         """
         if len(statements) != 1 or self._members.roster.was_admitted(node):
             return None

@@ -8,14 +8,17 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping, Sequence
+from typing import Final
 
 from blake3 import blake3
+from msgspec import Struct
 
 from capsa.core.catalog.chains import leaves
 from capsa.core.catalog.folds import Fold, Folds
 from capsa.core.catalog.heads import Chain, Floors, Head, forked, keep, newest
 from capsa.core.claims import ReleaseNote
-from capsa.core.copies.placement import Orders
+from capsa.core.copies.placement import Candidate, Orders
+from capsa.core.encoding import encode
 from capsa.core.gossip.sync import Gossip, Learned
 from capsa.core.gossip.values import Record, Statement, Unread, Value, check_value, digest_of
 from capsa.core.ids import NodeId, OwnerId
@@ -25,29 +28,31 @@ from capsa.core.messages import Sync
 from capsa.core.peers.absences import away_until
 from capsa.core.peers.failure_detector import Membership, NodeView, Settings
 from capsa.core.peers.rumours import sign_rumour
-from capsa.core.signatures import KIND_FOUNDING, Signed, decode_signed
+from capsa.core.signatures import KIND_FOUNDING, Signed, decode_signed, encode_signed
 from capsa.errors import DiskError, HomeError, IntegrityError, NoSpaceError
-from capsa.node.members.conflicts import ConflictLog
+from capsa.node.context import Component, NodeContext
+from capsa.node.members.own_chain import ChainKeeper
 from capsa.node.peers.floods import FloodGuard
-from capsa.node.settings import NodeConfig
-from capsa.node.state.claims import PageChange
-from capsa.node.state.folds import FOLDS, recall, to_keep
-from capsa.node.state.learned import as_candidate, as_rows, to_forget, together
-from capsa.node.state.own_chain import ChainKeeper
-from capsa.node.state.tables import State
-from capsa.runtime import Clock, Lane, Workers, wait_uncancelled
+from capsa.node.state.claims import NEWEST, PageChange
+from capsa.runtime import loop_time, wait_uncancelled
 
 _log = logging.getLogger(__name__)
+_FOLDS: Final = "folds"
+_FOLDS_SIZE_MAX: Final = 16 * 1024 * 1024
 
 
-class Members:
+class _StoredFolds(Struct, frozen=True, array_like=True):
+    """What this home's newest head has merged of the catalogs of the owner's other devices."""
+
+    folds: tuple[Fold, ...]
+
+
+class Members(Component):
     """The network as this node knows it; what is learnt is durable before it is acted on."""
 
-    def __init__(self, config: NodeConfig, *, state: State, workers: Workers, clock: Clock | None = None) -> None:
-        self._config = config
-        self._clock = clock
-        self._state = state
-        self._workers = workers
+    def __init__(self, context: NodeContext) -> None:
+        super().__init__(context)
+        config = context.config
         founding = next((blob for blob in config.credentials if decode_signed(blob).kind == KIND_FOUNDING), None)
         if founding is None or blake3(founding).digest() != config.network:
             raise HomeError(
@@ -56,30 +61,31 @@ class Members:
             )
         self.founding = founding
         self._gossip = Gossip(founding, Roster.evaluate)
-        self._table = Membership(
+        self.table = Membership(
             config.node, Settings(), sign=lambda rumour: sign_rumour(config.device, config.network, rumour)
         )
+        """The failure detector: which nodes are there."""
         self._listed: dict[NodeId, Record] | None = None
         self._orders: tuple[set[NodeId], Orders] | None = None
         self._owed: list[Learned] = []
         self._floors = Floors()
-        self.old_heads = 0
-        """How often a peer passed on a head of our owner's that is older than what was seen before."""
         self._folds = Folds()
         self.changes = 0
         """Counts up whenever statements came or went."""
-        self.chain = ChainKeeper(config, state=state, workers=workers)
-        self.floods = FloodGuard(config.owner, self._called)
-        self._conflicts = ConflictLog(self._called)
+        self.chain = ChainKeeper(context)
+        self.floods = FloodGuard(config.owner, self.name_of)
+        self._warned: set[InviteConflict | Chain] = set()
         self._saving = asyncio.Lock()
 
     async def open(self) -> None:
         """Recall what was known before."""
-        statements, records, heads = await self._workers.run(Lane.DISK, self._state.known)
-        self._floors = Floors(await self._workers.run(Lane.DISK, self._state.floors))
-        self._folds = await self._workers.run(Lane.DISK, recall, self._state)
+        statements, records, heads = await self._on_disk(self._state.known)
+        self._floors = Floors(await self._on_disk(self._state.floors))
+        if stored := await self._load_value(_FOLDS, _StoredFolds, size_max=_FOLDS_SIZE_MAX):
+            published = await self._on_disk(self._state.value, NEWEST) or b""
+            self._folds = Folds(published, {fold.head: fold.entries for fold in stored.folds})
         values = [value for blob in (*statements, *records, *heads) if (value := self._recalled(blob)) is not None]
-        await self._workers.run(Lane.DISK, self.chain.recall, [value for value in values if isinstance(value, Head)])
+        await self._on_disk(self.chain.recall, [value for value in values if isinstance(value, Head)])
         self._gossip.learn(statements=[*self._config.credentials, *self.chain.own.statements])
         self._note(self._gossip.take(values))
         self._warn()
@@ -96,7 +102,7 @@ class Members:
         return value
 
     async def _forget_outdone(self, values: Sequence[Value]) -> None:
-        """Of what was kept, let go of what gossip would not keep.
+        """Delete the stored values that gossip would not keep.
 
         Of an owner that is out for now the same heads stay: they may be all that is left when it is let in again.
         """
@@ -107,7 +113,7 @@ class Members:
         newest_records = {record.signed for record in self._gossip.records()}  # others may lie with the statements
         outdone |= {digest_of(v.signed) for v in values if isinstance(v, Record) and v.signed not in newest_records}
         try:
-            await self._workers.run(Lane.DISK, self._state.forget, outdone)
+            await self._on_disk(self._state.forget, outdone)
         except (NoSpaceError, DiskError) as error:  # they take room, no more
             _log.warning("could not remove outdated values from state.db: %s", error.message)
 
@@ -122,39 +128,44 @@ class Members:
         """Whether this node is one of a member's."""
         return self.roster.owner_of(self._config.node) is not None
 
-    @property
-    def table(self) -> Membership:
-        """Who is there, by silence."""
-        return self._table
+    def name_of(self, owner: OwnerId) -> str:
+        """Return an owner's name for a log or a screen; without one, the beginning of the id."""
+        return self.roster.name_of(owner) or owner.hex()[:8]
 
     def views(self) -> list[NodeView]:
-        """How members' other nodes are. Those of revoked owners and devices have not vanished: they were sent away."""
-        return [view for view in self._table.view(self._now()) if self.roster.owner_of(view.node) is not None]
+        """Return the states of members' other nodes. Revoked ones are left out: they have not vanished."""
+        return [view for view in self.table.view(loop_time()) if self.roster.owner_of(view.node) is not None]
 
     def others(self) -> list[NodeId]:
-        """All other nodes that have a record."""
+        """Return all other nodes that have a record."""
         return [node for node in self.records_by_node() if node != self._config.node]
 
     def records(self) -> list[Record]:
-        """The newest record of each member's node, this one's too, by id."""
+        """Return the newest record of each member's node, this one's too, by id."""
         return self._gossip.records()
 
+    def records_by_node(self) -> Mapping[NodeId, Record]:
+        """Return `records` by node: the same object until something is learnt."""
+        if self._listed is None:
+            self._listed = {record.node: record for record in self._gossip.records()}
+        return self._listed
+
     def record(self, node: NodeId) -> NodeRecord | None:
-        """What a node says of itself."""
+        """Return what a node says of itself."""
         record = self.records_by_node().get(node)
         return record.values if record else None
 
     def away_until(self, node: NodeId) -> int:
-        """Until when a node is away by its own word (Unix time), if others go by that; else 0."""
-        return 0 if self._clock is None else away_until(self.record(node), self._clock.now())
+        """Return until when a node is away by its own word (Unix time), if others go by that; else 0."""
+        return away_until(self.record(node), self._clock.now())
 
     def addresses(self, node: NodeId) -> tuple[str, ...]:
-        """Where a node says it listens."""
+        """Return where a node says it listens."""
         record = self.record(node)
         return record.addresses if record else ()
 
     def own_heads(self) -> list[Head]:
-        """The newest head of each of our owner's devices.
+        """Return the newest head of each of our owner's devices.
 
         In the order of devices, without those whose whole catalog is in that of this home. If this home's chain has
         forked, there are several of one device: the older ones may have entries that the newest has not.
@@ -170,30 +181,30 @@ class Members:
         return found if own is None else [head for head in found if not self._folds.whole(own.digest, head)]
 
     def earlier_heads(self, device: NodeId) -> list[Head]:
-        """The heads before the newest of one of our owner's devices, newest first, back to the complete one."""
+        """Return the heads before the newest of one of our devices, newest first, back to the complete one."""
         return keep(head for head in self._gossip.heads() if head.chain == (self._config.owner, device))[1:]
 
     def folds(self) -> tuple[Fold, ...]:
-        """What is in this home's catalog of those that are read beside it."""
+        """Return what this home's catalog has merged of the catalogs that are read beside it."""
         return self._folds.told(self.own_heads())
 
     def revoked(self) -> list[NodeId]:
-        """Devices that signed heads for our owner, and are not theirs any more."""
+        """Return the devices that signed heads for our owner, and are not theirs any more."""
         return [head.device for head in self.own_heads() if self.roster.owner_of(head.device) != self._config.owner]
 
     def own_newest(self) -> list[tuple[Head, Head | None]]:
-        """The newest head of each of our owner's devices, and the one that it names as complete, if that is known."""
+        """Return each own device's newest head, and the one that it names as complete, if that is known."""
         known = [head for head in self._gossip.heads() if head.owner == self._config.owner]
         by_chain = {(head.chain, head.ref): head for head in known}
         best = [head for _, head in sorted(newest(known).items())]
         return [(head, by_chain.get((head.chain, head.complete)) if head.complete else None) for head in best]
 
     def floor(self, device: NodeId) -> int:
-        """The highest number ever seen of the heads of one of our owner's devices; 0 if none was."""
+        """Return the highest number ever seen of the heads of one of our owner's devices; 0 if none was."""
         return self._floors.sequences.get((self._config.owner, device), 0)
 
     def behind(self) -> dict[NodeId, int]:
-        """Our owner's devices of which a newer head was seen than any that is known here, and its number."""
+        """Return the own devices of which a newer head was seen than any known here, and its number."""
         best = {device: head.sequence for (_, device), head in newest(head for head, _ in self.own_newest()).items()}
         return {
             device: floor
@@ -202,25 +213,25 @@ class Members:
         }
 
     def alarms(self) -> list[InviteConflict]:
-        """Invites that let in several owners, of whom more than one is a member still."""
+        """Return the invites that let in several owners, of whom more than one is a member still."""
         return [
             alarm for alarm in self.roster.alarms if sum(self.roster.is_member(owner) for owner in alarm.owners) > 1
         ]
 
     def flooding(self) -> list[str]:
         """Return the names of members who state more than there is room for, or brought in very many others."""
-        return sorted(self._called(owner) for owner in self._gossip.flooding() | self.roster.crowding())
+        return sorted(self.name_of(owner) for owner in self._gossip.flooding() | self.roster.crowding())
 
     def forked(self) -> set[Chain]:
-        """Members' devices that signed several heads of one number, as far back as heads are kept."""
+        """Return the members' devices that signed several heads of one number, as far back as heads are kept."""
         return forked(self._gossip.heads())
 
     def statements(self) -> list[Signed]:
-        """All that is known to be stated."""
+        """Return all known statements."""
         return self._gossip.statements()
 
     def statements_after(self, digest: bytes, count: int) -> list[bytes]:
-        """So many of them, signed bytes, from after this digest on."""
+        """Return at most `count` signed statements, from after this digest on."""
         return self._gossip.statements_after(digest, count)
 
     def knows(self, digest: bytes) -> bool:
@@ -228,51 +239,46 @@ class Members:
         return self._gossip.keeps(digest)
 
     def orders(self) -> Orders:
-        """Placement over the nodes that were not absent for too long, unless they announced it."""
-        absent = self._table.absent()
+        """Return the placement over the nodes that were not absent for too long, unless they announced it."""
+        absent = self.table.absent()
         if absent:  # those who are away still hold what they have
             absent = {node for node in absent if not self.away_until(node)}
         if self._orders is None or self._orders[0] != absent:
             present = (record for node, record in self.records_by_node().items() if node not in absent)
-            self._orders = (absent, Orders(as_candidate(record) for record in present))
+            self._orders = (absent, Orders(_as_candidate(record) for record in present))
         return self._orders[1]
 
     def joiner_credentials(self) -> list[bytes]:
-        """What a node that is not admitted yet shows: all it was made with but the founding."""
+        """Return what a node shows before it is admitted: all its credentials but the founding."""
         return [blob for blob in self._config.credentials if blob != self.founding]
 
     # --- learning
 
     def offer(self) -> Sync:
-        """What we have, by name."""
+        """Return what we have, by name."""
         return self._gossip.offer()
 
     def compare(self) -> Sync:
-        """Sums over what we have."""
+        """Return sums over what we have."""
         return self._gossip.compare()
 
     def offers(self, reply: Sync) -> list[Sync]:
-        """What we have by name, where a peer that replied to `compare` has something else."""
+        """Return what we have by name, where a peer that replied to `compare` has something else."""
         return self._gossip.offers(reply)
 
     def answer(self, sync: Sync) -> Sync:
-        """What we have, and what the sender lacks."""
+        """Return what we have, and what the sender lacks."""
         return self._gossip.answer(sync)
 
     async def absorb(self, sync: Sync) -> Learned:
         """Take in what a peer sent, durably; `ProtocolError` if it does not hold."""
         learned = self._gossip.absorb(sync, self.floods.admits)
         self.floods.crowding(self._gossip.flooding())
-        self._count_old(learned.outdone)
+        for head in learned.outdone:
+            if head.owner == self._config.owner and head.sequence < self.floor(head.device):
+                _log.debug("received an old head (number %d) of node %s again", head.sequence, head.device.hex()[:8])
         await self.chain.hear((*learned.heads, *learned.outdone))
         return await self._keep(learned)
-
-    def _count_old(self, outdone: Sequence[Head]) -> None:
-        """Count our owner's heads that come though newer ones were seen, and that nothing falls back to."""
-        for head in outdone:
-            if head.owner == self._config.owner and head.sequence < self.floor(head.device):
-                self.old_heads += 1
-                _log.debug("received an old head (number %d) of node %s again", head.sequence, head.device.hex()[:8])
 
     async def learn(
         self, *, statements: Sequence[bytes] = (), records: Sequence[bytes] = (), heads: Sequence[bytes] = ()
@@ -297,36 +303,25 @@ class Members:
         as `State.publish`, and takes nothing in then. Once begun it is carried out even if the caller is cancelled.
         """
         async with self.chain.changing:
-            await self._publish(head, claims, withheld, change, news)
-
-    async def _publish(
-        self,
-        head: Head,
-        claims: Sequence[bytes],
-        withheld: Sequence[ReleaseNote],
-        change: PageChange,
-        news: Sequence[Fold],
-    ) -> None:
-        floors = self._floors.raised((head,))
-        folds = self._folds.after(head.previous, head.digest, news)
-        chain, values = self.chain.values_after(head, folds.has)
-        folds = folds.only({each.digest for each in (*self._gossip.heads(), *chain.branches)})
-        if folds.taken != self._folds.taken:
-            values = {**values, FOLDS: to_keep(folds)}
-        job = asyncio.ensure_future(
-            self._workers.run(
-                Lane.DISK,
-                self._state.publish,
-                *(head.digest, head.signed, claims, floors.sequences, withheld, change, values),
+            floors = self._floors.raised((head,))
+            folds = self._folds.after(head.previous, head.digest, news)
+            chain, values = self.chain.values_after(head, folds.has)
+            folds = folds.only({each.digest for each in (*self._gossip.heads(), *chain.branches)})
+            if folds.taken != self._folds.taken:
+                stored = _StoredFolds(tuple(Fold(digest, folds.taken[digest]) for digest in sorted(folds.taken)))
+                values = {**values, _FOLDS: encode(stored)}
+            job = asyncio.ensure_future(
+                self._on_disk(
+                    self._state.publish, head.digest, head.signed, claims, floors.sequences, withheld, change, values
+                )
             )
-        )
-        try:
-            await wait_uncancelled(job)
-        finally:
-            if not job.cancelled() and job.exception() is None:
-                self._note(self._gossip.learn(heads=(head.signed,)))
-                self._folds, self.chain.own = folds, chain
-        job.result()
+            try:
+                await wait_uncancelled(job)
+            finally:
+                if not job.cancelled() and job.exception() is None:
+                    self._note(self._gossip.learn(heads=(head.signed,)))
+                    self._folds, self.chain.own = folds, chain
+            job.result()
 
     def learn_soon(self, statements: Sequence[bytes]) -> None:
         """Take in verified statements at once; they are made durable with the next exchange.
@@ -346,7 +341,7 @@ class Members:
             _log.warning("could not store what was learnt of the members: %s", error.message)
 
     async def _keep(self, learned: Learned) -> Learned:
-        """Returns when all that is known is durable, whoever brought it: what answers that it is known relies on it.
+        """Return once all that is known is durable, whichever call brought it: our replies rely on that.
 
         What a full disk, or a cancelled caller, left undone is done by the next.
         """
@@ -355,19 +350,20 @@ class Members:
             self._warn()
         self._owed.append(learned)
         async with self._saving:
-            owed = together(self._owed)
-            count = len(self._owed)
+            count, owed = len(self._owed), _joined(self._owed)
             if owed or owed.gone:
-                gone = to_forget(owed, self._config.owner, self._gossip.keeps)
-                await self._workers.run(Lane.DISK, self._state.learnt, *as_rows(owed), self._floors.sequences, gone)
+                await self._store(owed)
             del self._owed[:count]
         return learned
 
-    def records_by_node(self) -> Mapping[NodeId, Record]:
-        """Return `records` by node: the same object until something is learnt."""
-        if self._listed is None:
-            self._listed = {record.node: record for record in self._gossip.records()}
-        return self._listed
+    async def _store(self, learned: Learned) -> None:
+        """Write to `state.db`. Unread values lie with the statements; our owner's old heads stay until a restart."""
+        statements = [(digest_of(blob), blob) for blob in (*map(encode_signed, learned.statements), *learned.others)]
+        records = [(record.node, record.signed) for record in learned.records]
+        heads = [(head.digest, head.signed) for head in learned.heads]
+        replaced = (head.digest for head in learned.replaced if head.owner != self._config.owner)
+        gone = [digest for digest in (*learned.gone, *replaced) if not self._gossip.keeps(digest)]
+        await self._on_disk(self._state.learnt, statements, records, heads, self._floors.sequences, gone)
 
     def _note(self, learned: Learned) -> None:
         if learned:
@@ -377,15 +373,35 @@ class Members:
         # Only our own owner signs what its devices have seen: nobody else can raise these, or make them many.
         self._floors = self._floors.raised(head for head in learned.heads if head.owner == self._config.owner)
         for name in learned.gone:
-            self._table.forget(NodeId(name))
+            self.table.forget(NodeId(name))
         for record in learned.records:
-            self._table.learn(record.node, record.values, self._now())
+            self.table.learn(record.node, record.values, loop_time())
 
     def _warn(self) -> None:
-        self._conflicts.tell(self.alarms(), self.forked())
+        """Log each new conflict once: an invite that admitted several owners, or a home that exists twice."""
+        alarms, forks = self.alarms(), self.forked()
+        for alarm in alarms:
+            if alarm not in self._warned:
+                _log.warning("one invite admitted several owners: %s", ", ".join(map(self.name_of, alarm.owners)))
+        for owner, device in forks - self._warned:
+            line = "two copies of a home have each added to its list of files: node %s of %s"
+            _log.warning(line, device.hex()[:8], self.name_of(owner))
+        self._warned |= {*alarms, *forks}
 
-    def _called(self, owner: OwnerId) -> str:
-        return self.roster.name_of(owner) or owner.hex()[:8]
 
-    def _now(self) -> float:
-        return asyncio.get_running_loop().time()
+def _joined(many: Sequence[Learned]) -> Learned:
+    """Return all of this as if it had been learnt at once."""
+    return Learned(
+        tuple(signed for one in many for signed in one.statements),
+        tuple(record for one in many for record in one.records),
+        tuple(head for one in many for head in one.heads),
+        tuple(blob for one in many for blob in one.others),
+        gone=tuple(digest for one in many for digest in one.gone),
+        replaced=tuple(head for one in many for head in one.replaced),
+    )
+
+
+def _as_candidate(record: Record) -> Candidate:
+    """Return a node as placement chooses among them."""
+    values = record.values
+    return Candidate(record.node, OwnerId(values.owner), values.zone, values.capacity, values.full)

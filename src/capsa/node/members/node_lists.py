@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable, Sequence
 from typing import Final
 
@@ -14,6 +13,7 @@ from capsa.core.ids import NodeId, OwnerId
 from capsa.core.messages import BODY_SIZE_MAX, LIST_MAX
 from capsa.core.peers.failure_detector import NodeState, NodeView
 from capsa.node.members.membership import Members
+from capsa.runtime import loop_time
 
 _CONTACTS_MAX: Final = 16
 _PAGE_SIZE_MAX: Final = BODY_SIZE_MAX // 2
@@ -77,6 +77,11 @@ def peer_lines(members: Members, here: NodeId) -> list[PeerLine]:
     return lines
 
 
+def other_lines(members: Members, here: NodeId) -> list[PeerLine]:
+    """Return `peer_lines` without the node that is `here`."""
+    return [line for line in peer_lines(members, here) if line.node != here]
+
+
 def page_of(lines: Sequence[PeerLine], after: bytes) -> PeersReply:
     """Return the part of `peer_lines` that fits into one message, behind the node `after` (empty: from the start).
 
@@ -98,4 +103,4 @@ def page_of(lines: Sequence[PeerLine], after: bytes) -> PeersReply:
 
 
 def _views(members: Members) -> dict[NodeId, NodeView]:
-    return {view.node: view for view in members.table.view(asyncio.get_running_loop().time())}
+    return {view.node: view for view in members.table.view(loop_time())}

@@ -24,39 +24,35 @@ from capsa.net.identity import Standing
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
+from capsa.node.context import Component, NodeContext
 from capsa.node.gossip import Gossiper
 from capsa.node.members.features import NodeFeatures
 from capsa.node.members.membership import Members
 from capsa.node.members.secrets import NetworkSecrets
-from capsa.node.settings import NodeConfig
-from capsa.runtime import Entropy
 
 _log = logging.getLogger(__name__)
 _PATIENCE = 64
 """How many times as long as between exchanges of lists it takes at most until a missing secret is asked for again."""
 
 
-class SecretExchange:
+class SecretExchange(Component):
     """The exchange of secrets with other nodes."""
 
     def __init__(
         self,
-        config: NodeConfig,
-        *,
-        secrets: NetworkSecrets,
+        context: NodeContext,
         pool: Pool,
         members: Members,
+        secrets: NetworkSecrets,
         gossiper: Gossiper,
         features: NodeFeatures,
-        entropy: Entropy,
     ) -> None:
-        self._config = config
+        super().__init__(context)
         self._secrets = secrets
         self._pool = pool
         self._members = members
         self._gossiper = gossiper
         self._features = features
-        self._entropy = entropy
 
     async def run(self) -> None:
         """Ask for the secrets that are missing, and end sessions whose time is over, until cancelled."""
@@ -69,7 +65,7 @@ class SecretExchange:
             if missing:
                 await self._ask(missing)
             for _ in range(pause):
-                await asyncio.sleep(self._config.timing.sync)
+                await asyncio.sleep(self._timing.sync)
                 if self._secrets.missing() != lacked:
                     break
 
@@ -92,7 +88,7 @@ class SecretExchange:
             return
         node = able[int.from_bytes(self._entropy.take(4), "big") % len(able)]
         try:
-            reply = await self._pool.sessions[node].call(GetSecrets(tuple(missing)), timeout=self._config.timing.ask)
+            reply = await self._pool.sessions[node].call(GetSecrets(tuple(missing)), timeout=self._timing.ask)
             if isinstance(reply.body, Secrets):
                 wanted = set(missing)
                 await self._secrets.keep(
@@ -133,7 +129,7 @@ class SecretExchange:
         return SecretChanged(self._secrets.held[0], taken, outdated, order.newest[0], order.final), ()
 
     async def _hand_out(self, secret: bytes) -> int:
-        """Hand a secret to all connected members; how many have taken it."""
+        """Hand a secret to all connected members; return how many have taken it."""
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(self._hand_to(node, secret)) for node in self._able()]
         return sum(task.result() for task in tasks)
@@ -143,7 +139,7 @@ class SecretExchange:
         if session is None or self._members.roster.owner_of(node) is None:
             return False
         try:
-            await session.call(TakeSecret(secret), timeout=self._config.timing.ask)
+            await session.call(TakeSecret(secret), timeout=self._timing.ask)
         except CapsaError as error:
             _log.debug("node %s did not take the new secret: %s", node.hex()[:8], error.message)
             return False

@@ -7,15 +7,13 @@ from collections.abc import Collection, Iterable, Sequence
 
 import msgspec
 
-from capsa.core.encoding import decode, encode
+from capsa.core.encoding import decode
 from capsa.core.ids import OwnerId
 from capsa.core.members.features import SECRETS
 from capsa.core.members.secrets import ASKED_MAX, HELD_MAX, SECRET_SIZE, Rank, SecretOrder, commit, order_secrets
 from capsa.net.identity import Peer, Standing
+from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.node.settings import NodeConfig
-from capsa.node.state.tables import State
-from capsa.runtime import Lane, Workers
 
 _KEY = "network secrets"
 _HEARD_MAX = 64
@@ -25,29 +23,28 @@ class _Held(msgspec.Struct, frozen=True, array_like=True):
     secrets: tuple[bytes, ...]
 
 
-class NetworkSecrets:
+class NetworkSecrets(Component):
     """All secrets that this home ever had: they are in `state.db` before they are used.
 
     The one that the home was made with is in its file `keys/network`, too.
     """
 
-    def __init__(self, config: NodeConfig, *, state: State, members: Members, workers: Workers) -> None:
-        self._network = config.network
-        self._state = state
+    def __init__(self, context: NodeContext, members: Members) -> None:
+        super().__init__(context)
+        self._network = self._config.network
         self._members = members
-        self._workers = workers
-        self._first = commit(config.network, config.secret)
-        self._held = {self._first: config.secret}
+        self._first = commit(self._config.network, self._config.secret)
+        self._held = {self._first: self._config.secret}
         self._heard: dict[OwnerId | None, bytes] = {}
         """What each member told last that no known statement names. It is not kept: the statement comes by gossip."""
         self._saving = asyncio.Lock()
         self._seen = -1
         self._order = SecretOrder()
-        self._sorted: tuple[bytes, ...] = (config.secret,)
+        self._sorted: tuple[bytes, ...] = (self._config.secret,)
 
     async def open(self) -> None:
         """Recall those taken since the home was made."""
-        kept = await self._workers.run(Lane.DISK, self._state.value, _KEY)
+        kept = await self._on_disk(self._state.value, _KEY)
         if kept is not None:
             size_max = HELD_MAX * (SECRET_SIZE + 8) + 8
             self._hold(decode(_Held, kept, size_max=size_max).secrets)
@@ -114,7 +111,7 @@ class NetworkSecrets:
             new = [secret for secret in wanted if secret not in self._held.values()]
             if new:
                 kept = (*new, *self.held)[:HELD_MAX]
-                await self._workers.run(Lane.DISK, self._state.set_value, _KEY, encode(_Held(kept)))
+                await self._save_value(_KEY, _Held(kept))
                 self._hold(new)
         self._heard = {owner: secret for owner, secret in self._heard.items() if secret not in self._held.values()}
 

@@ -1,28 +1,27 @@
-"""Confirm that somebody takes over as the network's leader, as a witness's node does by itself."""
+"""Confirm that an owner takes over as the network's leader, as a witness's node does by itself."""
 
 from __future__ import annotations
 
-import asyncio
 import logging
 
 from capsa.core.members.features import SUCCESSION
 from capsa.core.members.statements import confirm
 from capsa.core.members.succession import objection
 from capsa.core.signatures import encode_signed
-from capsa.errors import CapsaError
+from capsa.node.context import Component, NodeContext
 from capsa.node.gossip import Gossiper
 from capsa.node.members.features import NodeFeatures
 from capsa.node.members.membership import Members
-from capsa.node.settings import NodeConfig
+from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)
 
 
-class TakeoverWitness:
+class TakeoverWitness(Component):
     """Signs a takeover (`capsa.core.members.succession`) if this node's owner is a witness and nothing objects."""
 
-    def __init__(self, config: NodeConfig, *, members: Members, features: NodeFeatures, gossiper: Gossiper) -> None:
-        self._config = config
+    def __init__(self, context: NodeContext, members: Members, gossiper: Gossiper, features: NodeFeatures) -> None:
+        super().__init__(context)
         self._members = members
         self._features = features
         self._gossiper = gossiper
@@ -30,12 +29,8 @@ class TakeoverWitness:
 
     async def run(self) -> None:
         """Look at every takeover that is not confirmed yet, until cancelled."""
-        while True:
-            try:
-                await self._confirm()
-            except CapsaError as error:  # a full disk, say; the next round tries again
-                _log.warning("could not confirm who leads the network: %s", error.message)
-            await asyncio.sleep(self._config.timing.tick)
+        failure = "could not confirm who leads the network"
+        await PeriodicWorker(self._confirm, pause=self._timing.tick, log=_log, failure=failure).run(at_once=True)
 
     async def _confirm(self) -> None:
         roster = self._members.roster

@@ -14,58 +14,48 @@ from capsa.core.messages import Hello
 from capsa.core.store.collection import Allowance, Observation, compute_allowance
 from capsa.errors import CapsaError
 from capsa.net.session import Session
+from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links
-from capsa.node.settings import NodeConfig
-from capsa.runtime import Clock
+from capsa.runtime import loop_time
 
 _ASKED_MAX: Final = 64
 """Nodes that are asked for the time at once; three owners would do."""
 
 
 class _ClockReading(Struct, frozen=True):
-    """A node's clock, and when by ours that never jumps it was told: so a jump of our own clock shows, too."""
+    """A node's clock, and the loop's time of the reading, by which a jump of our own clock shows, too."""
 
     clock: float
     at: float
 
 
-class Clocks:
+class Clocks(Component):
     """Remembers the clock of each member's last greeting. `greet` makes ours."""
 
-    def __init__(
-        self,
-        config: NodeConfig,
-        *,
-        members: Members,
-        links: Links,
-        clock: Clock,
-        greet: Callable[[Session], Hello],
-    ) -> None:
-        self._config = config
+    def __init__(self, context: NodeContext, members: Members, links: Links, greet: Callable[[Session], Hello]) -> None:
+        super().__init__(context)
         self._members = members
         self._links = links
-        self._clock = clock
         self._greet = greet
         self._readings: dict[NodeId, _ClockReading] = {}
 
     def met(self, session: Session) -> None:
-        """A session was opened with a greeting."""
+        """Note the clock in the hello of a new session."""
         if session.hello is not None and session.peer.admitted:
             self._note(session.peer.node, session.hello)
 
     def _note(self, node: NodeId, hello: Hello) -> None:
-        """A clock that is no number is passed over: it would make of every comparison what its sender likes."""
+        """Ignore a clock that is not finite: its sender could decide every comparison with it."""
         if math.isfinite(hello.clock):
-            self._readings[node] = _ClockReading(hello.clock, asyncio.get_running_loop().time())
+            self._readings[node] = _ClockReading(hello.clock, loop_time())
 
     def ahead(self) -> list[float]:
-        """By how many seconds the clock of each member's node is ahead of ours, by its last greeting."""
-        now = self._clock.now()
-        return [one.ahead_seconds for one in self._observations(now)]
+        """Return by how many seconds each node's clock is ahead of ours, by its last hello."""
+        return [one.ahead_seconds for one in self._observations(self._clock.now())]
 
     def _observations(self, now: float) -> list[Observation]:
-        passed = asyncio.get_running_loop().time()
+        passed = loop_time()
         self._readings = {node: reading for node, reading in self._readings.items() if self._owner_of(node) is not None}
         return [
             Observation(owner, reading.clock + (passed - reading.at) - now, passed - reading.at)
@@ -83,14 +73,14 @@ class Clocks:
     async def _ask(self, node: NodeId) -> None:
         try:
             session = await self._links.session(node)
-            reply = await session.call(self._greet(session), timeout=self._config.timing.ask)
+            reply = await session.call(self._greet(session), timeout=self._timing.ask)
         except CapsaError:
             return
         if isinstance(reply.body, Hello):
             self._note(node, reply.body)
 
     def allowance(self, now: float) -> Allowance:
-        """What may be collected at `now`, which our clock shows.
+        """Return what may be collected at `now`, which our clock shows.
 
         Owners all of whose nodes were absent for long are not waited for: in a network of three others, one of which
         is gone for good, the other two decide.

@@ -10,6 +10,7 @@ from capsa.core.catalog.heads import Head
 from capsa.core.gossip.values import Record
 from capsa.core.ids import OwnerId
 from capsa.core.peers.floods import RATES, Floods, Work
+from capsa.runtime import loop_time
 
 _log = logging.getLogger(__name__)
 
@@ -17,54 +18,50 @@ _log = logging.getLogger(__name__)
 class FloodGuard:
     """Counts for each owner what all their devices ask of this node. Its own owner's may ask for anything."""
 
-    def __init__(self, own: OwnerId, called: Callable[[OwnerId], str]) -> None:
-        """`called` returns the name of an owner."""
+    def __init__(self, own: OwnerId, name_of: Callable[[OwnerId], str]) -> None:
+        """`name_of` returns the name of an owner."""
         self._own = own
-        self._called = called
+        self._name_of = name_of
         self._floods = Floods(RATES)
-        self._told: set[OwnerId] = set()
+        self._logged: set[OwnerId] = set()
 
     def admits(self, value: Record | Head) -> bool:
         """Whether to take in a new record or head now; it comes again with the next lists, or a newer one does."""
         owner, work = (value.owner, Work.HEADS) if isinstance(value, Head) else (value.values.owner, Work.RECORDS)
-        if owner == self._own or self._floods.admits(OwnerId(owner), work, self._now()):
+        if owner == self._own or self._floods.admits(OwnerId(owner), work, loop_time()):
             return True
-        self._tell(OwnerId(owner))
+        self._log_once(OwnerId(owner))
         return False
 
     def met(self, owner: OwnerId | None) -> None:
         """Count a new session with a node of an owner."""
-        if owner is not None and owner != self._own and self._floods.count(owner, Work.SESSIONS, self._now()):
-            self._tell(owner)
+        if owner is not None and owner != self._own and self._floods.count(owner, Work.SESSIONS, loop_time()):
+            self._log_once(owner)
 
     async def wait(self, owner: OwnerId | None, work: Work) -> None:
         """Count a request of an owner's node, and wait if there were too many, or too many sessions."""
         if owner is None or owner == self._own:
             return
-        now = self._now()
+        now = loop_time()
         seconds = max(self._floods.count(owner, work, now), self._floods.owed(owner, Work.SESSIONS, now))
         if seconds:
-            self._tell(owner)
+            self._log_once(owner)
             await asyncio.sleep(seconds)
 
     def crowding(self, owners: Iterable[OwnerId]) -> None:
-        """Log who has no more room for what it states or signs."""
+        """Log the owners who have no more room for statements or heads."""
         for owner in owners:
             if owner != self._own:
-                self._tell(owner)
+                self._log_once(owner)
 
     def slowed(self) -> dict[OwnerId, list[Work]]:
         """Return who asked too much within a day, and of what."""
-        return self._floods.slowed(self._now())
+        return self._floods.slowed(loop_time())
 
-    def _tell(self, owner: OwnerId) -> None:
-        """Log it once for each owner."""
-        if owner not in self._told:
-            self._told.add(owner)
+    def _log_once(self, owner: OwnerId) -> None:
+        if owner not in self._logged:
+            self._logged.add(owner)
             _log.warning(
                 "%s asks more of this node than members may, and is slowed down; 'capsa doctor' says what to do",
-                self._called(owner),
+                self._name_of(owner),
             )
-
-    def _now(self) -> float:
-        return asyncio.get_running_loop().time()

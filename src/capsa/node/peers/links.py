@@ -14,6 +14,7 @@ from capsa.net.pool import Pool
 from capsa.net.session import Session
 from capsa.node.members.membership import Members
 from capsa.node.settings import Timing
+from capsa.runtime import loop_time
 
 DISTRUST_SECONDS = 60.0
 """How long a node that gave wrong bytes, or no answer, is asked last."""
@@ -24,13 +25,9 @@ class Links:
     """Sessions by node id."""
 
     def __init__(
-        self,
-        pool: Pool,
-        members: Members,
-        timing: Timing,
-        relayed: Callable[[NodeId], Sequence[str]] = lambda node: (),
+        self, pool: Pool, members: Members, timing: Timing, relayed: Callable[[NodeId], Sequence[str]] = lambda node: ()
     ) -> None:
-        """`relayed` tells the addresses of a node through other members, for when no other works."""
+        """`relayed` returns the addresses of a node through other members, which are dialled last."""
         self._pool = pool
         self._timing = timing
         self._members = members
@@ -41,10 +38,10 @@ class Links:
         """The records from which `_reachable` was made."""
 
     async def session(self, node: NodeId) -> Session:
-        """The session with a node, dialled if need be.
+        """Return the session with a node, dialled if need be.
 
         Raises `UnreachableError`; `DeadlineError` when this takes longer than two small requests may: a node names
-        up to 16 addresses, and each of them may be silent. Dialling goes on then, for whoever asks next.
+        up to 16 addresses, and each of them may be silent. Dialling goes on then, for the next caller.
         """
         if (current := self._pool.current(node)) is not None:
             return current
@@ -61,18 +58,18 @@ class Links:
         return (await session.call(request, timeout=self._timing.ask)).body
 
     def connected(self) -> list[NodeId]:
-        """Nodes with an open session, by id."""
+        """Return the nodes with an open session, by id."""
         return sorted(self._pool.sessions)
 
     def within_reach(self) -> list[NodeId]:
-        """Nodes to ask something of each, by id: those connected; in a large network also those that can be dialled."""
+        """Return the nodes to ask, by id: those connected; in a large network also those that can be dialled."""
         if not self._members.table.probing:
             return self.connected()
         return sorted({*self._pool.sessions, *self.reachable()})
 
     def reachable(self) -> set[NodeId]:
-        """Nodes that are not gone, and have a session or may answer a dial; looked at anew when something changed."""
-        now, records = asyncio.get_running_loop().time(), self._members.records_by_node()
+        """Return the nodes that are not gone, and have a session or may answer a dial; cached until `changed`."""
+        now, records = loop_time(), self._members.records_by_node()
         if records is not self._records or now - self._reachable[0] > _LOOK_AGAIN_SECONDS:
             open_now = set(self._pool.sessions)
             listed = (view for view in self._members.table.view(now) if view.record is not None)
@@ -86,11 +83,11 @@ class Links:
         return self._reachable[1]
 
     def changed(self) -> None:
-        """A session opened or ended, a node went silent, or something was learnt."""
+        """Note that a session opened or ended, a node went silent, or something was learnt."""
         self._reachable = (float("-inf"), set())
 
     def silent(self, node: NodeId) -> None:
-        """A node did not answer: end a relayed session with it, since another relay may do better."""
+        """End a relayed session with a node that did not answer: another relay may do better."""
         session = self._pool.sessions.get(node)
         if session is not None and is_relayed(session.remote):
             session.abort()
@@ -102,9 +99,19 @@ class Links:
                 session.retire()
 
     def distrust(self, node: NodeId) -> None:
-        """The node gave wrong bytes, or no answer: ask others first for a while."""
-        self._distrusted[node] = asyncio.get_running_loop().time() + DISTRUST_SECONDS
+        """Ask other nodes first for a while: this one gave wrong bytes, or no answer."""
+        self._distrusted[node] = loop_time() + DISTRUST_SECONDS
 
     def distrusted(self, node: NodeId) -> bool:
         """Whether the node gave wrong bytes, or no answer, lately."""
-        return self._distrusted.get(node, 0.0) > asyncio.get_running_loop().time()
+        return self._distrusted.get(node, 0.0) > loop_time()
+
+
+def supports(session: Session, feature: str) -> bool:
+    """Whether the other side named a feature in its hello."""
+    return session.hello is not None and feature in session.hello.features
+
+
+def came_in(session: Session) -> bool:
+    """Whether the other side dialled this node directly."""
+    return not session.dialled and not is_relayed(session.remote)

@@ -1,4 +1,4 @@
-"""Listen for connections, and announce this node's addresses and free space."""
+"""Listen for connections, and announce this node's addresses, free space and planned absence."""
 
 from __future__ import annotations
 
@@ -10,16 +10,15 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from capsa.core.messages import Sync
+from capsa.core.peers.absences import check_absence, is_back
 from capsa.errors import CapsaError, RefusedError
 from capsa.net.base import Listener
 from capsa.net.pool import Pool
+from capsa.node.context import Component, NodeContext
 from capsa.node.gossip import Gossiper
 from capsa.node.members.features import NodeFeatures
 from capsa.node.members.membership import Members
-from capsa.node.peers.absence import OwnAbsence
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
-from capsa.runtime import Clock
+from capsa.runtime import Clock, loop_time
 
 _log = logging.getLogger(__name__)
 _FREE_STEPS: Final = 64
@@ -28,22 +27,34 @@ _IPV4: Final = "0.0.0.0"
 _WILDCARDS: Final = {_IPV4, "::"}
 
 
-class Listeners:
+class OwnAbsence:
+    """Until when this node is away. It ends with the process: a node that starts again is back."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._until = 0
+        self._said_at = self._ran_at = 0.0
+
+    def until(self) -> int:
+        """Return a Unix time, or 0 if this node is back or never was away."""
+        now, ran = self._clock.now(), loop_time()
+        if self._until and is_back(self._until, now, clock_passed_s=now - self._said_at, ran_s=ran - self._ran_at):
+            self._until = 0
+        return self._until
+
+    def set(self, until: int) -> None:
+        """Note an absence from now on; 0 ends it."""
+        self._until = until and check_absence(until, self._clock.now())
+        self._said_at, self._ran_at = self._clock.now(), loop_time()
+
+
+class Listeners(Component):
     """The listeners of a node, and the record that tells others of them."""
 
     def __init__(
-        self,
-        config: NodeConfig,
-        *,
-        storage: Storage,
-        members: Members,
-        pool: Pool,
-        gossiper: Gossiper,
-        features: NodeFeatures,
-        clock: Clock,
+        self, context: NodeContext, pool: Pool, members: Members, gossiper: Gossiper, features: NodeFeatures
     ) -> None:
-        self._config = config
-        self._storage = storage
+        super().__init__(context)
         self._members = members
         self._pool = pool
         self._gossiper = gossiper
@@ -51,20 +62,20 @@ class Listeners:
         self._listeners: list[Listener] = []
         self.announced = asyncio.Event()
         """Set once others were told where this node listens, or that failed."""
-        self.absence = OwnAbsence(clock)
+        self.absence = OwnAbsence(self._clock)
         self._said: tuple[Sequence[str], int, bool, int] | None = None
         self._telling = asyncio.Lock()
         self.is_leaving: Callable[[], bool] = lambda: False
         """Whether this node takes nothing more because it leaves the network."""
 
     def addresses(self) -> tuple[str, ...]:
-        """Where this node listens, ports resolved."""
+        """Return where this node listens, ports resolved."""
         return tuple(listener.address for listener in self._listeners)
 
     async def listen(self) -> None:
         """Listen at all addresses; where any port will do, at the one used last time, if it is free.
 
-        There the others look for us: when all of a network end and start again, nobody could tell them of a new one.
+        The others look for us there: if all nodes of a network restart, none could learn of a new port.
         """
         for address in self._config.listen:
             self._listeners.append(await self._listen(address))
@@ -72,25 +83,28 @@ class Listeners:
     async def _listen(self, address: str) -> Listener:
         url = urlsplit(address)
         if url.port == 0 and self._config.advertise is None:
-            for told in map(urlsplit, self._members.addresses(self._config.node)):
-                if told.scheme == url.scheme and url.path in {"", told.path}:  # some transports add a key as the path
-                    last = url._replace(netloc=f"{url.netloc.removesuffix(':0')}:{told.port}")
+            for former in map(urlsplit, self._members.addresses(self._config.node)):
+                if former.scheme == url.scheme and url.path in {
+                    "",
+                    former.path,
+                }:  # some transports add a key as the path
+                    last = url._replace(netloc=f"{url.netloc.removesuffix(':0')}:{former.port}")
                     with suppress(RefusedError):
                         return await self._pool.listen(last.geturl())
         return await self._pool.listen(address)
 
     def advertised(self) -> tuple[str, ...]:
-        """The addresses that others are told: those given for that, else where we listen, on our hosts if on all."""
+        """Return the addresses to announce: the configured ones, else the listeners', with wildcards resolved."""
         if self._config.advertise is not None:
             return self._config.advertise
-        told: list[str] = []
+        advertised: list[str] = []
         for address in self.addresses():
             url = urlsplit(address)
             if url.hostname in _WILDCARDS:
-                told += [url._replace(netloc=f"{host}:{url.port}").geturl() for host in self._hosts(url.hostname)]
+                advertised += [url._replace(netloc=f"{host}:{url.port}").geturl() for host in self._hosts(url.hostname)]
             else:
-                told.append(address)
-        return tuple(told)
+                advertised.append(address)
+        return tuple(advertised)
 
     def _hosts(self, wildcard: str | None) -> list[str]:
         """Return this computer's addresses behind a wildcard: that of IPv4 means no others."""
@@ -109,7 +123,7 @@ class Listeners:
             except CapsaError as error:
                 _log.warning("this node's record could not be updated: %s", error.message)
             self.announced.set()
-            await asyncio.sleep(self._config.timing.announce)
+            await asyncio.sleep(self._timing.announce)
 
     async def tell(self) -> Sync | None:
         """Tell others of this node, and return what they are told; None if nothing has changed."""

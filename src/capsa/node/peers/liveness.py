@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable
 from typing import Final
 
@@ -11,64 +10,51 @@ from capsa.core.copies.cutoff import VANISHED_MIN, Vanished, assumed_for, find_v
 from capsa.core.copies.holder_status import HolderStatus, status_of_holder
 from capsa.core.ids import NodeId
 from capsa.core.peers.failure_detector import NodeState
+from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.peers.reputation import Reputations
-from capsa.node.settings import NodeConfig
-from capsa.node.state.presence import Seen
-from capsa.node.state.tables import State
-from capsa.runtime import Clock, Lane, Workers
+from capsa.node.state.tables import Seen
+from capsa.runtime import loop_time
 
 _NEVER: Final = Seen(0.0, 0.0)
 
 
-class Liveness:
+class Liveness(Component):
     """Judges other nodes by their silence."""
 
-    def __init__(
-        self,
-        config: NodeConfig,
-        *,
-        state: State,
-        members: Members,
-        reputations: Reputations,
-        workers: Workers,
-        clock: Clock,
-    ) -> None:
-        self._config = config
-        self._presence = state.presence
+    def __init__(self, context: NodeContext, members: Members, reputations: Reputations) -> None:
+        super().__init__(context)
         self._members = members
         self._reputations = reputations
-        self._workers = workers
-        self._clock = clock
         self._kept: dict[NodeId, Seen] = {}
 
     async def open(self) -> None:
-        """Recall who was away when this node ended: they have been since, as far as anybody knows."""
-        self._kept = await self._workers.run(Lane.DISK, self._presence.all)
-        now, since = self._now(), self._clock.now()
+        """Load which nodes were away when this one ended; they count as away until they answer."""
+        self._kept = await self._on_disk(self._state.presence)
+        now, since = loop_time(), self._clock.now()
         absences = {node: seen.absent_s for node, seen in self._kept.items() if seen.absent_s}
         heard_at = {node: now - max(0.0, since - seen.at) for node, seen in self._kept.items() if seen.at}
         self._members.table.recall(absences, heard_at)
 
     async def keep(self, *, every_s: float = 0.0) -> None:
-        """Keep who is away and for how long, and who was heard `every_s` seconds after it was noted last."""
+        """Store how long nodes have been away, and when each was heard, if that moved by more than `every_s`."""
         now, absences = self._clock.now(), self._members.table.absences()
         changed = {}
-        for view in self._members.table.view(self._now()):
+        for view in self._members.table.view(loop_time()):
             kept = self._kept.get(view.node, _NEVER)
             seen = Seen(absences.get(view.node, 0.0), 0.0 if view.seen_age_s is None else now - view.seen_age_s)
             if seen.absent_s != kept.absent_s or seen.at > kept.at + every_s:
                 changed[view.node] = seen
         if changed:
-            await self._workers.run(Lane.DISK, self._presence.keep, changed)
+            await self._on_disk(self._state.keep_presence, changed)
             self._kept |= changed
 
     def holders(self) -> dict[NodeId, HolderStatus]:
-        """What the copies on each other node are worth. Until it was asked, a node is as it was before a restart."""
+        """Return how the copies on each other node count. Until it is asked, a node is as before a restart."""
         absences, roster = self._members.table.absences(), self._members.roster
         distrusted = self._reputations.distrusted
         statuses: dict[NodeId, HolderStatus] = {}
-        for view in self._members.table.view(self._now()):
+        for view in self._members.table.view(loop_time()):
             if view.node in distrusted:
                 statuses[view.node] = HolderStatus.LOST
                 continue
@@ -77,19 +63,19 @@ class Liveness:
                 member=roster.owner_of(view.node) is not None,
                 alive=view.state is NodeState.ALIVE or not (view.known or absent_s),
                 absent_s=absent_s,
-                repair_after_s=self._config.timing.repair_after,
+                repair_after_s=self._timing.repair_after,
                 announced=self._members.away_until(view.node) > 0,
             )
         return statuses
 
     def vanished(self) -> Vanished:
-        """How many members vanished at once, if so many did that this node may be cut off."""
-        assumed_s = assumed_for(self._config.timing.repair_after)
+        """Return how many members vanished at once, if so many did that this node may be cut off."""
+        assumed_s = assumed_for(self._timing.repair_after)
         return find_vanished(self._members.views(), least=VANISHED_MIN, assumed_s=assumed_s)
 
     def away(self, nodes: Iterable[NodeId]) -> list[AwayLine]:
-        """How these nodes are called, and for how long they have been silent; the longest first."""
-        views = {view.node: view for view in self._members.table.view(self._now())}
+        """Return the names of these nodes, and how long they have been silent; the longest first."""
+        views = {view.node: view for view in self._members.table.view(loop_time())}
         ages = {node: view.seen_age_s for node in nodes if (view := views.get(node)) is not None}
         lines = [
             AwayLine(node, self._name_of(node), -1.0 if age is None else age, until=self._members.away_until(node))
@@ -98,9 +84,6 @@ class Liveness:
         return sorted(lines, key=lambda line: (-line.seconds, line.node))
 
     def _name_of(self, node: NodeId) -> str:
-        """What a node calls itself, or else its owner."""
+        """Return a node's own name, or else its owner's."""
         record, owner = self._members.record(node), self._members.roster.owner_of(node)
         return (record.name if record else "") or (self._members.roster.name_of(owner) if owner else "")
-
-    def _now(self) -> float:
-        return asyncio.get_running_loop().time()

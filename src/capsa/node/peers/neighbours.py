@@ -10,10 +10,11 @@ from capsa.core.ids import NodeId
 from capsa.errors import CapsaError
 from capsa.net.lan import Discovery
 from capsa.net.pool import Pool
+from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.members.secrets import NetworkSecrets
 from capsa.node.peers.listeners import Listeners
-from capsa.node.settings import Timing
+from capsa.node.periodic import wait_at_most
 
 _FOUND_MAX: Final = 64
 """Addresses to remember; the oldest is forgotten first."""
@@ -21,25 +22,24 @@ _FAILURES_MAX: Final = 10
 _log = logging.getLogger(__name__)
 
 
-class Neighbours:
+class Neighbours(Component):
     """Dials the addresses found, repeatedly while their nodes are not connected. The handshake identifies the node."""
 
     def __init__(
         self,
+        context: NodeContext,
         discovery: Discovery,
-        *,
-        secrets: NetworkSecrets,
         pool: Pool,
         members: Members,
+        secrets: NetworkSecrets,
         listeners: Listeners,
-        timing: Timing,
     ) -> None:
+        super().__init__(context)
         self._discovery = discovery
         self._secrets = secrets
         self._pool = pool
         self._members = members
         self._listeners = listeners
-        self._timing = timing
         self._failures: dict[str, int] = {}
         """How often in a row each address did not answer."""
         self._nodes: dict[str, NodeId] = {}
@@ -54,11 +54,7 @@ class Neighbours:
                 for address in list(self._failures):
                     if self._members.admitted and not self._is_connected(address):
                         await self._dial(address)
-                try:
-                    async with asyncio.timeout(self._timing.dial_retry_max):
-                        await self._news.wait()
-                except TimeoutError:
-                    continue
+                await wait_at_most(self._timing.dial_retry_max, self._news)
 
     def _found(self, address: str) -> None:
         if self._failures.pop(address, None) is None:

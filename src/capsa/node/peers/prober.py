@@ -30,10 +30,10 @@ from capsa.errors import BusyError, CapsaError, DeadlineError, NotFoundError
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
+from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.node.peers.links import Links
-from capsa.node.settings import NodeConfig
-from capsa.runtime import Entropy
+from capsa.node.peers.links import Links, came_in, supports
+from capsa.runtime import loop_time
 
 NONCE_SIZE: Final = 16
 IDLE_MAX: Final = 32
@@ -48,15 +48,14 @@ FOR_OTHERS_MAX: Final = 8
 _log = logging.getLogger(__name__)
 
 
-class Prober:
-    """Knows who was heard, by all that comes from others, and asks those who say nothing."""
+class Prober(Component):
+    """Counts every message as a sign of life, and pings the nodes that are silent."""
 
-    def __init__(self, config: NodeConfig, *, pool: Pool, members: Members, links: Links, entropy: Entropy) -> None:
-        self._config = config
+    def __init__(self, context: NodeContext, pool: Pool, members: Members, links: Links) -> None:
+        super().__init__(context)
         self._pool = pool
         self._members = members
         self._links = links
-        self._entropy = entropy
         self._for_others: set[NodeId] = set()
         self._away: set[NodeId] = set()
         """Nodes that were gone, and are not connected since."""
@@ -66,37 +65,37 @@ class Prober:
     # --- what happens to sessions
 
     def is_back(self, session: Session) -> bool:
-        """Whether a session that just opened means more than that an idle one had ended in between."""
+        """Whether a new session means that a node is back, and does not only replace one that ended idle."""
         node = session.peer.node
         back = node in self._away or not self._members.table.is_probed(node)
         self._away.discard(node)
         return back
 
     def opened(self, session: Session) -> None:
-        """A session with a member opened."""
+        """Note that a session with a member opened."""
         self.heard(session)
         self.tried.add(session.peer.node)
         if session.hello is not None:
-            self._members.table.able(session.peer.node, able=_takes_part(session))
+            self._members.table.able(session.peer.node, able=supports(session, PROBES))
 
     def closed(self, session: Session) -> None:
-        """A session ended; in a large network, idle ones do so without a reason to worry."""
+        """Note that a session ended; in a large network, idle ones do so without a reason to worry."""
         node = session.peer.node
-        expected = session.retiring or self._now() - session.used_at > IDLE_SECONDS
+        expected = session.retiring or loop_time() - session.used_at > IDLE_SECONDS
         if node not in self._pool.sessions and not (expected and self._members.table.is_probed(node)):
-            self._members.table.lost(node, self._now())
+            self._members.table.lost(node, loop_time())
 
     def heard(self, session: Session) -> None:
-        """Something came from a peer."""
+        """Note that a message came from a peer."""
         if self._members.roster.owner_of(session.peer.node) is not None:
-            self._members.table.heard(session.peer.node, self._now())
+            self._members.table.heard(session.peer.node, loop_time())
 
     # --- asking
 
     async def run(self, group: asyncio.TaskGroup, each_time: Callable[[], None]) -> None:
         """Look at the table at each tick, until cancelled; `group` gets the tasks, and `each_time` is called after."""
         while True:
-            step = self._members.table.tick(self._now(), self._pool.sessions)
+            step = self._members.table.tick(loop_time(), self._pool.sessions)
             for event in step.events:
                 _log.debug("node %s is %s", event.node.hex()[:8], event.state)
                 self._links.changed()
@@ -113,7 +112,7 @@ class Prober:
                 if self._members.table.probing:
                     self._close_idle()
             each_time()
-            await asyncio.sleep(self._config.timing.tick)
+            await asyncio.sleep(self._timing.tick)
 
     async def _ping(self, node: NodeId) -> None:
         try:
@@ -127,9 +126,9 @@ class Prober:
             self.tried.add(node)
 
     async def _ask_whether_there(self, session: Session, nonce: bytes = b"") -> bytes:
-        """Ping a node, in words that it knows; return its proof, if it was given a nonce and gives one."""
-        node, timeout = session.peer.node, self._config.timing.ask
-        if not _takes_part(session):
+        """Ping a node as its version understands; return its proof, if it was given a nonce and gives one."""
+        node, timeout = session.peer.node, self._timing.ask
+        if not supports(session, PROBES):
             await session.call(Ping(), timeout=timeout)
             self.heard(session)
             return b""
@@ -144,14 +143,12 @@ class Prober:
         """Ask another node to probe one that did not answer this one."""
         nonce = self._entropy.take(NONCE_SIZE)
         try:
-            session = await self._links.session(helper)
-            reply = await session.call(ProbeFor(ask.target, nonce), timeout=self._config.timing.ask)
+            reply = await self._links.ask(helper, ProbeFor(ask.target, nonce))
         except CapsaError as error:
             _log.debug("node %s did not probe another one: %s", helper.hex()[:8], error.message)
             return
-        if isinstance(reply.body, ProbedFor):
-            proof = reply.body.proof
-            there = reply.body.reached and is_there(ask.target, self._config.network, nonce, proof)
+        if isinstance(reply, ProbedFor):
+            there = reply.reached and is_there(ask.target, self._config.network, nonce, reply.proof)
             self._members.table.helped(ask.target, reached=there)
 
     # --- answering
@@ -184,15 +181,15 @@ class Prober:
         """Take in what members say, once its signature was checked; most of it is no news, and costs nothing."""
         table, roster = self._members.table, self._members.roster
         said = [rumour for rumour in table.news(rumours) if roster.owner_of(NodeId(rumour.by)) is not None]
-        table.take([rumour for rumour in said if is_genuine(self._config.network, rumour)], self._now())
+        table.take([rumour for rumour in said if is_genuine(self._config.network, rumour)], loop_time())
 
     # --- sessions
 
     def keeps(self, node: NodeId) -> bool:
-        """Whether the idle session with a node stays open, however many there are: nobody else may be able to dial."""
+        """Whether the idle session with a node stays open in any case: one side may be unable to dial again."""
         session = self._pool.sessions.get(node)
-        came_in = session is not None and not session.dialled
-        return not self._config.dialable or (came_in and len(self._pool.sessions) <= CAME_IN_MAX)
+        inbound = session is not None and not session.dialled
+        return not self._config.dialable or (inbound and len(self._pool.sessions) <= CAME_IN_MAX)
 
     def _close_idle(self) -> None:
         """Close the sessions idle longest, beyond `IDLE_MAX`: only such as either side can open again.
@@ -201,7 +198,7 @@ class Prober:
         others need them.
         """
         sessions = self._pool.sessions.values()
-        if not self._config.dialable or not any(_came_in(session) for session in sessions):
+        if not self._config.dialable or not any(came_in(session) for session in sessions):
             return
         idle = [session for session in sessions if self._is_idle(session)]
         for session in sorted(idle, key=lambda one: one.used_at)[: max(0, len(idle) - IDLE_MAX)]:
@@ -209,17 +206,5 @@ class Prober:
 
     def _is_idle(self, session: Session) -> bool:
         dialled = session.dialled and not is_relayed(session.remote)
-        unused = session.idle and not session.retiring and self._now() - session.used_at > IDLE_SECONDS
+        unused = session.idle and not session.retiring and loop_time() - session.used_at > IDLE_SECONDS
         return dialled and unused and self._members.table.is_probed(session.peer.node)
-
-    def _now(self) -> float:
-        return asyncio.get_running_loop().time()
-
-
-def _takes_part(session: Session) -> bool:
-    return session.hello is not None and PROBES in session.hello.features
-
-
-def _came_in(session: Session) -> bool:
-    """Whether the other side dialled this node itself."""
-    return not session.dialled and not is_relayed(session.remote)

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 from typing import Final
 
 from capsa.core.ids import NodeId
 from capsa.core.members.features import DIAL_BACK
 from capsa.core.messages import DialBack, DialledBack
-from capsa.core.peers.relays import is_relayed
 from capsa.errors import CapsaError
 from capsa.net.dial_back import addresses_back, is_outside, is_telling
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
+from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.node.settings import NodeConfig
+from capsa.node.peers.links import came_in, supports
+from capsa.node.periodic import wait_at_most
 
 ASK_AGAIN_SECONDS: Final = 1800.0
 ASKED_MAX: Final = 3
@@ -30,11 +30,11 @@ _AT_ONCE_MAX: Final = 8
 _YES, _NO, _UNKNOWN = "yes", "no", "unknown"
 
 
-class Reachability:
-    """What is known of it, and who asked us."""
+class Reachability(Component):
+    """Whether this node can be dialled, and the members that it dials back now."""
 
-    def __init__(self, config: NodeConfig, *, pool: Pool, members: Members) -> None:
-        self._config = config
+    def __init__(self, context: NodeContext, pool: Pool, members: Members) -> None:
+        super().__init__(context)
         self._pool = pool
         self._members = members
         self._found = _UNKNOWN
@@ -47,7 +47,7 @@ class Reachability:
 
     def opened(self, session: Session) -> None:
         """Note that a session opened: if the other side dialled, that is the proof."""
-        if session.peer.admitted and _came_in(session):
+        if session.peer.admitted and came_in(session):
             self._found = _YES
 
     def moved(self) -> None:
@@ -57,17 +57,15 @@ class Reachability:
 
     async def run(self) -> None:
         """Ask members now and then, while none is connected that dialled this node, until cancelled."""
-        first = _FIRST_TICKS * self._config.timing.tick
+        first = _FIRST_TICKS * self._timing.tick
         pause = first
         while self._config.serving and self._config.dialable:
-            if not any(map(_came_in, self._pool.sessions.values())):
+            if not any(map(came_in, self._pool.sessions.values())):
                 self._found = await self._ask() or self._found
             pause = min(2 * pause, ASK_AGAIN_SECONDS) if self._found == _UNKNOWN else ASK_AGAIN_SECONDS
-            with suppress(TimeoutError):
-                async with asyncio.timeout(pause):
-                    await self._moved.wait()
-                    self._moved.clear()
-                    pause = first
+            if await wait_at_most(pause, self._moved):
+                self._moved.clear()
+                pause = first
 
     async def _ask(self) -> str:
         """Return what members found out; empty if none could tell."""
@@ -76,7 +74,7 @@ class Reachability:
         found = ""
         for session in sorted(outside or able, key=lambda each: each.peer.node)[:ASKED_MAX]:
             try:
-                reply = await session.call(DialBack(), timeout=DIAL_SECONDS + self._config.timing.ask)
+                reply = await session.call(DialBack(), timeout=DIAL_SECONDS + self._timing.ask)
             except CapsaError:
                 continue
             if isinstance(reply.body, DialledBack) and reply.body.works is not None:
@@ -110,11 +108,5 @@ class Reachability:
         return True
 
 
-def _came_in(session: Session) -> bool:
-    """Whether the other side dialled this node itself."""
-    return not session.dialled and not is_relayed(session.remote)
-
-
 def _can_tell(session: Session) -> bool:
-    able = session.hello is not None and DIAL_BACK in session.hello.features
-    return able and session.dialled and is_telling(session.remote)
+    return supports(session, DIAL_BACK) and session.dialled and is_telling(session.remote)

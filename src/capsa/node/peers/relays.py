@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
 from typing import Any, Final
@@ -24,15 +23,16 @@ from capsa.net.pool import Pool
 from capsa.net.relay import Relay
 from capsa.net.relayed import RelayedTransport
 from capsa.net.rpc import Answer
-from capsa.net.session import MessageHandler, Session
-from capsa.runtime import Entropy, TaskOwner
+from capsa.net.session import Handlers, Session
+from capsa.node.peers.links import supports
+from capsa.runtime import Entropy, TaskOwner, loop_time
 
 FAILURES_MAX: Final = 4096
 """Failures to remember: each relay may fail for each node, and nodes that are gone fail for ever."""
 
 
 class Relays(TaskOwner):
-    """Both sides of it: this node's own relayed connections, and those that it passes on for others."""
+    """This node's own relayed connections, and those that it passes on for others."""
 
     def __init__(self, here: NodeId, *, limit: int, pool: Callable[[], Pool], entropy: Entropy) -> None:
         """`limit` is how many connections of others are passed on at once; `pool` returns the one that uses this."""
@@ -43,7 +43,7 @@ class Relays(TaskOwner):
             here, self._sessions, entropy=entropy, spawn=self._spawn, on_failed=self._note_failure
         )
         self._relay = Relay(self._sessions, limit=limit, spawn=self._spawn)
-        self._handlers: Mapping[type[Message], MessageHandler] = {
+        self._handlers: Handlers = {
             OpenRelayed: self._relay.open,
             OfferRelayed: self.transport.offered,
             Relayed: self._take,
@@ -64,7 +64,7 @@ class Relays(TaskOwner):
         able = [
             relay
             for relay, session in self._sessions().items()
-            if session.hello is not None and RELAY in session.hello.features and not is_relayed(session.remote)
+            if supports(session, RELAY) and not is_relayed(session.remote)
         ]
         return tuple(map(str, choose_relays(self._here, node, able, self._failed_at)))
 
@@ -73,7 +73,7 @@ class Relays(TaskOwner):
         return await self._handlers[type(message)](session, message, payload)
 
     def closed(self, session: Session) -> None:
-        """A session ended."""
+        """End what was relayed over a session that ended."""
         self._relay.closed(session)
         self.transport.closed(session)
         lost = session.dialled and not session.retiring and session.peer.node not in self._sessions()
@@ -100,7 +100,7 @@ class Relays(TaskOwner):
 
     def _note_failure(self, address: RelayAddress) -> None:
         self._failed_at.pop(address, None)  # so that the oldest comes first
-        self._failed_at[address] = asyncio.get_running_loop().time()
+        self._failed_at[address] = loop_time()
         if len(self._failed_at) > FAILURES_MAX:
             del self._failed_at[next(iter(self._failed_at))]
 

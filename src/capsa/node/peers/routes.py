@@ -15,16 +15,17 @@ from capsa.net.addresses import OwnAddressError
 from capsa.net.pool import Pool
 from capsa.net.transports.table import cost_of
 from capsa.net.transports.tcp import has_host
+from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.node.members.node_lists import peer_lines
-from capsa.node.settings import NodeConfig
+from capsa.node.members.node_lists import other_lines
+from capsa.runtime import loop_time
 
 PROBE_SECONDS: Final = 3.0
 """How long the node at an address may take to prove its identity."""
 FIND_SECONDS: Final = 6.0
 """How long all addresses of all nodes are tried."""
 _LOOK_TICKS: Final = 4
-"""Ticks of the node between looks at the roads in use."""
+"""Ticks of the node between looks at the routes in use."""
 _AT_ONCE_MAX: Final = 64
 _PROBLEM_SIZE_MAX: Final = 200
 
@@ -32,25 +33,23 @@ _log = logging.getLogger(__name__)
 _EXPECTED, _OTHER, _SILENT = "expected", "other", "silent"
 
 
-class Routes:
-    """Knows the roads to others, and keeps the sessions on the best ones."""
+class Routes(Component):
+    """Knows the routes to other nodes, and keeps the sessions on the best ones."""
 
-    def __init__(
-        self, config: NodeConfig, *, pool: Pool, members: Members, on_moved: Callable[[], None] = lambda: None
-    ) -> None:
+    def __init__(self, context: NodeContext, pool: Pool, members: Members, on_moved: Callable[[], None]) -> None:
         """`on_moved` is called when this computer has changed networks."""
-        self._config = config
+        super().__init__(context)
         self._pool = pool
         self._members = members
         self._on_moved = on_moved
         self._next_tries: dict[NodeId, tuple[float, float]] = {}
-        """When to look for a cheaper road to a node, and how long to wait after that."""
+        """When to look for a cheaper route to a node, and how long to wait after that."""
 
     async def run(self) -> None:
-        """Leave roads that ended, and dear ones for cheaper ones, until cancelled."""
+        """Leave routes that ended, and costly ones for cheaper ones, until cancelled."""
         async with asyncio.TaskGroup() as group:
             while True:
-                await asyncio.sleep(_LOOK_TICKS * self._config.timing.tick)
+                await asyncio.sleep(_LOOK_TICKS * self._timing.tick)
                 self._leave_old_network()
                 for node, cheaper in self._due():
                     group.create_task(self._try(node, cheaper))
@@ -66,8 +65,8 @@ class Routes:
 
     def _due(self) -> list[tuple[NodeId, list[str]]]:
         """Return nodes with cheaper addresses than that of their session, whose turn it is."""
-        now, due = asyncio.get_running_loop().time(), []
-        tries, timing = {}, self._config.timing
+        now, due = loop_time(), []
+        tries, timing = {}, self._timing
         for node, session in self._pool.sessions.items():
             cost = cost_of(session.remote)
             if cheaper := [address for address in self._members.addresses(node) if cost_of(address) < cost]:
@@ -85,13 +84,11 @@ class Routes:
             session = await self._pool.redial(node, cheaper)
             _log.debug("node %s is connected at %s", node.hex()[:8], session.remote)
         except CapsaError as error:
-            _log.debug("no cheaper road leads to node %s: %s", node.hex()[:8], error.message)
+            _log.debug("no cheaper route leads to node %s: %s", node.hex()[:8], error.message)
 
     async def find(self) -> tuple[MemberRoads, ...]:
         """Try all addresses of all other nodes at the same time."""
-        lines = [line for line in peer_lines(self._members, self._config.node) if line.node != self._config.node][
-            :ROADS_FOUND_MAX
-        ]
+        lines = other_lines(self._members, self._config.node)[:ROADS_FOUND_MAX]
         problems: dict[tuple[bytes, str], str] = {}
         limit = asyncio.Semaphore(_AT_ONCE_MAX)
 

@@ -1,4 +1,4 @@
-"""What talks to other members: sessions, lists of members, clocks, and the way into the network."""
+"""Put together what talks to other members: sessions, lists of members, clocks, and the way into the network."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from capsa.net.lan import Discovery
 from capsa.net.pool import VERSION, Pool, SessionMaker
 from capsa.net.rpc import Answer
 from capsa.net.session import Handler, Session
+from capsa.node.context import NodeContext
 from capsa.node.gossip import Gossiper
 from capsa.node.members.admission import Admissions
 from capsa.node.members.duplicates import Duplicates
@@ -26,6 +27,7 @@ from capsa.node.members.membership import Members
 from capsa.node.members.rotation import SecretExchange
 from capsa.node.members.secrets import NetworkSecrets
 from capsa.node.members.succession import TakeoverWitness
+from capsa.node.peers.addresses import AddressKeeper
 from capsa.node.peers.clocks import Clocks
 from capsa.node.peers.links import Links
 from capsa.node.peers.listeners import Listeners
@@ -36,46 +38,37 @@ from capsa.node.peers.relays import Relays
 from capsa.node.peers.reputation import Reputations
 from capsa.node.peers.routes import Routes
 from capsa.node.publications import PublicationKeeper
-from capsa.node.settings import NodeConfig
-from capsa.node.state.addresses import AddressKeeper
-from capsa.node.storage import Storage
-from capsa.runtime import Clock, Entropy, Workers
 
 
 class PeerStack:
-    """The parts that all use the sessions with other nodes. None of these opens before `serve` is called."""
+    """The components that share the sessions with other nodes. No session opens before `serve` is called."""
 
     def __init__(
         self,
-        config: NodeConfig,
+        context: NodeContext,
         *,
-        storage: Storage,
         transports: Mapping[str, Transport],
         make_session: SessionMaker,
         discovery: Discovery | None,
         boot: bytes,
-        workers: Workers,
-        clock: Clock,
-        entropy: Entropy,
     ) -> None:
-        self._clock = clock
+        config, entropy = context.config, context.entropy
+        self._clock = context.clock
         self._boot = boot
         self._abilities = (*ABILITIES, RELAY) if config.relay else ABILITIES
         self._answer: Handler
         self._on_open: Callable[[Session], None]
-        self.members = members = Members(config, state=storage.state, workers=workers, clock=clock)
-        self.secrets = secrets = NetworkSecrets(config, state=storage.state, members=members, workers=workers)
-        self.reputations = Reputations(config, state=storage.state, workers=workers)
-        self.liveness = Liveness(
-            config, state=storage.state, members=members, reputations=self.reputations, workers=workers, clock=clock
-        )
-        self.admissions = Admissions(config, members=members, clock=clock)
+        self.members = members = Members(context)
+        self.secrets = secrets = NetworkSecrets(context, members)
+        self.reputations = Reputations(context)
+        self.liveness = Liveness(context, members, self.reputations)
+        self.admissions = Admissions(context, members)
         self.duplicates = Duplicates(config, boot)
         self.relays = relays = Relays(config.node, limit=config.relay, pool=lambda: self.pool, entropy=entropy)
-        self._addresses = AddressKeeper(state=storage.state, workers=workers, clock=clock, timing=config.timing)
+        self._addresses = AddressKeeper(context)
         self.pool = pool = Pool(
             {**transports, relays.transport.scheme: relays.transport},
-            Identity(config, members, clock, secrets),
+            Identity(context, members, secrets),
             self._handle,
             entropy=entropy,
             messages=(*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES),
@@ -88,51 +81,19 @@ class PeerStack:
             make_session=make_session,
         )
         self.links = links = Links(pool, members, config.timing, relays.addresses)
-        self.clocks = Clocks(config, members=members, links=links, clock=clock, greet=self._greet)
-        self.gossiper = gossiper = Gossiper(
-            config,
-            pool=pool,
-            members=members,
-            links=links,
-            state=storage.state,
-            workers=workers,
-            clock=clock,
-            entropy=entropy,
-        )
-        self.features = NodeFeatures(config, pool=pool, members=members, gossiper=gossiper, clock=clock)
-        self.secret_exchange = SecretExchange(
-            config,
-            secrets=secrets,
-            pool=pool,
-            members=members,
-            gossiper=gossiper,
-            features=self.features,
-            entropy=entropy,
-        )
-        self.publications = PublicationKeeper(
-            config, pool=pool, members=members, state=storage.state, workers=workers, entropy=entropy
-        )
-        self.witness = TakeoverWitness(config, members=members, features=self.features, gossiper=gossiper)
-        self.reachability = Reachability(config, pool=pool, members=members)
-        self.routes = Routes(config, pool=pool, members=members, on_moved=self.reachability.moved)
-        self.listeners = Listeners(
-            config, storage=storage, members=members, pool=pool, gossiper=gossiper, features=self.features, clock=clock
-        )
-        self._neighbours = (
-            None
-            if discovery is None
-            else Neighbours(
-                discovery,
-                secrets=secrets,
-                pool=pool,
-                members=members,
-                listeners=self.listeners,
-                timing=config.timing,
-            )
-        )
+        self.clocks = Clocks(context, members, links, self._greet)
+        self.gossiper = gossiper = Gossiper(context, pool, members, links)
+        self.features = features = NodeFeatures(context, pool, members, gossiper)
+        self.secret_exchange = SecretExchange(context, pool, members, secrets, gossiper, features)
+        self.publications = PublicationKeeper(context, pool, members)
+        self.witness = TakeoverWitness(context, members, gossiper, features)
+        self.reachability = Reachability(context, pool, members)
+        self.routes = Routes(context, pool, members, on_moved=self.reachability.moved)
+        self.listeners = listeners = Listeners(context, pool, members, gossiper, features)
+        self._neighbours = Neighbours(context, discovery, pool, members, secrets, listeners) if discovery else None
 
     async def open(self) -> None:
-        """Recall who the members are, and who was away."""
+        """Load what `state.db` has of the other nodes."""
         await self.members.open()
         await self.secrets.open()
         await self.reputations.open()

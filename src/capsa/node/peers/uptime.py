@@ -2,21 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Final
 
 from msgspec import Struct
 
 from capsa.core.copies.holder_status import HolderStatus
-from capsa.core.encoding import decode, encode
 from capsa.core.ids import NodeId
 from capsa.core.peers.failure_detector import NodeState
 from capsa.core.peers.uptime import Uptime, is_back_late
-from capsa.errors import FormatError
+from capsa.node.context import Component, NodeContext
 from capsa.node.peers.stack import PeerStack
-from capsa.node.settings import NodeConfig
-from capsa.node.state.tables import State
-from capsa.runtime import Clock, Lane, Workers
+from capsa.runtime import loop_time
 
 _KEY: Final = "habits"
 _SIZE_MAX: Final = 1024 * 1024
@@ -37,36 +33,29 @@ class _Kept(Struct, frozen=True, array_like=True):
     uptime: tuple[tuple[NodeId, Uptime], ...] = ()
 
 
-class UptimeHistory:
+class UptimeHistory(Component):
     """When nodes come and go."""
 
-    def __init__(self, config: NodeConfig, *, state: State, peers: PeerStack, workers: Workers, clock: Clock) -> None:
-        self._config = config
-        self._state = state
+    def __init__(self, context: NodeContext, peers: PeerStack) -> None:
+        super().__init__(context)
         self._peers = peers
-        self._workers = workers
-        self._clock = clock
-        self.every_s = min(_LOOK_SECONDS_MAX, max(_LOOK_SECONDS_MIN, config.timing.repair_after / _LOOKS))
+        self.every_s = min(_LOOK_SECONDS_MAX, max(_LOOK_SECONDS_MIN, self._timing.repair_after / _LOOKS))
         """Between looks."""
         self._brief_s = _BRIEF_LOOKS * self.every_s
         self._of: dict[NodeId, Uptime] = {}
-        self._looked_at = self._now()
-        self._clock_showed = clock.now()
+        self._looked_at = loop_time()
+        self._clock_showed = self._clock.now()
 
     async def open(self) -> None:
         """Recall what was observed before this node was away."""
-        packed = await self._workers.run(Lane.DISK, self._state.value, _KEY)
-        try:
-            kept = decode(_Kept, packed, size_max=_SIZE_MAX) if packed else _Kept()
-        except FormatError:
-            kept = _Kept()
+        kept = await self._load_value(_KEY, _Kept, size_max=_SIZE_MAX) or _Kept()
         self._of = dict(kept.uptime)
         if kept.at:
             self._note(self._config.node, self._clock.now() - kept.at, up=False)
 
     async def observe(self) -> None:
         """Note who has been there since the last look, durably."""
-        now, shown = self._now(), self._clock.now()
+        now, shown = loop_time(), self._clock.now()
         passed, by_clock = now - self._looked_at, shown - self._clock_showed
         self._looked_at, self._clock_showed = now, shown
         if passed > self._brief_s:  # this computer slept, and its monotonic clock went on
@@ -80,32 +69,28 @@ class UptimeHistory:
                 if view.record is not None:
                     self._note(view.node, passed, up=view.state is NodeState.ALIVE)
         known = {self._config.node, *self._peers.members.others()}
-        self._of = {node: habit for node, habit in self._of.items() if node in known}
-        packed = encode(_Kept(shown, tuple(self._of.items())))
-        await self._workers.run(Lane.DISK, self._state.set_value, _KEY, packed)
+        self._of = {node: uptime for node, uptime in self._of.items() if node in known}
+        await self._save_value(_KEY, _Kept(shown, tuple(self._of.items())))
 
     def back_late(self) -> set[NodeId]:
         """Return the nodes whose copies count though they are away, and that will be back after this one has left."""
         liveness = self._peers.liveness
-        absences, me = self._peers.members.table.absences(), self._habit(self._config.node)
-        repair_after = self._config.timing.repair_after
+        absences, me = self._peers.members.table.absences(), self._uptime(self._config.node)
+        repair_after = self._timing.repair_after
         return {
             node
             for node, status in liveness.holders().items()
             if status is HolderStatus.OFFLINE
-            and self._habit(node).lasted(up=False) >= self._brief_s
-            and is_back_late(me, self._habit(node), replaced_in_s=repair_after - absences.get(node, 0.0))
+            and self._uptime(node).lasted(up=False) >= self._brief_s
+            and is_back_late(me, self._uptime(node), replaced_in_s=repair_after - absences.get(node, 0.0))
         }
 
     def stays(self, node: NodeId) -> bool:
         """Whether a node does not leave each night; one of which little is known does not."""
-        return not self._habit(node).leaves_within(_LONG_LOOKS * self.every_s)
+        return not self._uptime(node).leaves_within(_LONG_LOOKS * self.every_s)
 
-    def _habit(self, node: NodeId) -> Uptime:
+    def _uptime(self, node: NodeId) -> Uptime:
         return self._of.get(node, Uptime())
 
     def _note(self, node: NodeId, seconds: float, *, up: bool) -> None:
-        self._of[node] = self._habit(node).after(seconds, up=up, brief_s=self._brief_s)
-
-    def _now(self) -> float:
-        return asyncio.get_running_loop().time()
+        self._of[node] = self._uptime(node).after(seconds, up=up, brief_s=self._brief_s)

@@ -1,9 +1,6 @@
-"""`state.db`: what cannot be rebuilt from segments or peers. Claims and their copies are in `capsa.node.state`, and
-who was away in `capsa.node.state.presence`.
+"""`state.db`: what cannot be rebuilt from segments or peers. `State` leads to the tables of the modules beside it.
 
-Every method is synchronous and runs on the disk lane; the database is opened with `synchronous=FULL`, so
-what a method wrote is durable when it returns. One that fails raises `NoSpaceError` or `DiskError`, and has changed
-nothing.
+Every method is synchronous and runs on the disk lane, as `capsa.node.state.database` describes.
 """
 
 from __future__ import annotations
@@ -12,6 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from types import MappingProxyType
 
 import apsw
+from msgspec import Struct
 
 from capsa.core.batches import batched
 from capsa.core.catalog.heads import Chain
@@ -22,13 +20,15 @@ from capsa.node.state.claims import CLAIMS, ClaimRecords, PageChange
 from capsa.node.state.copies import COPIES, CopyRecords
 from capsa.node.state.database import Database, durably
 from capsa.node.state.offloaded import OffloadedClaims
-from capsa.node.state.presence import PRESENCE, PresenceRecords
 from capsa.stores.disk import Disk
 from capsa.stores.pins import Pins
-from capsa.stores.reserve import Reserve
 
 STATE_NAME = "state.db"
 VERSION = 4
+REFILLING = "refilling"
+"""Single value: not empty while the store lacks blocks that `capsa.node.store.refill` is to fetch."""
+EMPTIED = b"emptied"
+"""That value if a home opened without the blocks that it had put."""
 _OPENING_SPACE = 256 * 1024
 _NAMES_TOGETHER = 256
 """Names that are looked up with one statement: by itself, each would take three times as long."""
@@ -41,10 +41,18 @@ CREATE TABLE IF NOT EXISTS floors(owner BLOB, device BLOB, sequence INTEGER NOT 
     WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS fallbacks(newest BLOB PRIMARY KEY, used BLOB NOT NULL) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS stamps(name BLOB PRIMARY KEY, stamp BLOB NOT NULL) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS presence(node BLOB PRIMARY KEY, absent REAL NOT NULL, seen REAL NOT NULL) WITHOUT ROWID;
 """
 
 _NO_FLOORS: Mapping[Chain, int] = MappingProxyType({})
 _NO_VALUES: Mapping[str, bytes] = MappingProxyType({})
+
+
+class Seen(Struct, frozen=True):
+    """For how many seconds a node was missed while others answered, and when it was heard last (Unix time, or 0)."""
+
+    absent_s: float
+    at: float
 
 
 class State:
@@ -55,7 +63,6 @@ class State:
         self.copies = CopyRecords(self.database)
         self.claims = ClaimRecords(self.database, self.copies)
         self.offloaded = OffloadedClaims(self.database, self.copies)
-        self.presence = PresenceRecords(self.database)
         self.database.write(self._prepare)
 
     def _prepare(self) -> None:
@@ -63,11 +70,11 @@ class State:
         if int(str(version)) > VERSION:
             raise HomeError("This home was written by a newer capsa.", "Update capsa on this computer.")
         if int(str(version)) < VERSION:  # else nothing is written: there may be no room
-            self.database.script(f"{_SCHEMA}{CLAIMS}{COPIES}{PRESENCE}PRAGMA user_version={VERSION};")
+            self.database.script(f"{_SCHEMA}{CLAIMS}{COPIES}PRAGMA user_version={VERSION};")
 
     @classmethod
     def open(cls, disk: Disk) -> State:
-        """The state of a home; also raises `HomeError` if it cannot be read, or is gone.
+        """Open the state of a home; also raises `HomeError` if it cannot be read, or is gone.
 
         A node makes it before its store. One that went on without it would sign heads under numbers that are taken,
         and release what its puts had claimed.
@@ -99,10 +106,6 @@ class State:
     def close(self) -> None:
         self.database.close()
 
-    def count_on(self, reserve: Reserve) -> None:
-        """Let what is written have this room where there is no other."""
-        self.database.count_on(reserve)
-
     # --- single values
 
     def value(self, key: str) -> bytes | None:
@@ -120,12 +123,12 @@ class State:
 
     @durably
     def change_values(self, new: Mapping[str, bytes], gone: Collection[str]) -> None:
-        """Keep some values, and let go of others, in one transaction."""
+        """Keep some values, and delete others, in one transaction."""
         self.database.each("INSERT OR REPLACE INTO meta VALUES(?,?)", list(new.items()))
         self.database.each("DELETE FROM meta WHERE key=?", [(key,) for key in gone])
 
     def next_number(self, key: str, floor: int = 0) -> int:
-        """A number above `floor` and above every one handed out before under `key`; durable before it is told."""
+        """Return a number above `floor` and above every earlier one under `key`, once it is durable."""
         last = int.from_bytes(self.value(key) or b"", "big")
         number = max(last, floor) + 1
         self.set_value(key, number.to_bytes(8, "big"))
@@ -161,7 +164,7 @@ class State:
         )
 
     def floors(self) -> dict[Chain, int]:
-        """The highest number ever seen of each device's heads."""
+        """Return the highest number ever seen of each device's heads."""
         rows = self.database.rows("SELECT owner, device, sequence FROM floors")
         return {
             (OwnerId(owner), NodeId(device)): sequence
@@ -171,7 +174,7 @@ class State:
 
     @durably
     def forget(self, digests: Collection[bytes]) -> None:
-        """Let go of statements and heads, and of nodes' records: there is no room for them, or newer ones have come."""
+        """Delete statements and heads, and of nodes' records: there is no room for them, or newer ones have come."""
         for table, name in (("statements", "digest"), ("heads", "digest"), ("records", "node")):
             self.database.each(f"DELETE FROM {table} WHERE {name}=?", [(digest,) for digest in digests])
 
@@ -199,12 +202,25 @@ class State:
             self.set_value(key, value)
 
     def known(self) -> tuple[list[bytes], list[bytes], list[bytes]]:
-        """All signed statements, records and heads that are kept."""
+        """Return all signed statements, records and heads that are kept."""
         return (
             self.database.blobs("SELECT signed FROM statements"),
             self.database.blobs("SELECT signed FROM records"),
             self.database.blobs("SELECT signed FROM heads"),
         )
+
+    # --- which nodes were away
+
+    def presence(self) -> dict[NodeId, Seen]:
+        """Return what `keep_presence` stored."""
+        rows = self.database.rows("SELECT node, absent, seen FROM presence")
+        return {NodeId(node): Seen(float(str(a)), float(str(b))) for node, a, b in rows if isinstance(node, bytes)}
+
+    @durably
+    def keep_presence(self, changed: Mapping[NodeId, Seen]) -> None:
+        """Store how long these nodes have been away, so that a restart does not reset it."""
+        lines = [(node, seen.absent_s, seen.at) for node, seen in changed.items()]
+        self.database.each("INSERT OR REPLACE INTO presence VALUES(?,?,?)", lines)
 
     # --- what files looked like
 

@@ -14,12 +14,11 @@ from msgspec import Struct
 from capsa.core.batches import BlockBatch
 from capsa.core.catalog.pages import PAGE_SIZE_MAX
 from capsa.core.claims import ClaimPart, is_page_claim
-from capsa.core.encoding import decode, encode
+from capsa.core.encoding import decode
 from capsa.core.encryption import sealed_size
 from capsa.core.ids import BlockId, ClaimId, OwnerId
 from capsa.errors import NoSpaceError
-from capsa.node.storage import Storage
-from capsa.runtime import Lane, Workers
+from capsa.node.context import Component, NodeContext
 
 ALLOWANCE: Final = 64 * 1024 * 1024
 """Bytes for one owner: the catalog of some 200,000 files."""
@@ -34,13 +33,12 @@ class _Kept(Struct, frozen=True, array_like=True):
     sizes: tuple[tuple[bytes, int], ...]
 
 
-class PageAllowance:
+class PageAllowance(Component):
     """Counts in `state.db` what was taken beyond the limits for each owner, for as long as the store has it."""
 
-    def __init__(self, storage: Storage, workers: Workers) -> None:
-        self._store = storage.store
-        self._state = storage.state
-        self._workers = workers
+    def __init__(self, context: NodeContext) -> None:
+        super().__init__(context)
+        self._store = self._storage.store
         self._turn = asyncio.Lock()
 
     async def put(self, owner: OwnerId, claim: ClaimId, batch: BlockBatch, refusal: NoSpaceError) -> None:
@@ -62,7 +60,7 @@ class PageAllowance:
     async def _charge(self, owner: OwnerId, sizes: dict[bytes, int], refusal: NoSpaceError) -> None:
         """Count blocks or parts, by their ids, before they are stored: a crash between must not hide them."""
         key = _KEY + owner.hex()
-        kept = await self._workers.run(Lane.DISK, self._state.value, key)
+        kept = await self._on_disk(self._state.value, key)
         taken = dict(decode(_Kept, kept, size_max=_KEPT_SIZE_MAX).sizes) if kept else {}
         new = {name: max(size, _CHARGE_MIN) for name, size in sizes.items() if name not in taken}
         if not new:
@@ -73,4 +71,4 @@ class PageAllowance:
             taken = {name: size for name, size in taken.items() if name not in gone}
             if sum(taken.values()) + sum(new.values()) > ALLOWANCE:
                 raise refusal
-        await self._workers.run(Lane.DISK, self._state.set_value, key, encode(_Kept(tuple((taken | new).items()))))
+        await self._save_value(key, _Kept(tuple((taken | new).items())))

@@ -2,41 +2,33 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Callable
 from typing import Final
 
-from capsa.core.encoding import decode, encode
 from capsa.core.ids import ClaimId, OwnerId
 from capsa.core.members.roster import Roster
 from capsa.core.store.collection import Allowance
 from capsa.core.store.former_members import FormerMember, FormerMembers, judge
-from capsa.errors import FormatError, NotMemberError
+from capsa.errors import NotMemberError
+from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
-from capsa.runtime import Clock, Lane, Workers
+from capsa.runtime import loop_time
 
 _log = logging.getLogger(__name__)
 _KEY: Final = "former members"
 _SIZE_MAX: Final = 16 * 1024 * 1024
 
 
-class FormerMemberClaims:
+class FormerMemberClaims(Component):
     """What this node keeps for owners who were members once."""
 
-    def __init__(
-        self, config: NodeConfig, *, storage: Storage, members: Members, workers: Workers, clock: Clock
-    ) -> None:
-        self._config = config
-        self._segments = storage.segments
-        self._state = storage.state
+    def __init__(self, context: NodeContext, members: Members) -> None:
+        super().__init__(context)
+        self._segments = self._storage.segments
         self._members = members
-        self._workers = workers
-        self._clock = clock
         self._known: tuple[FormerMember, ...] | None = None
-        self._counted_until = asyncio.get_running_loop().time()
+        self._counted_until = loop_time()
         self._judged: Roster | None = None
         self._outsiders = frozenset[OwnerId]()
 
@@ -58,7 +50,7 @@ class FormerMemberClaims:
         """End what is due, and let count again what came back; `allow` says what the clock permits at a time."""
         if not self._members.admitted:
             return  # it does not know who is
-        known, passed = await self._recall(), asyncio.get_running_loop().time()
+        known, passed = await self._recall(), loop_time()
         self._judged = None  # claims may have gone meanwhile
         outsiders, now = await self._find_outsiders(), self._clock.now()
         after = judge(
@@ -67,27 +59,24 @@ class FormerMemberClaims:
             now=now,
             confirmed=allow(now) is Allowance.ALL,
             passed_s=passed - self._counted_until,
-            kept_s=self._config.timing.former,
+            kept_s=self._timing.former,
         )
         self._counted_until = passed
         for owner in {one.owner for one in known if one.ended} - {one.owner for one in after}:
             await self._segments.revive_claims(OwnerId(owner))
         if after != known:
-            await self._workers.run(Lane.DISK, self._state.set_value, _KEY, encode(FormerMembers(after)))
+            await self._save_value(_KEY, FormerMembers(after))
             self._known = after
         ended_before = {one.owner for one in known if one.ended}
         for one in after:
             if one.ended:
                 if one.owner not in ended_before:
-                    name = self._members.roster.name_of(OwnerId(one.owner)) or one.owner.hex()[:8]
+                    name = self._members.name_of(OwnerId(one.owner))
                     _log.info("%s was no member for too long: what this node keeps for them goes to the bin", name)
                 await self._segments.end_claims(OwnerId(one.owner))
 
     async def _recall(self) -> tuple[FormerMember, ...]:
         if self._known is None:
-            kept = await self._workers.run(Lane.DISK, self._state.value, _KEY)
-            try:
-                self._known = decode(FormerMembers, kept, size_max=_SIZE_MAX).owners if kept else ()
-            except FormatError:  # then the time counts anew
-                self._known = ()
+            kept = await self._load_value(_KEY, FormerMembers, size_max=_SIZE_MAX)
+            self._known = kept.owners if kept else ()  # if it is damaged, the time counts anew
         return self._known

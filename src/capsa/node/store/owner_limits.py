@@ -6,7 +6,6 @@ claim comes, they count for the owner whose node sent them, or whose claim it ha
 
 from __future__ import annotations
 
-import asyncio
 import math
 from collections import Counter
 from collections.abc import AsyncIterator, Collection, Sequence
@@ -19,9 +18,9 @@ from capsa.core.ids import BlockId, OwnerId
 from capsa.core.messages import PAYLOAD_SIZE_MAX
 from capsa.core.store.owner_limit import fair_share, is_scarce
 from capsa.errors import NoSpaceError
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
+from capsa.node.context import Component, NodeContext
 from capsa.node.store.balances import Balances
+from capsa.runtime import loop_time
 
 T = TypeVar("T")
 
@@ -31,13 +30,13 @@ _REMEMBERED_MAX: Final = 32 * 1024
 """Blocks without a claim that are remembered with their owner. Those beyond count for none until they are claimed."""
 
 
-class OwnerLimits:
+class OwnerLimits(Component):
     """Counts what is kept for each owner, and what is on its way."""
 
-    def __init__(self, config: NodeConfig, *, storage: Storage, balances: Balances) -> None:
-        self._config = config
-        self._store = storage.store
-        self._guests = storage.guests
+    def __init__(self, context: NodeContext, balances: Balances) -> None:
+        super().__init__(context)
+        self._store = self._storage.store
+        self._guests = self._storage.guests
         self._balances = balances
         self._sizes = Counter[OwnerId]()
         """Bytes kept for owners, or a little more: what comes is added as if it were new. They are measured again
@@ -163,7 +162,7 @@ class OwnerLimits:
 
     async def _balance(self) -> None:
         """Where that matters, find out from time to time which owners store here, and what they keep in return."""
-        now = asyncio.get_running_loop().time()
+        now = loop_time()
         if self._config.owner_limit is not None or now - self._balanced_at < _BALANCE_SECONDS:
             return
         if is_scarce(capacity=self._config.capacity, used=self._guests.used):

@@ -33,7 +33,8 @@ from capsa.node.copies.inventories import list_parts
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
-from capsa.node.state.emptied import UNDER_WAY
+from capsa.node.state.tables import REFILLING
+from capsa.node.store.owner_limits import OwnerLimits
 from capsa.stores.base import BlockStore, StoreStats
 
 _log = logging.getLogger(__name__)
@@ -58,7 +59,9 @@ _DAMAGED_MAX = 64
 class Refiller(Component):
     """Brings an empty store back to what it should hold, however often it is interrupted."""
 
-    def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, limits: OwnerLimits
+    ) -> None:
         super().__init__(context)
         self._store = context.storage.store
         self._members = peers.members
@@ -66,7 +69,7 @@ class Refiller(Component):
         self._placement = replication.placement
         self._fetcher = replication.fetcher
         self._evicted = replication.rebalancer.evicted
-        self._limits = replication.limits
+        self._limits = limits
         self._claim_recovery = replication.claim_recovery
         failure = "refilling was interrupted, and will continue"
         self._worker = PeriodicWorker(self._refill_if_due, pause=self._timing.mend, log=_log, failure=failure)
@@ -125,7 +128,7 @@ class Refiller(Component):
         if not self._opened and not stats.blocks:
             return True
         self._opened = True
-        if await self._on_disk(self._state.value, UNDER_WAY):
+        if await self._on_disk(self._state.value, REFILLING):
             return True
         if not self._members.others():
             return False
@@ -140,8 +143,8 @@ class Refiller(Component):
         return now >= self._left_out_at + _AGAIN_SECONDS and any(map(left_out.count, self._there()))
 
     async def _refill(self) -> None:
-        if not await self._on_disk(self._state.value, UNDER_WAY):
-            await self._on_disk(self._state.set_value, UNDER_WAY, b"yes")
+        if not await self._on_disk(self._state.value, REFILLING):
+            await self._on_disk(self._state.set_value, REFILLING, b"yes")
         recovered, lost = _noted(await self._store.stats()), await self._store.lost_parts()
         heads = await self._new_foreign_heads()
         asked, tries = set[NodeId](), Counter[NodeId]()
@@ -174,7 +177,7 @@ class Refiller(Component):
             await self._claim_recovery.review()
             await self._on_disk(self._state.set_value, _RESTORED, heads)
         await self._forget_lost()
-        await self._on_disk(self._state.set_value, UNDER_WAY, b"")
+        await self._on_disk(self._state.set_value, REFILLING, b"")
 
     async def _forget_lost(self) -> None:
         """Count no more what was put from here and did not come back: from now on, the members are asked for it."""

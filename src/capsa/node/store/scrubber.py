@@ -10,12 +10,10 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from capsa.core.encoding import decode, encode
 from capsa.core.store.scrub import ScrubProgress
-from capsa.errors import CapsaError, FormatError
-from capsa.node.settings import NodeConfig
-from capsa.node.state.tables import State
-from capsa.runtime import Clock, Lane, Workers
+from capsa.node.context import Component, NodeContext
+from capsa.node.periodic import PeriodicWorker
+from capsa.runtime import loop_time
 from capsa.stores.base import BlockStore
 
 FIRST_SECONDS: Final = 120.0
@@ -31,57 +29,40 @@ _PROGRESS_SIZE_MAX: Final = 256
 _log = logging.getLogger(__name__)
 
 
-class Scrubber:
-    """Reads the store again and again. `found` is told when a step met damage."""
+class Scrubber(Component):
+    """Reads the store again and again. `found` is called when a step met damage."""
 
-    def __init__(
-        self,
-        config: NodeConfig,
-        *,
-        store: BlockStore,
-        state: State,
-        workers: Workers,
-        clock: Clock,
-        found: Callable[[], None],
-    ) -> None:
-        self._config = config
-        self._store = store
-        self._state = state
-        self._workers = workers
-        self._clock = clock
+    def __init__(self, context: NodeContext, found: Callable[[], None]) -> None:
+        super().__init__(context)
+        self._store: BlockStore = self._storage.guests
         self._found = found
         self._progress: ScrubProgress | None = None
         self._counted_until = 0.0
         self._noted_at = float("-inf")
+        self._worker = PeriodicWorker(self._step, pause=STEP_SECONDS, log=_log, failure="scrubbing postponed")
 
     async def progress(self) -> ScrubProgress:
-        """How far it is."""
+        """Return how far the current pass is."""
         if self._progress is None:
-            kept = await self._workers.run(Lane.DISK, self._state.value, _PROGRESS)
-            try:
-                before = decode(ScrubProgress, kept, size_max=_PROGRESS_SIZE_MAX) if kept else ScrubProgress()
-            except FormatError:
-                before = ScrubProgress()
-            if self._progress is None:  # nobody else recalled it meanwhile
-                self._progress = before.resumed(self._clock.now(), self._config.timing.scrub)
-                self._counted_until = asyncio.get_running_loop().time()
+            before = await self._load_value(_PROGRESS, ScrubProgress, size_max=_PROGRESS_SIZE_MAX) or ScrubProgress()
+            if self._progress is None:  # no other task loaded it meanwhile
+                self._progress = before.resumed(self._clock.now(), self._timing.scrub)
+                self._counted_until = loop_time()
         return self._progress
 
     async def run(self) -> None:
         """Scrub until cancelled."""
         await self.progress()
-        await asyncio.sleep(min(FIRST_SECONDS, self._config.timing.scrub))
-        while True:
-            try:
-                pause = await self._go_on()
-            except CapsaError as error:
-                _log.warning("scrubbing postponed: %s", error.message)
-                pause = _FAILED_SECONDS
-            await asyncio.sleep(pause)
+        await asyncio.sleep(min(FIRST_SECONDS, self._timing.scrub))
+        await self._worker.run(at_once=True)
+
+    async def _step(self) -> None:
+        self._worker.pause = _FAILED_SECONDS  # unless the step succeeds
+        self._worker.pause = await self._go_on()
 
     async def _go_on(self) -> float:
-        """Do what is due; seconds until something is again."""
-        progress, period = self._count_time(await self.progress()), self._config.timing.scrub
+        """Do what is due; return the seconds until the next step."""
+        progress, period = self._count_time(await self.progress()), self._timing.scrub
         idle = progress.due_in(period, self._config.node)
         if idle:
             await self._note(progress)
@@ -99,16 +80,16 @@ class Scrubber:
         return max(STEP_SECONDS, looked.size_bytes / rate)
 
     def _count_time(self, progress: ScrubProgress) -> ScrubProgress:
-        passed = asyncio.get_running_loop().time()
+        passed = loop_time()
         progress = progress.passed(passed - self._counted_until)
         self._counted_until = passed
         return progress
 
     async def _note(self, progress: ScrubProgress, *, at_once: bool = True) -> None:
         """Let this be the progress, durably if that is due."""
-        now = asyncio.get_running_loop().time()
+        now = loop_time()
         self._progress = progress
         if at_once or now >= self._noted_at + _NOTE_SECONDS:
             self._progress = progress.written(self._clock.now())
-            await self._workers.run(Lane.DISK, self._state.set_value, _PROGRESS, encode(self._progress))
+            await self._save_value(_PROGRESS, self._progress)
             self._noted_at = now

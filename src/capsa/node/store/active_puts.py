@@ -8,18 +8,17 @@ from typing import Final
 
 from capsa.core.ids import ClaimId
 from capsa.net.session import Session
-from capsa.node.state.tables import State
-from capsa.runtime import Lane, Workers
+from capsa.node.context import Component, NodeContext
 
 _MANY: Final = 8192
 
 
-class ActivePuts:
+class ActivePuts(Component):
     """The claims of the puts under way, by the session of the command."""
 
-    def __init__(self, state: State, workers: Workers) -> None:
-        self._claims = state.claims
-        self._workers = workers
+    def __init__(self, context: NodeContext) -> None:
+        super().__init__(context)
+        self._claims = self._state.claims
         self._by_session: defaultdict[Session, set[ClaimId]] = defaultdict(set)
 
     def add(self, session: Session, claims: Iterable[bytes]) -> None:
@@ -39,12 +38,12 @@ class ActivePuts:
         active = self._by_session[session]
         if len(active) > _MANY:
             known = frozenset(active)
-            active -= known.difference(await self._workers.run(Lane.DISK, self._claims.unfinished))
+            active -= known.difference(await self._on_disk(self._claims.unfinished))
 
     async def give_up_idle(self) -> list[ClaimId]:
         """Give up all puts that no command works on; return the claims under which they may have left blocks."""
-        unfinished = await self._workers.run(Lane.DISK, self._claims.unfinished)
+        unfinished = await self._on_disk(self._claims.unfinished)
         active = self.all()
         idle = [claim for claim in unfinished if claim not in active]
-        await self._workers.run(Lane.DISK, self._claims.give_up, idle)
+        await self._on_disk(self._claims.give_up, idle)
         return idle

@@ -10,28 +10,24 @@ from capsa.core.encoding import decode, encode
 from capsa.core.peers.addresses import AddressBook, Addresses
 from capsa.errors import DiskError, FormatError, NoSpaceError
 from capsa.net.addresses import AddressMemory
-from capsa.node.settings import Timing
-from capsa.node.state.tables import State
-from capsa.runtime import Clock, Lane, Workers
+from capsa.node.context import Component, NodeContext
 
 _ADDRESSES: Final = "addresses"
 _SIZE_MAX: Final = 8 * 1024 * 1024
 _log = logging.getLogger(__name__)
 
 
-class AddressKeeper:
+class AddressKeeper(Component):
     """Keeps the address book of the sessions' pool, `memory`."""
 
-    def __init__(self, *, state: State, workers: Workers, clock: Clock, timing: Timing) -> None:
-        self._state = state
-        self._workers = workers
-        self._timing = timing
+    def __init__(self, context: NodeContext) -> None:
+        super().__init__(context)
         self._changed = asyncio.Event()
-        self.memory = AddressMemory(clock.now, self._changed.set)
+        self.memory = AddressMemory(self._clock.now, self._changed.set)
 
     async def open(self) -> None:
         """Recall what was known before; nothing if that cannot be read."""
-        stored = await self._workers.run(Lane.DISK, self._state.value, _ADDRESSES)
+        stored = await self._on_disk(self._state.value, _ADDRESSES)
         try:
             known = decode(Addresses, stored or encode(Addresses()), size_max=_SIZE_MAX, grows=True).known
         except FormatError:
@@ -53,7 +49,7 @@ class AddressKeeper:
     async def _store(self) -> None:
         self._changed.clear()
         try:
-            await self._workers.run(Lane.DISK, self._state.set_value, _ADDRESSES, encode(self.memory.book.all()))
+            await self._save_value(_ADDRESSES, self.memory.book.all())
         except (NoSpaceError, DiskError) as error:  # they are in memory, and stored with the next change
             _log.warning("could not store the addresses of other nodes: %s", error.message)
         except asyncio.CancelledError:  # the job may have been left out

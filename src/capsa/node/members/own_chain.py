@@ -12,10 +12,8 @@ from capsa.core.catalog.heads import Head, forked
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import NodeId
 from capsa.errors import DiskError, IntegrityError, NoSpaceError
-from capsa.node.settings import NodeConfig
+from capsa.node.context import Component, NodeContext
 from capsa.node.state.claims import NEWEST
-from capsa.node.state.tables import State
-from capsa.runtime import Lane, Workers
 
 _CHAIN: Final = "chain"
 _FOREIGN: Final = "foreign head "
@@ -23,14 +21,12 @@ _SIZE_MAX: Final = 1024 * 1024
 _log = logging.getLogger(__name__)
 
 
-class ChainKeeper:
+class ChainKeeper(Component):
     """This home's `OwnChain`; `changing` is held while it is changed."""
 
-    def __init__(self, config: NodeConfig, *, state: State, workers: Workers) -> None:
-        self._config = config
-        self._state = state
-        self._workers = workers
-        self.own = OwnChain(config.node)
+    def __init__(self, context: NodeContext) -> None:
+        super().__init__(context)
+        self.own = OwnChain(self._config.node)
         self.foreign = set[str]()
         """The digests, in hexadecimal, of the heads that other copies of this home signed."""
         self.changing = asyncio.Lock()
@@ -48,7 +44,7 @@ class ChainKeeper:
         mine = [head for head in heads if head.chain == (self._config.owner, self._config.node)]
         newest = self._state.value(NEWEST)
         own = OwnChain(self._config.node, tip=next((head for head in mine if head.digest == newest), None))
-        if forked(mine):  # before this version could mend it
+        if forked(mine):  # under a version that could not join forks
             own = own.hear(mine)
         since = max((head.sequence for head in mine), default=0)
         self.own = OwnChain(own.device, tip=own.tip, others=own.others, since=since)
@@ -60,11 +56,11 @@ class ChainKeeper:
         if not mine:
             return
         async with self.changing:
-            foreign = await self._workers.run(Lane.DISK, self._foreign, mine)
+            foreign = await self._on_disk(self._foreign, mine)
             self.own = self.own.hear(foreign)
             self.foreign |= {head.digest.hex() for head in foreign if head.sequence > self.own.since}
             try:
-                await self._workers.run(Lane.DISK, self._save, self.own)
+                await self._on_disk(self._write, self.own)
             except (NoSpaceError, DiskError) as error:  # it is kept with the next head
                 _log.warning("could not note a head of another copy of this home: %s", error.message)
 
@@ -88,10 +84,10 @@ class ChainKeeper:
     async def _change(self, change: Callable[[OwnChain], OwnChain]) -> None:
         async with self.changing:
             after = change(self.own)
-            await self._workers.run(Lane.DISK, self._save, after)
+            await self._on_disk(self._write, after)
             self.own = after
 
-    def _save(self, own: OwnChain) -> None:
+    def _write(self, own: OwnChain) -> None:
         foreign = {_FOREIGN + digest: b"" for digest in sorted(self.foreign)}
         self._state.change_values({_CHAIN: encode(KeptChain.of(own)), **foreign}, ())
 

@@ -1,0 +1,204 @@
+"""Answer the commands about the owner's catalogs: read heads, publish the next one, and ask members for theirs."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, first_number
+from capsa.core.catalog.heads import Head
+from capsa.core.control import catalog as h
+from capsa.core.control import commands as c
+from capsa.core.gossip.sync import Learned
+from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.members.statements import CHAIN_NAME
+from capsa.core.messages import LIST_MAX
+from capsa.errors import RefusedError
+from capsa.net.rpc import Answer
+from capsa.net.session import Handlers, Session
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.stack import ReplicationStack
+from capsa.node.peers.stack import PeerStack
+from capsa.node.state.claims import PageChange
+
+_SEQUENCE = "head sequence"
+_HEADS_SIZE_MAX: Final = 256 * 1024
+"""Bytes of heads in one answer, which may have an earlier one beside each, and claims: all below `BODY_SIZE_MAX`."""
+
+
+class HeadLock:
+    """Lets one command at a time sign this home's next head. A session holds it, at most until the session ends."""
+
+    def __init__(self) -> None:
+        self._lock = asyncio.Lock()
+        self._holder: Session | None = None
+
+    async def take(self, session: Session) -> None:
+        """Wait for the lock. The session must be alive when its turn comes; a dead one's turn passes on."""
+        if self._holder is session:
+            return
+        await self._lock.acquire()
+        self._holder = session
+        if session.closed:
+            self.free(session)
+
+    def held_by(self, session: Session) -> bool:
+        """Whether the lock is this session's now."""
+        return self._holder is session
+
+    def free(self, session: Session) -> None:
+        """Give the lock back; does nothing for a session that does not hold it."""
+        if self._holder is session:
+            self._holder = None
+            self._lock.release()
+
+
+class CatalogHandlers(Component):
+    """Answers the commands that read or publish heads."""
+
+    def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
+        super().__init__(context)
+        self._members = peers.members
+        self._gossiper = peers.gossiper
+        self._fetcher = replication.fetcher
+        self._releases = replication.releases
+        self.head_lock = HeadLock()
+        self.handlers: Handlers = {
+            c.Heads: self._heads,
+            c.TakeHeadLock: self._take_head_lock,
+            c.FreeHeadLock: self._free_head_lock,
+            c.PublishHead: self._publish_head,
+            TellChain: self._tell_chain,
+            ChangeChain: self._change_chain,
+            h.HearAll: self._hear_all,
+            h.FallBack: self._fall_back,
+            h.Gather: self._gather,
+            h.FindReleased: self._find_released,
+            h.TellDevice: self._tell_device,
+        }
+
+    async def _heads(self, session: Session, message: c.Heads, payload: memoryview) -> Answer:
+        heads, last = _fitting([head for head in self._members.own_heads() if head.device > message.after])
+        return c.HeadsReply(tuple(head.signed for head in heads), last), ()
+
+    async def _take_head_lock(self, session: Session, message: c.TakeHeadLock, payload: memoryview) -> Answer:
+        await self.head_lock.take(session)
+        await self._gossiper.catch_up()
+        heads, last = _fitting(self._members.own_heads())
+        device = self._members.chain.own.device
+        floor, key = self._members.floor(device), _SEQUENCE
+        if device != self._config.node:
+            floor, key = max(floor, first_number(device)), f"{_SEQUENCE} {device.hex()}"
+        sequence = await self._on_disk(self._state.next_number, key, floor)
+        own = [head.digest for head, _ in self._members.own_newest() if head.device == device]
+        pages = await self._on_disk(self._state.claims.check_pages, own[0] if own else b"")
+        return c.HeadLockTaken(
+            sequence,
+            tuple(head.signed for head in heads),
+            pages.complete,
+            tuple(pages.due),
+            last=last,
+            folds=self._members.folds()[:LIST_MAX],
+            revoked=tuple(self._members.revoked()[:LIST_MAX]),
+        ), ()
+
+    async def _free_head_lock(self, session: Session, message: c.FreeHeadLock, payload: memoryview) -> Answer:
+        self.head_lock.free(session)
+        return c.Done(), ()
+
+    async def _publish_head(self, session: Session, message: c.PublishHead, payload: memoryview) -> Answer:
+        head = self._parse_head(message.head)
+        if head.owner != self._config.owner or head.device != self._members.chain.own.device:
+            raise RefusedError("This home publishes only its own heads.")
+        if not self.head_lock.held_by(session):
+            raise RefusedError("A command must hold the head lock to publish a head.", "Run the command again.")
+        change = PageChange(head.previous, message.complete, message.written, message.replaced)
+        withheld = [self._releases.parse(signed) for signed in message.releases]
+        await self._members.publish(head, message.closes, withheld, change, message.folds)
+        news = replace(Learned(heads=(head,)).news(), statements=self._members.chain.own.statements)
+        told = await self._gossiper.spread(news)
+        return c.HeadPublished(told, not await self._releases.release_withheld(told=told)), ()
+
+    async def _tell_chain(self, session: Session, message: TellChain, payload: memoryview) -> Answer:
+        own = self._members.chain.own
+        return ChainReply(own.device, own.ended, own.joined), ()
+
+    async def _change_chain(self, session: Session, message: ChangeChain, payload: memoryview) -> Answer:
+        if not self.head_lock.held_by(session):
+            raise RefusedError("A command must hold the head lock to change the chain.", "Run the command again.")
+        ends, chain = [self._parse_head(signed) for signed in message.ends], self._members.chain
+        if any(head.owner != self._config.owner or head.device not in chain.own.ended for head in ends):
+            raise RefusedError("This home ends only chains of its own.")
+        if message.device:
+            await chain.move(NodeId(message.device), message.statements)
+        learned = await self._members.learn(statements=message.statements, heads=message.ends)
+        await self._gossiper.spread(learned.news())
+        if ends:
+            await chain.close([head.device for head in ends], int(self._clock.now()))
+        return c.Done(), ()
+
+    async def _hear_all(self, session: Session, message: h.HearAll, payload: memoryview) -> Answer:
+        asked = set() if message.after else await self._gossiper.ask_all()
+        answered = {self._members.roster.owner_of(node) for node in asked} - {None}
+        others = {self._members.roster.owner_of(node) for node in self._members.others()} - {None, self._config.owner}
+        known = {head.device: complete for head, complete in self._members.own_newest()}
+        newest, last = _fitting([head for head, _ in self._members.own_newest() if head.device > message.after])
+        behind = self._members.behind()
+        return h.HeardAll(
+            tuple(sorted(owner for owner in answered if owner)),
+            len(others | answered),
+            tuple(
+                h.DeviceHeads(head.signed, earlier.signed if (earlier := known[head.device]) else b"")
+                for head in newest
+            ),
+            tuple(h.DeviceBehind(device, behind[device]) for device in sorted(behind)[:LIST_MAX]),
+            last,
+        ), ()
+
+    async def _fall_back(self, session: Session, message: h.FallBack, payload: memoryview) -> Answer:
+        return c.Done(), ()
+
+    async def _gather(self, session: Session, message: h.Gather, payload: memoryview) -> Answer:
+        missing, lost = await self._fetcher.gather([BlockId(block) for block in message.ids])
+        return h.Gathered(tuple(missing), lost), ()
+
+    async def _find_released(self, session: Session, message: h.FindReleased, payload: memoryview) -> Answer:
+        claims = [ClaimId(claim) for claim in message.claims]
+        released = await self._storage.segments.released(self._config.owner, claims)
+        return h.ReleasedFound(tuple(index for index, claim in enumerate(claims) if claim in released)), ()
+
+    async def _tell_device(self, session: Session, message: h.TellDevice, payload: memoryview) -> Answer:
+        device, chain = NodeId(message.device), self._members.chain.own
+        record, earlier = self._members.record(device), self._members.earlier_heads(device)
+        certificates = self._members.roster.ledger.certificates.get(device, ())
+        names = [one.body.name for one in certificates if one.signer == self._config.owner]
+        names = [*(name for name in names if name != CHAIN_NAME), record.name if record else ""]
+        while sum(len(head.signed) for head in earlier) > _HEADS_SIZE_MAX:
+            del earlier[-2]  # the last one is the complete one
+        return h.DeviceReport(
+            next(filter(None, names), ""),
+            own=device in (self._config.node, chain.device, *chain.ended),
+            revoked=self._members.roster.owner_of(device) != self._config.owner and self._members.admitted,
+            earlier=tuple(head.signed for head in earlier),
+        ), ()
+
+    def _parse_head(self, signed: bytes) -> Head:
+        return Head.parse(signed, self._config.network)
+
+
+def _fitting(heads: Sequence[Head]) -> tuple[Sequence[Head], bytes]:
+    """Return the first heads that fit into a reply; if there are more, also the last one's device.
+
+    All of one device, of which there are a few at the most, are in one answer.
+    """
+    size = end = 0
+    for place, head in enumerate(heads):
+        size += len(head.signed)
+        if place and head.device != heads[place - 1].device:
+            end = place
+        if end and (place == LIST_MAX or size > _HEADS_SIZE_MAX):
+            return heads[:end], heads[end - 1].device
+    return heads, b""
