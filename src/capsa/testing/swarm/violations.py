@@ -7,7 +7,7 @@ from typing import NoReturn
 
 
 class Invariant(StrEnum):
-    """A property of every run, whatever goes wrong (docs/testing.md)."""
+    """A property of every run, whatever goes wrong. The package of each workload says where it is checked."""
 
     READS_BACK = "what was acknowledged reads back"
     RIGHT_BYTES = "never wrong bytes"
