@@ -22,20 +22,21 @@ from capsa.core.peers.relays import RELAY_MESSAGES
 from capsa.core.peers.rumours import PROBE_MESSAGES
 from capsa.core.publications import PUBLICATION_MESSAGES
 from capsa.errors import CapsaError
+from capsa.faces.cli.commands import SUMMARIES
 from capsa.faces.cli.manual.pages import ENVIRONMENT
+from capsa.faces.cli.manual.syntax import arguments_of
 from capsa.faces.cli.parser import parse
 from capsa.faces.http.app import OPERATIONS
 from capsa.node.state.tables import State
 from capsa.stores.tables import schema
 
 ROOT = Path(__file__).parents[1]
-PAGES = [ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
-OLD_ADDRESSES = (
-    "design.md#9-the-command-line-contract",
-    *("folders.md#what-is-stored", "folders.md#coming-back", "format.md#how-formats-grow", "performance.md"),
-    *("net-example.md", "reliability.md", "settings.md", "simulation.md", "terminal.md", "threats.md"),
-)
-"""Pages that others may have linked before the manual was put in order."""
+PAGES = [
+    *(ROOT / name for name in ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "benchmarks/README.md")),
+    *sorted((ROOT / "docs").rglob("*.md")),
+]
+COMMON_OPTIONS = {"--help", "--home", "--json", "--quiet", "--version", "--passphrase-file", "--no-passphrase"}
+"""Options that the page on the command line explains once, for all commands."""
 MESSAGES = sorted(
     {*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES, *COMMAND_MESSAGES},
     key=lambda message: message.code,
@@ -49,8 +50,9 @@ _TARGET = re.compile(r"^([\w./-]+):", re.MULTILINE)
 _LINK = re.compile(r"\[[^\]]+\]\(([^)\s]+)\)")
 _HEADING = re.compile(r"^#+ +(.+)$", re.MULTILINE)
 _FIELD = re.compile(r"`(\w+)`")
+_OPTION = re.compile(r"(?<![\w-])--?[a-z][a-z-]*")
 _BRACKETS = re.compile(r"\([^()]*\)")
-_SOURCE_FILE = re.compile(r"`((?:core|net|stores|node|client|faces|testing|tests)/[\w/]+\.py)`")
+_SOURCE_FILE = re.compile(r"`((?:api|core|net|stores|node|client|faces|testing|tests)/[\w/]+\.py)`")
 
 
 def _where(page: Path) -> str:
@@ -131,15 +133,32 @@ def test_the_format_says_what_every_vector_file_freezes() -> None:
     assert not [file.name for file in files if f"(../tests/vectors/{file.name})" not in text]
 
 
-@pytest.mark.parametrize("address", OLD_ADDRESSES)
-def test_old_addresses_lead_on(address: str) -> None:
-    assert not list(_dead_links(ROOT / "README.md", f"See [here](docs/{address})."))
+def test_the_readme_leads_to_every_page() -> None:
+    linked = {target.partition("#")[0] for target in _LINK.findall((ROOT / "README.md").read_text("utf-8"))}
+    assert {_where(page) for page in (ROOT / "docs").glob("*.md")} <= linked
 
 
-def test_the_old_address_of_the_contract_leads_to_it() -> None:
-    text = (ROOT / "docs" / "design.md").read_text("utf-8")
-    section = text.partition("## 9. The command line (contract)")[2].partition("\n## ")[0]
-    assert _LINK.findall(section) == ["command-line.md#the-contract"]
+@pytest.mark.parametrize("name", list(SUMMARIES))
+def test_each_command_has_a_section_with_its_options(name: str) -> None:
+    text = (ROOT / "docs" / "command-line.md").read_text("utf-8")
+    section = text.partition(f"\n### {name}\n")[2].partition("\n#")[0]
+    usage = " ".join(code for code in _CODE.findall(section) if re.match(rf"`(``text\n)?{name}\b", code))
+    assert usage
+    named = set(_OPTION.findall(usage))
+    options = [set(argument.flags) for argument in arguments_of(name) if argument.flags]
+    assert named <= set().union(*options)
+    assert not [flags for flags in options if not flags & (named | COMMON_OPTIONS)]
+
+
+def test_the_figures_of_the_readme_are_those_of_the_tables() -> None:
+    text = (ROOT / "docs" / "performance.md").read_text("utf-8")
+    [(put, get)] = re.findall(r"^\| capsa (?:[^|]*\|){4} (\S+) \|[^|]*\| (\S+) ", text, re.MULTILINE)
+    [idle] = re.findall(r"^\| memory of an idle node \| (\d+ MB)", text, re.MULTILINE)
+    assert re.findall(r"[\d,]+ MB(?:/s)?", (ROOT / "README.md").read_text("utf-8")) == [
+        f"{put} MB/s",
+        f"{get} MB/s",
+        idle,
+    ]
 
 
 def _shell_commands(page: Path) -> list[list[str]]:

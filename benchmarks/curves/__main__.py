@@ -1,4 +1,4 @@
-"""Measure curves, and draw them for docs/performance.md.
+"""Measure curves, and draw them for benchmarks/README.md.
 
     python -m benchmarks.curves [NAME[=PLACE,...] ...] [--size 1GiB] [--copies 3] [--repeat 3] [--draw]
 

@@ -1,4 +1,4 @@
-"""The picture for docs/performance.md: how fast nodes learn, and what it costs them, over the size of the network."""
+"""The picture for benchmarks/README.md: how fast nodes learn, and what it costs them, over the size of the network."""
 
 from __future__ import annotations
 

@@ -17,8 +17,9 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 README = ROOT / "README.md"
-PAGES = (README, *(ROOT / "docs" / f"{name}.md" for name in ("tutorial", "files", "operate", "recover", "http")))
-"""Those with walks, in the order in which they are read."""
+_NAMES = ("install", "browser", "tutorial", "files", "backup", "upgrade", "operate", "transports", "recover", "http")
+PAGES = (README, *(ROOT / "docs" / f"{name}.md" for name in _NAMES))
+"""The pages whose shell blocks must belong to walks, in the order in which they are read."""
 EACH = "each"
 
 _BLOCK = re.compile(r"(?:<!-- (?P<mark>[^>]*) -->\n)?```sh\n(?P<text>.*?)```", re.DOTALL)

@@ -21,7 +21,7 @@ from tests.walks.walking import Walker, by_night, walking
 TUTORIAL = walk("three machines")
 SEA, FILM = noise(2_500_000), noise(9_000_000)
 PHRASE = re.compile(r"(?:\b[a-z]{3,8}\b\s+){24}")
-ASKED = {"find": 1, "init": 2, "unlock": 1, "join": 2, "recover": 3, "ls": 1, "get": 1}
+ASKED = {"find": 1, "init": 2, "unlock": 1, "join": 2, "recover": 3, "ls": 1, "get": 1, "revoke": 2}
 """Which commands of the walk ask a person, and how often at most; no other does."""
 
 
@@ -86,7 +86,7 @@ def test_three_people_keep_each_others_files_and_one_loses_her_laptop(tmp_path: 
         check_every_day(machines["ann"].folder, machines["ben"].folder, walker)
 
         kept = lose_the_laptop(walker, tmp_path)
-        words = {"24 recovery words: ": the_phrase(walker)}
+        words = {"24 recovery words: ": the_phrase(walker), r"Revoke the device Ann\? \[y/N\]": "y"}
         new = {
             name: street.machine(name, answers("ann") | words) for name in ("new laptop", "spare laptop", "old desktop")
         }
@@ -116,6 +116,8 @@ def check_every_day(ann: Path, ben: Path, walker: Walker) -> None:
 def check_the_night(ann: Path, walker: Walker) -> None:
     """The script says nothing while all is well, and names what is not."""
     assert (ann / "said.txt").read_text() == ""
+    night = [json.loads(line) for line in (ann / "put.jsonl").read_text().splitlines()]
+    assert {line["snapshot"]["prefix"] for line in night if "snapshot" in line} == {"letters", "photos"}
     far_away = ann.joinpath("letters", *["so far " * 36] * 4)
     far_away.mkdir(parents=True)
     (far_away / "that no key leads there").touch()
@@ -134,7 +136,8 @@ def lose_the_laptop(walker: Walker, folder: Path) -> Path:
     """All that is left of it is what was printed; returns a copy of what was on it, to compare."""
     ann, kept = walker.machines["ann"].folder, folder / "kept"
     walker.machines["paper"] = Machine(folder / "paper")
-    walker.carry("kit.html", "ann", "paper")
+    [card] = re.findall(r"capsa-card:\w+", (ann / "kit.html").read_text())
+    (folder / "paper" / "kit.txt").write_text(f"{the_phrase(walker)}\n{card}\n")
     walker.lose("ann")
     ann.rename(kept)
     shutil.rmtree(kept / ".local")

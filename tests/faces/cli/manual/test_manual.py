@@ -83,8 +83,8 @@ def test_what_is_no_command_is_not_explained(words: list[str]) -> None:
 
 def test_exit_codes_are_told_and_are_those_of_the_contract() -> None:
     assert set(MEANINGS) == set(Exit)
-    [told] = re.findall(r"Exit codes: (.*?)\.\s+[A-Z]", CONTRACT.read_text("utf-8"), re.DOTALL)
-    assert {int(part.split()[0]) for part in told.split("·")} == set(Exit)
+    codes = re.findall(r"^\| (\d+) \| ", CONTRACT.read_text("utf-8"), re.MULTILINE)
+    assert {int(code) for code in codes} == set(Exit)
     for code, meaning in MEANINGS.items():
         assert f"{code.value:5}  {meaning}\n" in help_on(None)
 
