@@ -6,7 +6,7 @@ import asyncio
 import os
 import shutil
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
 
@@ -16,10 +16,10 @@ from capsa.api.health.event_log import logged_life
 from capsa.api.home.addresses import advertised_addresses, listen_addresses, peer_addresses
 from capsa.api.home.folder import Home, home_folder
 from capsa.api.home.node_factory import make_node
-from capsa.api.home.running_node import RETRY_SECONDS, join_node
+from capsa.api.home.running_node import RETRY_SECONDS, has_node
 from capsa.api.home.settings import HomeSettings, check_relay, read_settings
 from capsa.api.runtime import ThreadWorkers
-from capsa.api.web.endpoint import tell_address
+from capsa.api.web.endpoint import save_address
 from capsa.core.members.statements import check_name
 from capsa.core.store.owner_limit import parse_limit
 from capsa.core.text.quantities import check_rate_limit, parse_rate_limit, parse_size
@@ -76,7 +76,7 @@ async def run_node(
         limit_download=_rate_limit(limit_download),
         lan=lan,
     )
-    tell_address(root, "")  # this node has no page
+    save_address(root, "")  # this node has no page
     beside = [_shown(face, root) for face in faces]
     while await run_home(root, completed(given, root), lambda is_ready: ready(is_ready.listen), beside=beside):
         pass
@@ -118,7 +118,7 @@ async def run_home(
 ) -> bool:
     """Run the home's node with `completed` settings until cancelled, or the owner's request; both end it in order.
 
-    Return whether it is to start again; `asked` is told so when the owner asks for the end. An error of what runs
+    Return whether it is to start again; `asked` is called when the owner asks for the end. An error of what runs
     `beside` it ends the node, and is raised. The folders that the settings name are kept meanwhile.
 
     Waits `LOCK_SECONDS` for a program that holds the home, and tells `waiting` so once; `HomeInUseError` after that.
@@ -178,31 +178,21 @@ async def _run_until_asked(
 async def _locked(home: Home, waiting: Callable[[HomeInUseError], None], *, until_exit: bool) -> AsyncIterator[None]:
     """Hold the home's lock, waiting a while for a program that runs without a node."""
     give_up = asyncio.get_running_loop().time() + LOCK_SECONDS
-    told = False
+    reported = False
     while True:
         try:
             with home.locked(until_exit=until_exit):
                 yield
                 return
         except HomeInUseError as held:
-            if await _has_node(home):
+            runs = False
+            with suppress(CapsaError):
+                runs = await has_node(home)
+            if runs:
                 raise HomeInUseError(f"A node already runs in {home.root}.", "Use that one, or end it first.") from None
             if asyncio.get_running_loop().time() >= give_up:
                 raise
-            if not told:
+            if not reported:
                 waiting(held)
-                told = True
+                reported = True
         await asyncio.sleep(RETRY_SECONDS)
-
-
-async def _has_node(home: Home) -> bool:
-    """Whether the process that holds the home is a node of its own, rather than a program that will end."""
-    try:
-        joined = await join_node(home)
-    except CapsaError:
-        return False
-    if joined is None:
-        return False
-    session, facts = joined
-    session.close()
-    return facts.serving

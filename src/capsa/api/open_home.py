@@ -22,7 +22,7 @@ from capsa.api.keystore.keyring import look_at_keys, unlock_home
 from capsa.api.keystore.kit import make_kit
 from capsa.api.keystore.unlock import Passphrase, are_lent, stop_keeping, unlock_with
 from capsa.api.members import network
-from capsa.api.members.absence import Absence, announce
+from capsa.api.members.network import Absence, announce_absence
 from capsa.api.members.revoke import Revocation, RevokeArguments, revoke
 from capsa.api.members.roster import Member, ask_members
 from capsa.api.members.rotation import Rotation, rotate
@@ -171,7 +171,7 @@ class OpenHome:
 
     async def away(self, until: str = "", *, back: bool = False) -> Absence:
         """Announce that this computer is off `until` a day, or `back`; return what is announced."""
-        return await announce(self._open, until, back=back)
+        return await announce_absence(self._open, until, back=back)
 
     async def leave(self, *, now: bool = False) -> AsyncIterator[Departure]:
         """Take this computer out of the network once others have all copies, or `now`; yield how far that is."""

@@ -29,7 +29,7 @@ def test_a_node_without_a_page_leaves_no_address(tmp_path: Path) -> None:
     """Else `capsa web` would show the token to a program that answers there now."""
     home = tmp_path / "ann"
     capsa.create_home(home, copies=0)
-    endpoint.tell_address(home, "http://127.0.0.1:4748")
+    endpoint.save_address(home, "http://127.0.0.1:4748")
     told: list[str] = []
 
     async def look(client: capsa.AsyncClient) -> None:
@@ -53,11 +53,11 @@ def test_the_page_is_opened_over_tls_whatever_the_certificate_names(tmp_path: Pa
 
 def test_an_address_that_cannot_be_written_down_is_forgotten(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Else commands would show the token to a program that answers at the old one."""
-    endpoint.tell_address(tmp_path, "http://127.0.0.1:4748")
+    endpoint.save_address(tmp_path, "http://127.0.0.1:4748")
 
     def full(path: Path, data: bytes) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 
     monkeypatch.setattr(endpoint, "write_file", full)
-    endpoint.tell_address(tmp_path, "http://127.0.0.1:4749")
+    endpoint.save_address(tmp_path, "http://127.0.0.1:4749")
     assert not (tmp_path / "http.address").exists()

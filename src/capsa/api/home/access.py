@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from capsa.core.health.diagnosis.access import no_access
+from capsa.core.health.diagnosis.home import no_access
 from capsa.errors import HomeError
 
 _READ: Final = ("home.json", "papers", "keys")

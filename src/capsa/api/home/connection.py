@@ -12,7 +12,16 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 from capsa.api.home.folder import Home
 from capsa.api.home.read_ahead import ReadAheadBudget
-from capsa.api.home.running_node import RETRY_SECONDS, START_SECONDS, join_node, link_to_node
+from capsa.api.home.running_node import (
+    RETRY_SECONDS,
+    START_SECONDS,
+    OnSilent,
+    attempts,
+    join_node,
+    join_serving,
+    link_to_node,
+    no_node,
+)
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.current import CurrentContents, Owner, read_contents
@@ -21,7 +30,7 @@ from capsa.core.catalog.pages import Page
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.ids import BlockId
 from capsa.core.keys import OwnerKeys
-from capsa.errors import HomeInUseError, RefusedError, leading
+from capsa.errors import HomeInUseError, leading
 from capsa.net.session import Session
 
 if TYPE_CHECKING:
@@ -98,7 +107,7 @@ async def connect_home(
     unlock: Unlock | None = None,
     settle: float = 0.0,
     on_lost: Callable[[], None] = lambda: None,
-    on_silent: Callable[[HomeInUseError], None] = lambda _: None,
+    on_silent: OnSilent = lambda _: None,
 ) -> AsyncIterator[HomeConnection]:
     """Connect to the home's node; without a running one, be a node that does not listen for as long.
 
@@ -145,42 +154,33 @@ def is_read_only(home: Home) -> bool:
 
 
 @asynccontextmanager
-async def watch_node(
-    root: Path, on_silent: Callable[[HomeInUseError], None] = lambda _: None
-) -> AsyncIterator[HomeConnection]:
+async def watch_node(root: Path, on_silent: OnSilent = lambda _: None) -> AsyncIterator[HomeConnection]:
     """Connect to the home's running node, and never become one: `RefusedError` if none runs.
 
     A question that it does not answer fails at once, as `LostConnectionError`, and may be asked again.
     """
     home = Home.open(root)
-    joined = await join_node(home, on_silent)
-    if joined is None or not joined[1].serving:
-        if joined is not None:
-            joined[0].close()
-        raise RefusedError("No node runs in this home.", "Start it with 'capsa up'.")
+    joined = await join_serving(home, on_silent)
+    if joined is None:
+        raise no_node()
     with closing(link_to_node(home, joined[0])) as link, closing(ThreadWorkers()) as workers:
         yield HomeConnection(home, link, joined[1], workers)
 
 
 async def _join_patiently(home: Home) -> tuple[Session, Greeted]:
     """Join our own node once it serves, or the one that holds the home's lock."""
-    give_up = asyncio.get_running_loop().time() + START_SECONDS
-    while True:
-        joined = await join_node(home)
-        if joined is not None:
+    async for _ in attempts(START_SECONDS):
+        if (joined := await join_node(home)) is not None:
             return joined
-        if asyncio.get_running_loop().time() >= give_up:
-            raise HomeInUseError(f"Another process uses {home.root} and does not answer.", "End it, then try again.")
-        await asyncio.sleep(RETRY_SECONDS)
+    raise HomeInUseError(f"Another process uses {home.root} and does not answer.", "End it, then try again.")
 
 
 async def _settled(link: HomeLink, facts: Greeted, settle: float) -> Greeted:
     """Return what the node says once it has met the others, or after so many seconds."""
-    loop = asyncio.get_running_loop()
-    give_up = loop.time() + settle
-    while loop.time() < give_up and not facts.settled:
-        await asyncio.sleep(_ADMISSION_POLL_SECONDS)
-        facts = await link.ask(Greet(), Greeted)
+    if settle and not facts.settled:
+        async for _ in attempts(settle, _ADMISSION_POLL_SECONDS):
+            if (facts := await link.ask(Greet(), Greeted)).settled:
+                break
     return facts
 
 

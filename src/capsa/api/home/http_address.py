@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import ipaddress
-import re
-from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -14,8 +12,7 @@ from capsa.errors import UsageError
 
 HTTP_PORT: Final = 4748
 OFF: Final = "off"
-_HOST: Final = re.compile(r"[\w-]+(\.[\w-]+)*", re.ASCII)
-_EXAMPLE: Final = f"Write it like 127.0.0.1:{HTTP_PORT}, or {OFF}."
+HTTP_EXAMPLE: Final = f"Write it like 127.0.0.1:{HTTP_PORT}, or {OFF}."
 
 
 class HttpAddress(Struct, frozen=True):
@@ -45,9 +42,9 @@ def parse_http(text: str, what: str) -> HttpAddress | None:
         url = urlsplit(bare)
         host, port = url.hostname or "", url.port
     except ValueError:
-        raise UsageError(f"{what} {text} is not an address.", _EXAMPLE) from None
+        raise UsageError(f"{what} {text} is not an address.", HTTP_EXAMPLE) from None
     if url.scheme not in ("", "http", "https") or not host or url.path not in ("", "/") or url.query or url.username:
-        raise UsageError(f"{what} {text} is not an address.", _EXAMPLE)
+        raise UsageError(f"{what} {text} is not an address.", HTTP_EXAMPLE)
     if not (url.scheme or _is_here(host)):
         raise UsageError(
             f"{what} {text} can be reached from other computers, and would not be encrypted.",
@@ -69,21 +66,3 @@ def check_http(text: str, what: str) -> str:
     """Return an address as it was given; `UsageError` as `parse_http`."""
     parse_http(text, what)
     return text.strip()
-
-
-def check_http_setting(value: object, path: Path) -> str | None:
-    """Return the setting `http` of the file in `path`."""
-    if value is None:
-        return None
-    if not isinstance(value, str):
-        raise UsageError(f"http in {path} is not text.", _EXAMPLE)
-    return check_http(value, f"http in {path}:")
-
-
-def check_hosts(value: object, path: Path) -> tuple[str, ...] | None:
-    """Return the setting `http_hosts`, in lower case."""
-    if value is None:
-        return None
-    if not isinstance(value, list) or not all(isinstance(one, str) and _HOST.fullmatch(one) for one in value):
-        raise UsageError(f"http_hosts in {path} is not a list of names.", 'Write it like ["files.example.net"].')
-    return tuple(one.lower() for one in value)

@@ -11,12 +11,11 @@ from msgspec.structs import replace
 from capsa.api.home.addresses import WILDCARDS
 from capsa.api.home.builds import this_build
 from capsa.api.home.folder import Home
-from capsa.api.home.settings import HomeSettings, read_settings
+from capsa.api.home.settings import HomeSettings, settings_or_defaults
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.core.keys import Label
 from capsa.core.store.owner_limit import limit_in_bytes
 from capsa.core.store.scrub import PERIOD_SECONDS
-from capsa.errors import CapsaError
 from capsa.net.base import Transport
 from capsa.net.lan import LanDiscovery, check_installed
 from capsa.net.throttle import limit_transports
@@ -37,9 +36,7 @@ _OUTSIDE: Final = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
 
 def make_temporary_node(home: Home, workers: ThreadWorkers, *, read_only: bool) -> Node:
     """Put a node together that runs as long as a program needs it: it does not listen, and keeps nothing for others."""
-    settings = HomeSettings()
-    with suppress(CapsaError):  # `up` refuses what cannot be understood; a get is not to fail by it
-        settings = read_settings(home.root)
+    settings = settings_or_defaults(home.root)
     settings = replace(settings, listen=(), peers=(), advertise=None, capacity=0, zone="", relay=0, lan=False)
     return make_node(home, workers, settings, serving=False, read_only=read_only)
 

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeAlias
 
 from capsa.api.home.folder import Home
 from capsa.client.link import HomeLink
 from capsa.core.control.commands import COMMAND_MESSAGES, Greet, Greeted
-from capsa.errors import DeadlineError, HomeInUseError, ProtocolError, UnreachableError
+from capsa.errors import DeadlineError, HomeInUseError, ProtocolError, RefusedError, UnreachableError
 from capsa.net.local import connect
 from capsa.net.session import Session
 from capsa.net.transports.unix import UnixTransport
@@ -20,6 +20,9 @@ START_SECONDS: Final = 30.0
 SILENCE_SECONDS: Final = 3.0
 """After this, a person who waits is told for what."""
 RETRY_SECONDS: Final = 0.05
+
+OnSilent: TypeAlias = Callable[[HomeInUseError], None]
+"""Called when a node has not answered for some seconds, with the error that is raised if it never does."""
 
 
 def link_to_node(
@@ -33,9 +36,7 @@ async def _connect(home: Home) -> Session:
     return await connect(UnixTransport(), home.socket, COMMAND_MESSAGES)
 
 
-async def join_node(
-    home: Home, on_silent: Callable[[HomeInUseError], None] = lambda _: None
-) -> tuple[Session, Greeted] | None:
+async def join_node(home: Home, on_silent: OnSilent = lambda _: None) -> tuple[Session, Greeted] | None:
     """Return a session with the home's node and what that says of itself; None if there is none, or it is ending.
 
     A node that does not answer, as one that is stopped, is told to `on_silent` after `SILENCE_SECONDS`, and raised as a
@@ -63,6 +64,37 @@ async def join_node(
         )
     session.channel.agree(large=reply.body.large)
     return session, reply.body
+
+
+async def join_serving(home: Home, on_silent: OnSilent = lambda _: None) -> tuple[Session, Greeted] | None:
+    """Do as `join_node`, but return None for a program that is the node only until it ends."""
+    joined = await join_node(home, on_silent)
+    if joined is not None and not joined[1].serving:
+        joined[0].close()
+        return None
+    return joined
+
+
+async def has_node(home: Home) -> bool:
+    """Whether a node runs in this home, as by `capsa up`; raises as `join_node`."""
+    if (joined := await join_serving(home)) is not None:
+        joined[0].close()
+    return joined is not None
+
+
+def no_node() -> RefusedError:
+    """Return the error of a command that needs a running node."""
+    return RefusedError("No node runs in this home.", "Start it with 'capsa up'.")
+
+
+async def attempts(seconds: float, pause: float = RETRY_SECONDS) -> AsyncIterator[None]:
+    """Yield at once, and again after each pause until so many seconds have passed."""
+    loop = asyncio.get_running_loop()
+    give_up = loop.time() + seconds
+    yield
+    while loop.time() < give_up:
+        await asyncio.sleep(pause)
+        yield
 
 
 def _silent(home: Home) -> HomeInUseError:

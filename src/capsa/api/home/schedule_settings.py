@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Iterable, Mapping
 from datetime import time
 from itertools import pairwise
 from pathlib import Path
@@ -20,7 +20,6 @@ from capsa.errors import UsageError
 
 FOLDERS_MAX: Final = 100
 _WORDS_MAX: Final = 64
-_FIELDS: Final = ("folder", "key", "every", "at", "watch", "exclude", "one_file_system", "mirror", "mirror_max")
 _EXAMPLES: Final = {
     "folder": '"~/Photos"',
     "key": '"photos"',
@@ -36,10 +35,17 @@ _KEEP_RULES: Final = tuple(f"keep_{name}" for name in KeepRules.__struct_fields_
 _CLOCK: Final = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])", re.ASCII)
 
 
-def parse_command(value: object, path: Path) -> tuple[str, ...] | None:
+def check_names(names: Iterable[str], known: Collection[str], problem: str, listing: str, more: str = "") -> None:
+    """Raise `UsageError` for the first unknown name; the hint is a known one that is near, else a `listing` of all."""
+    for name in names:
+        if name not in known:
+            near = difflib.get_close_matches(name, known, 1)
+            hint = f"Did you mean {near[0]!r}?" if near else f"{listing} {', '.join(known)}."
+            raise UsageError(f"{problem} {name!r}.", hint + more)
+
+
+def parse_command(value: object, path: Path) -> tuple[str, ...]:
     """Return the words of `on_problem`; `UsageError` if it is no list of words."""
-    if value is None:
-        return None
     if isinstance(value, list) and not value:
         return ()
     words = _texts(value)
@@ -51,10 +57,8 @@ def parse_command(value: object, path: Path) -> tuple[str, ...] | None:
     return words
 
 
-def parse_folders(value: object, path: Path) -> tuple[FolderRule, ...] | None:
+def parse_folders(value: object, path: Path) -> tuple[FolderRule, ...]:
     """Return the folders of the `[[keep]]` tables; `UsageError` if one is invalid, or two keys overlap."""
-    if value is None:
-        return None
     if not isinstance(value, list) or not all(isinstance(table, dict) for table in value):
         raise UsageError(
             f"keep in {path} is not a list of folders.", 'Write [[keep]], and below it folder = "~/Photos".'
@@ -70,18 +74,13 @@ def parse_folders(value: object, path: Path) -> tuple[FolderRule, ...] | None:
     return rules
 
 
-def parse_keep_rules(value: object, path: Path) -> KeepRules | None:
+def parse_keep_rules(value: object, path: Path) -> KeepRules:
     """Return which snapshots the `[forget]` table keeps; `UsageError` if it cannot be understood."""
-    if value is None:
-        return None
     if not isinstance(value, dict):
         raise UsageError(f"forget in {path} is not a table.", "Write [forget], and below it keep_daily = 30.")
+    check_names(value, _KEEP_RULES, f"[forget] in {path} has the unknown rule", "It has")
     rules = {}
     for name, number in value.items():
-        if name not in _KEEP_RULES:
-            near = difflib.get_close_matches(name, _KEEP_RULES, 1)
-            hint = f"Did you mean {near[0]!r}?" if near else f"It has {', '.join(_KEEP_RULES)}."
-            raise UsageError(f"[forget] in {path} has the unknown rule {name!r}.", hint)
         parse = parse_keep_within if name == "keep_within" else parse_keep_count
         example = '"30d"' if name == "keep_within" else "30"
         if isinstance(number, bool) or not isinstance(number, int | str):
@@ -95,11 +94,9 @@ def parse_keep_rules(value: object, path: Path) -> KeepRules | None:
 
 
 def _rule(table: Mapping[str, object], path: Path) -> FolderRule:
-    for name in table:
-        if name not in _FIELDS:
-            near = difflib.get_close_matches(name, _FIELDS, 1)
-            hint = f"Did you mean {near[0]!r}?" if near else f"A folder has {', '.join(_FIELDS)}."
-            raise UsageError(f"[[keep]] in {path} has the unknown setting {name!r}.", f"{hint} Others stand above it.")
+    check_names(
+        table, _EXAMPLES, f"[[keep]] in {path} has the unknown setting", "A folder has", " Others stand above it."
+    )
     folder, exclude = table.get("folder"), table.get("exclude", [])
     if not isinstance(folder, str) or "\0" in folder or not folder.startswith(("/", "~")):
         raise _error("folder", path)

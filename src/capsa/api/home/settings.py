@@ -5,19 +5,18 @@ Comments and order stay as people wrote them when a setting changes.
 
 from __future__ import annotations
 
-import difflib
 import os
 import re
 import tomllib
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from msgspec import Struct
 
 from capsa.api.home.addresses import NOWHERE, advertised_addresses, listen_addresses, peer_addresses
-from capsa.api.home.http_address import check_hosts, check_http_setting
-from capsa.api.home.schedule_settings import parse_command, parse_folders, parse_keep_rules
+from capsa.api.home.http_address import HTTP_EXAMPLE, check_http
+from capsa.api.home.schedule_settings import check_names, parse_command, parse_folders, parse_keep_rules
 from capsa.api.home.settings_template import ABOUT, template
 from capsa.core.members.statements import check_name
 from capsa.core.schedule import FolderRule
@@ -34,7 +33,7 @@ from capsa.core.text.quantities import (
     parse_size,
     show_seconds,
 )
-from capsa.errors import UsageError, from_os_error
+from capsa.errors import CapsaError, UsageError, from_os_error
 from capsa.net.tls import TlsFiles
 from capsa.stores.log import SEGMENT_SIZE
 from capsa.stores.ownership import write_file
@@ -53,6 +52,7 @@ _REPAIR_SECONDS: Final = (1, 3650 * 86400)
 _LOG_SIZES: Final = (10_000, 10**9)
 _LOG_FILES: Final = (2, 100)
 LOG_FORMATS: Final = ("text", "json")
+_HOST: Final = re.compile(r"[\w-]+(\.[\w-]+)*", re.ASCII)
 
 _WORD_QUOTES: Final = " \t\r“”„«»"
 """What may surround a value that was copied from a word processor."""
@@ -108,6 +108,14 @@ def read_settings(root: Path) -> HomeSettings:
     return _parse(_read(root / SETTINGS_FILE) or "", root / SETTINGS_FILE)
 
 
+def settings_or_defaults(root: Path) -> HomeSettings:
+    """Return the settings; none if the file cannot be understood, which `up` and `doctor` report."""
+    try:
+        return read_settings(root)
+    except CapsaError:
+        return HomeSettings()
+
+
 def write_settings(root: Path, settings: HomeSettings) -> None:
     """Write the settings that are not None to a home's `capsa.toml`, durably and at once, unless it has them."""
     path = root / SETTINGS_FILE
@@ -155,42 +163,12 @@ def _parse(text: str, path: Path) -> HomeSettings:
         values = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         raise UsageError(f"{path} is not valid TOML: {error}.", _hint_on(text, str(error)) or _REMEDY) from None
-    for name in values:
-        if name not in _NAMES:
-            near = difflib.get_close_matches(name, _NAMES, 1)
-            hint = f"Did you mean {near[0]!r}?" if near else f"The settings are {', '.join(_NAMES)}."
-            raise UsageError(f"{path} has the unknown setting {name!r}.", hint)
-    segment_size = _size(values, "segment_size", path, _SEGMENT_SIZES)
-    return HomeSettings(
-        listen=_addresses(values, "listen", path, listen_addresses),
-        peers=_addresses(values, "peers", path, peer_addresses),
-        advertise=_addresses(values, "advertise", path, advertised_addresses),
-        capacity=_size(values, "capacity", path),
-        zone=_zone(values, path),
-        segment_size=segment_size,
-        preallocation=_size(values, "preallocation", path, (0, segment_size or SEGMENT_SIZE)),
-        care_rate=_size(values, "care_rate", path, _CARE_RATES),
-        scrub=_duration(values, "scrub", path, _SCRUB_SECONDS),
-        repair_after=_duration(values, "repair_after", path, _REPAIR_SECONDS),
-        repair_share=_percent(values, "repair_share", path),
-        owner_limit=_owner_limit(values, path),
-        relay=_relay(values, path),
-        limit_upload=_rate_limit(values, "limit_upload", path),
-        limit_download=_rate_limit(values, "limit_download", path),
-        lan=_switch(values, "lan", path),
-        http=check_http_setting(values.get("http"), path),
-        http_hosts=check_hosts(values.get("http_hosts"), path),
-        log=_log_format(values, path),
-        log_file="" if values.get("log_file") in (NOWHERE, "") else _file(values, "log_file", path),
-        log_size=_size(values, "log_size", path, _LOG_SIZES),
-        log_files=_log_files(values, path),
-        tls_certificate=_file(values, "tls_certificate", path),
-        tls_key=_file(values, "tls_key", path),
-        tls_authorities=_file(values, "tls_authorities", path),
-        on_problem=parse_command(values.get("on_problem"), path),
-        keep=parse_folders(values.get("keep"), path),
-        forget=parse_keep_rules(values.get("forget"), path),
-    )
+    check_names(values, _NAMES, f"{path} has the unknown setting", "The settings are")
+    read: dict[str, Any] = {}
+    for name in _NAMES:
+        if name in values:
+            read[name] = _Setting(name, values[name], path).parse(read)
+    return HomeSettings(**read)
 
 
 def _hint_on(text: str, error: str) -> str:
@@ -206,86 +184,6 @@ def _hint_on(text: str, error: str) -> str:
     return f'Write text and sizes in straight quotes: {name.strip()} = "{value}".'
 
 
-def _addresses(
-    values: Mapping[str, object], name: str, path: Path, check: Callable[[list[str], str], tuple[str, ...]]
-) -> tuple[str, ...] | None:
-    value = values.get(name)
-    if value is None:
-        return None
-    if value == NOWHERE:
-        value = [value]
-    if not isinstance(value, list) or not all(isinstance(each, str) for each in value):
-        raise UsageError(f"{name} in {path} is not a list of addresses.", _example(name))
-    try:
-        return check(value, name)
-    except UsageError as error:
-        raise UsageError(f"{path}: {error.message}", error.hint) from None
-
-
-def _file(values: Mapping[str, object], name: str, path: Path) -> str | None:
-    """Return the path of a file; a relative one is meant from the home."""
-    value = values.get(name)
-    if value is None:
-        return None
-    if not isinstance(value, str) or not value or "\0" in value:
-        raise UsageError(f"{name} in {path} is not the path of a file.", _example(name))
-    return str(path.parent / Path(value).expanduser())
-
-
-def _zone(values: Mapping[str, object], path: Path) -> str | None:
-    value = values.get("zone")
-    if value is None:
-        return None
-    if not isinstance(value, str):
-        raise UsageError(f"zone in {path} is not text.", _example("zone"))
-    try:
-        return check_name(value)
-    except UsageError as error:
-        raise UsageError(f"zone in {path} cannot be used.", error.hint) from None
-
-
-def _size(values: Mapping[str, object], name: str, path: Path, bounds: tuple[int, int] = (0, SIZE_MAX)) -> int | None:
-    value = _number(values, name, path, parse_size, "a size")
-    if value is not None and not bounds[0] <= value <= bounds[1]:
-        hint = f"Give {bounds[0]:,} to {bounds[1]:,} bytes."
-        raise UsageError(f"{name} in {path} is out of range.", hint if bounds[1] < SIZE_MAX else _example(name))
-    return value
-
-
-def _duration(values: Mapping[str, object], name: str, path: Path, bounds: tuple[int, int]) -> int | None:
-    """Return seconds, from a number or a text such as `30d`."""
-    value = _number(values, name, path, parse_duration, "a duration")
-    if value is not None and not bounds[0] <= value <= bounds[1]:
-        hint = f"Give {show_seconds(bounds[0])} to {show_seconds(bounds[1])}."
-        raise UsageError(f"{name} in {path} is out of range.", hint)
-    return value
-
-
-def _percent(values: Mapping[str, object], name: str, path: Path) -> int | None:
-    value = _number(values, name, path, parse_percent, "a percentage")
-    if value is not None and not 1 <= value <= 100:
-        raise UsageError(f"{name} in {path} is out of range.", "Give 1 to 100 %.")
-    return value
-
-
-def _owner_limit(values: Mapping[str, object], path: Path) -> int | str | None:
-    value = values.get("owner_limit")
-    if not isinstance(value, str):
-        return _size(values, "owner_limit", path)
-    try:
-        return parse_limit(value)
-    except UsageError as error:
-        raise UsageError(f"owner_limit in {path} cannot be used: {error.message}", error.hint) from None
-
-
-def _relay(values: Mapping[str, object], path: Path) -> int | None:
-    value = _number(values, "relay", path, parse_count, "a whole number")
-    try:
-        return None if value is None else check_relay(value)
-    except UsageError as error:
-        raise UsageError(f"relay in {path} is out of range.", error.hint) from None
-
-
 def check_relay(connections: int) -> int:
     """Return how many connections a node passes on at once; raises `UsageError` if it is out of range."""
     if not 0 <= connections <= _RELAY_MAX:
@@ -293,46 +191,128 @@ def check_relay(connections: int) -> int:
     return connections
 
 
-def _switch(values: Mapping[str, object], name: str, path: Path) -> bool | None:
-    value = values.get(name)
-    if value is not None and not isinstance(value, bool):
-        raise UsageError(f"{name} in {path} is neither true nor false.", _example(name))
-    return value
+class _Setting(Struct, frozen=True):
+    """One value of the file at `path`. Its methods raise a `UsageError` that names both."""
 
+    name: str
+    value: object
+    path: Path
 
-def _log_format(values: Mapping[str, object], path: Path) -> str | None:
-    value = values.get("log")
-    if value is not None and value not in LOG_FORMATS:
-        raise UsageError(f"log in {path} is neither {' nor '.join(LOG_FORMATS)}.", _example("log"))
-    return None if value is None else str(value)
+    def parse(self, before: Mapping[str, Any]) -> object:
+        """Return the value as `HomeSettings` has it; `before` are the settings that come before it there."""
+        value, path = self.value, self.path
+        parsers: dict[str, Callable[[], object]] = {
+            "listen": lambda: self._addresses(listen_addresses),
+            "peers": lambda: self._addresses(peer_addresses),
+            "advertise": lambda: self._addresses(advertised_addresses),
+            "capacity": self._size,
+            "zone": self._zone,
+            "segment_size": lambda: self._size(*_SEGMENT_SIZES),
+            "preallocation": lambda: self._size(0, before.get("segment_size", SEGMENT_SIZE)),
+            "care_rate": lambda: self._size(*_CARE_RATES),
+            "scrub": lambda: self._duration(*_SCRUB_SECONDS),
+            "repair_after": lambda: self._duration(*_REPAIR_SECONDS),
+            "repair_share": lambda: self._within(self._number(parse_percent, "a percentage"), 1, 100, "1 to 100 %"),
+            "owner_limit": self._owner_limit,
+            "relay": lambda: self._count(0, _RELAY_MAX),
+            "limit_upload": self._rate_limit,
+            "limit_download": self._rate_limit,
+            "lan": lambda: self._expect(isinstance(value, bool), "is neither true nor false"),
+            "http": lambda: check_http(self._text(HTTP_EXAMPLE), f"http in {path}:"),
+            "http_hosts": self._hosts,
+            "log": lambda: self._expect(value in LOG_FORMATS, f"is neither {' nor '.join(LOG_FORMATS)}"),
+            "log_file": lambda: "" if value in (NOWHERE, "") else self._file(),
+            "log_size": lambda: self._size(*_LOG_SIZES),
+            "log_files": lambda: self._count(*_LOG_FILES),
+            "tls_certificate": self._file,
+            "tls_key": self._file,
+            "tls_authorities": self._file,
+            "on_problem": lambda: parse_command(value, path),
+            "keep": lambda: parse_folders(value, path),
+            "forget": lambda: parse_keep_rules(value, path),
+        }
+        return parsers[self.name]()
 
+    def _error(self, problem: str, hint: str = "") -> UsageError:
+        hint = hint or f"Write it like {self.name} = {ABOUT[self.name][1]}."
+        return UsageError(f"{self.name} in {self.path} {problem}", hint)
 
-def _log_files(values: Mapping[str, object], path: Path) -> int | None:
-    value = _number(values, "log_files", path, parse_count, "a whole number")
-    if value is not None and not _LOG_FILES[0] <= value <= _LOG_FILES[1]:
-        raise UsageError(f"log_files in {path} is out of range.", f"Give {_LOG_FILES[0]} to {_LOG_FILES[1]}.")
-    return value
+    def _expect(self, valid: bool, problem: str) -> object:
+        if not valid:
+            raise self._error(f"{problem}.")
+        return self.value
 
+    def _text(self, hint: str = "") -> str:
+        if not isinstance(self.value, str):
+            raise self._error("is not text.", hint)
+        return self.value
 
-def _rate_limit(values: Mapping[str, object], name: str, path: Path) -> int | None:
-    value = _number(values, name, path, parse_rate_limit, "a rate")
-    try:
-        return None if value is None else check_rate_limit(value)
-    except UsageError as error:
-        raise UsageError(f"{name} in {path} is out of range.", error.hint) from None
-
-
-def _number(values: Mapping[str, object], name: str, path: Path, parse: Callable[[str], int], what: str) -> int | None:
-    value = values.get(name)
-    if isinstance(value, str):
+    def _addresses(self, check: Callable[[list[str], str], tuple[str, ...]]) -> tuple[str, ...]:
+        urls = [NOWHERE] if self.value == NOWHERE else self.value
+        if not isinstance(urls, list) or not all(isinstance(url, str) for url in urls):
+            raise self._error("is not a list of addresses.")
         try:
-            return parse(value)
+            return check(urls, self.name)
         except UsageError as error:
-            raise UsageError(f"{name} in {path} cannot be used: {error.message}", _example(name)) from None
-    if value is not None and (not isinstance(value, int) or isinstance(value, bool)):
-        raise UsageError(f"{name} in {path} is not {what}.", _example(name))
-    return value
+            raise UsageError(f"{self.path}: {error.message}", error.hint) from None
 
+    def _hosts(self) -> tuple[str, ...]:
+        hosts = self.value
+        if not isinstance(hosts, list) or not all(isinstance(host, str) and _HOST.fullmatch(host) for host in hosts):
+            raise self._error("is not a list of names.", 'Write it like ["files.example.net"].')
+        return tuple(host.lower() for host in hosts)
 
-def _example(name: str) -> str:
-    return f"Write it like {name} = {ABOUT[name][1]}."
+    def _file(self) -> str:
+        """Return the path of a file; a relative one is meant from the home."""
+        if not isinstance(self.value, str) or not self.value or "\0" in self.value:
+            raise self._error("is not the path of a file.")
+        return str(self.path.parent / Path(self.value).expanduser())
+
+    def _zone(self) -> str:
+        zone = self._text()
+        try:
+            return check_name(zone)
+        except UsageError as error:
+            raise self._error("cannot be used.", error.hint) from None
+
+    def _owner_limit(self) -> int | str:
+        if not isinstance(self.value, str):
+            return self._size()
+        try:
+            return parse_limit(self.value)
+        except UsageError as error:
+            raise self._error(f"cannot be used: {error.message}", error.hint) from None
+
+    def _rate_limit(self) -> int:
+        rate = self._number(parse_rate_limit, "a rate")
+        try:
+            return check_rate_limit(rate)
+        except UsageError as error:
+            raise self._error("is out of range.", error.hint) from None
+
+    def _size(self, low: int = 0, high: int = SIZE_MAX) -> int:
+        bounds = f"{low:,} to {high:,} bytes" if high < SIZE_MAX else ""
+        return self._within(self._number(parse_size, "a size"), low, high, bounds)
+
+    def _duration(self, low: int, high: int) -> int:
+        bounds = f"{show_seconds(low)} to {show_seconds(high)}"
+        return self._within(self._number(parse_duration, "a duration"), low, high, bounds)
+
+    def _count(self, low: int, high: int) -> int:
+        return self._within(self._number(parse_count, "a whole number"), low, high, f"{low} to {high:,}")
+
+    def _within(self, number: int, low: int, high: int, bounds: str) -> int:
+        if not low <= number <= high:
+            raise self._error("is out of range.", bounds and f"Give {bounds}.")
+        return number
+
+    def _number(self, parse: Callable[[str], int], what: str) -> int:
+        """Return a whole number, or what a text such as `30d` stands for."""
+        if isinstance(self.value, str):
+            try:
+                return parse(self.value)
+            except UsageError as error:
+                raise self._error(f"cannot be used: {error.message}") from None
+        if not isinstance(self.value, int) or isinstance(self.value, bool):
+            raise self._error(f"is not {what}.")
+        return self.value

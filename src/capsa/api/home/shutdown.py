@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from capsa.api.home.folder import Home
-from capsa.api.home.running_node import RETRY_SECONDS, START_SECONDS, join_node
-from capsa.core.control.commands import End, Greeted
+from capsa.api.home.running_node import (
+    START_SECONDS,
+    OnSilent,
+    attempts,
+    join_node,
+    no_node,
+)
+from capsa.core.control.commands import End
 from capsa.errors import HomeInUseError, LostConnectionError, RefusedError, UnknownKindError
 from capsa.net.session import Session
 
@@ -18,69 +23,60 @@ END_SECONDS: Final = 60.0
 """Within which a node that was asked to end has ended, on however slow a disk: a healthy one takes less than 5."""
 
 
-async def stop_node(root: Path, on_silent: Callable[[HomeInUseError], None] = lambda _: None) -> bool:
+async def stop_node(root: Path, on_silent: OnSilent = lambda _: None) -> bool:
     """End the home's node and wait until the home is free; return whether one ran.
 
     What it is writing is finished. Raises `HomeInUseError` if it does not answer, or does not end.
     """
     home = Home.open(root)
-    session = await _join_serving(home, on_silent)
+    session = await _join_starting(home, on_silent)
     if session is None:
         return False
     holder = home.holder
     await _ask(home, session, again=False)
-    give_up = asyncio.get_running_loop().time() + END_SECONDS
-    while home.is_held() and home.holder == holder:  # else another program has it already
-        if asyncio.get_running_loop().time() >= give_up:
-            raise _unfinished(home)
-        await asyncio.sleep(RETRY_SECONDS)
-    return True
+    async for _ in attempts(END_SECONDS):
+        if not home.is_held() or home.holder != holder:  # another program may have it already
+            return True
+    raise _unfinished(home)
 
 
-async def restart_node(root: Path, on_silent: Callable[[HomeInUseError], None] = lambda _: None) -> None:
+async def restart_node(root: Path, on_silent: OnSilent = lambda _: None) -> None:
     """Let the home's node end and start again, with the same options, and wait until it answers.
 
     Raises `RefusedError` if none runs, and `HomeInUseError` as `stop_node`.
     """
     home = Home.open(root)
-    session = await _join_serving(home, on_silent)
+    session = await _join_starting(home, on_silent)
     if session is None:
-        raise RefusedError("No node runs in this home.", "Start it with 'capsa up'.")
+        raise no_node()
     await _ask(home, session, again=True)
     await wait_for_node(root, on_silent)
 
 
-async def wait_for_node(root: Path, on_silent: Callable[[HomeInUseError], None] = lambda _: None) -> None:
+async def wait_for_node(root: Path, on_silent: OnSilent = lambda _: None) -> None:
     """Wait until the home's node, which is being started, answers; `HomeInUseError` if it never does."""
     home = Home.open(root)
-    give_up = asyncio.get_running_loop().time() + START_SECONDS
-    while (session := await _join_serving(home, on_silent)) is None:
-        if asyncio.get_running_loop().time() >= give_up:
-            raise HomeInUseError("The node has not started.", "See its log, or start it with 'capsa up'.")
-        await asyncio.sleep(RETRY_SECONDS)
-    session.close()
+    async for _ in attempts(START_SECONDS):
+        if (session := await _join_starting(home, on_silent)) is not None:
+            session.close()
+            return
+    raise HomeInUseError("The node has not started.", "See its log, or start it with 'capsa up'.")
 
 
-async def _join_serving(home: Home, on_silent: Callable[[HomeInUseError], None]) -> Session | None:
+async def _join_starting(home: Home, on_silent: OnSilent) -> Session | None:
     """Return a session with the home's node, also if that is only starting; None without one."""
-    give_up = asyncio.get_running_loop().time() + START_SECONDS
-    while (joined := await join_node(home, on_silent)) is None:
+    async for _ in attempts(START_SECONDS):
+        if (joined := await join_node(home, on_silent)) is not None:
+            session, facts = joined
+            if facts.serving:
+                return session
+            session.close()  # a command, which will end by itself
+            return None
         if not home.is_held():
             return None
-        if asyncio.get_running_loop().time() >= give_up:
-            raise HomeInUseError(
-                f"Process {home.holder} uses {home.root} and does not answer.", "Wait until it has started or ended."
-            )
-        await asyncio.sleep(RETRY_SECONDS)
-    session, facts = joined
-    return session if _serves(session, facts) else None
-
-
-def _serves(session: Session, facts: Greeted) -> bool:
-    """Whether it is a node, rather than a command that will end; the session with that is closed."""
-    if not facts.serving:
-        session.close()
-    return facts.serving
+    raise HomeInUseError(
+        f"Process {home.holder} uses {home.root} and does not answer.", "Wait until it has started or ended."
+    )
 
 
 async def _ask(home: Home, session: Session, *, again: bool) -> None:

@@ -1,18 +1,24 @@
-"""The network as this computer's node sees it, and inviting others."""
+"""The network as this computer's node sees it; invite others, and announce_absence an absence to them."""
 
 from __future__ import annotations
+
+from datetime import datetime
+
+from msgspec import Struct
 
 from capsa.api.home import node_status
 from capsa.api.home.connection import HomeConnection
 from capsa.api.members.rotation import newest_secret
-from capsa.api.results import Balance, Invitation, OwnerBalance, Peer, moment, peer_of
+from capsa.api.results import Balance, Invitation, OwnerBalance, Peer, moment, moment_if, peer_of
 from capsa.core.control.status import Balance as AskBalance
 from capsa.core.control.status import BalanceReply, Contacts, ContactsReply
 from capsa.core.ids import format_id
 from capsa.core.keys import Ed25519Key
 from capsa.core.members import statements
 from capsa.core.members.cards import Contact, ContactCard, Invite, format_invite, make_card
+from capsa.core.peers.absences import Absent, AbsentReply, check_absence
 from capsa.core.signatures import decode_signed
+from capsa.core.text.quantities import parse_retention
 from capsa.errors import RefusedError
 
 _SEED_SIZE = 32
@@ -60,3 +66,24 @@ async def make_invite(connection: HomeConnection, seconds: int) -> tuple[Invitat
         expires=now + seconds,
     )
     return Invitation(format_invite(Invite(card, grant, one_time)), moment(now + seconds)), card
+
+
+class Absence(Struct, frozen=True):
+    """Until when this computer is announced to be away, None if it is not; how many other nodes were told just now."""
+
+    until: datetime | None
+    told: int
+
+
+async def announce_absence(connection: HomeConnection, until: str = "", *, back: bool = False) -> Absence:
+    """Announce an absence `until` a date such as `2027-08-15`, or for a duration such as `3w`; or that it is over.
+
+    With neither, only return what is announced. Raises `UsageError` on another text, a past time, and one too far
+    ahead; `RefusedError` if no node runs.
+    """
+    at: int | None = 0 if back else None
+    if until and not back:
+        now = connection.clock.now()
+        at = check_absence(parse_retention(until, now)[0], now)
+    reply = await connection.link.ask(Absent(at), AbsentReply)
+    return Absence(moment_if(reply.until), reply.told)

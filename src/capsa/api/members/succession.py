@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Final
 
 from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
+from capsa.api.home.running_node import attempts
 from capsa.api.members.node_names import ID_SHOWN
 from capsa.api.members.roster import find_subjects
 from capsa.client.members import publish, read_roster
@@ -95,11 +95,9 @@ async def succeed(connection: HomeConnection, *, seconds: float = CONFIRM_SECOND
     check_follower(roster, me)
     if roster.leader != me and not roster.succession.pending:
         await publish(connection.link, [_takeover(connection, roster)])
-    ends = asyncio.get_running_loop().time() + seconds
-    while (state := await ask_successors(connection)).leader != format_id(me):
-        if asyncio.get_running_loop().time() >= ends:
+    async for _ in attempts(seconds, _LOOK_SECONDS):
+        if (state := await ask_successors(connection)).leader == format_id(me):
             break
-        await asyncio.sleep(_LOOK_SECONDS)
     return state
 
 

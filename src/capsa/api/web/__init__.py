@@ -1,1 +1,1 @@
-"""Where a home answers HTTP, and how browsers are let in."""
+"""Where a home answers HTTP and how browsers are let in (`endpoint`), and its own `certificates`."""

@@ -6,18 +6,20 @@ http.token     a secret that allows all that the owner can do through HTTP
 
 from __future__ import annotations
 
+import json
 import socket
+import ssl
 from base64 import urlsafe_b64encode
-from contextlib import closing, suppress
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
 from capsa.api.home.folder import Home
 from capsa.api.home.http_address import HTTP_PORT, HttpAddress
-from capsa.api.home.running_node import join_node
+from capsa.api.home.running_node import START_SECONDS, has_node
 from capsa.api.runtime import SystemEntropy
-from capsa.errors import RefusedError, from_os_error
+from capsa.errors import RefusedError, UnreachableError, from_os_error
 from capsa.runtime import Entropy
 from capsa.stores.ownership import write_file
 
@@ -61,20 +63,20 @@ def _listen(address: HttpAddress, port: int) -> tuple[socket.socket, str]:
 
 def _last_port(root: Path) -> int:
     with suppress(ValueError):
-        return urlsplit(_told_address(root)).port or HTTP_PORT
+        return urlsplit(_saved_address(root)).port or HTTP_PORT
     return HTTP_PORT
 
 
-def _told_address(root: Path) -> str:
+def _saved_address(root: Path) -> str:
     try:
         return (root / _ADDRESS_FILE).read_text()
     except OSError:
         return ""
 
 
-def tell_address(root: Path, url: str) -> None:
+def save_address(root: Path, url: str) -> None:
     """Write down where the node answers HTTP, for this home's commands; nothing for a node that does not."""
-    if url == _told_address(root):
+    if url == _saved_address(root):
         return
     try:
         write_file(root / _ADDRESS_FILE, url.encode())
@@ -85,13 +87,7 @@ def tell_address(root: Path, url: str) -> None:
 
 async def find_address(root: Path) -> str | None:
     """Return the URL at which the home's running node answers HTTP, empty if it does not; None if no node runs."""
-    joined = await join_node(Home.open(root))
-    if joined is None:
-        return None
-    with closing(joined[0]):
-        if not joined[1].serving:
-            return None
-        return _told_address(root)
+    return _saved_address(root) if await has_node(Home.open(root)) else None
 
 
 def read_token(root: Path) -> str:
@@ -115,3 +111,20 @@ def new_code(entropy: Entropy) -> str:
 def link_of(url: str, code: str) -> str:
     """Return the link with which a browser shows a code."""
     return f"{url}/login?code={code}"
+
+
+def ask_login(url: str, token: str, tls: ssl.SSLContext | None) -> str:
+    """Return a link that lets one browser in at this URL, once; the node makes it for the home's token. It blocks.
+
+    `tls` knows the node at an `https` address.
+    """
+    from http.client import HTTPException  # here, since each start of a node would load these
+    from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
+
+    request = Request(f"{url}/api/v1/logins", b"", {"Authorization": f"Bearer {token}"})
+    try:
+        opener = build_opener(ProxyHandler({}), HTTPSHandler(context=tls))
+        with opener.open(request, timeout=START_SECONDS) as answer:
+            return url + str(json.loads(answer.read())["path"])
+    except (OSError, HTTPException, ValueError, KeyError) as error:
+        raise UnreachableError(f"The node does not answer at {url}: {error}.", "Restart it, then try again.") from None

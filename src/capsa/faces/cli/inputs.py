@@ -14,8 +14,7 @@ STDIN: Final = "-"
 TEXT_SIZE_MAX: Final = 1024 * 1024
 """Bytes of a file that holds a cap, a card, an invite or recovery words, and whatever surrounds them."""
 _READ_WHERE_STDIN: Final = (
-    *("paths", "what", "cap_file", "invite", "invite_file", "card", "kit", "phrase_file"),
-    *("passphrase_file", "new_passphrase_file"),
+    "paths what cap_file invite invite_file card kit phrase_file passphrase_file new_passphrase_file"
 )
 """Options and arguments that read stdin where they are `-`."""
 _KEYS: Final = ("what", "key", "keys", "prefix", "exclude")
@@ -27,7 +26,7 @@ _STDIN_WITHOUT: Final = (("invite", "invite_file"), ("card", "kit"))
 def check_stdin(options: Namespace) -> None:
     """Raise `UsageError` if these options of one command would read two things from stdin."""
     given = vars(options)
-    readers = sum(STDIN in _as_list(given.get(name)) for name in _READ_WHERE_STDIN)
+    readers = sum(STDIN in _as_list(given.get(name)) for name in _READ_WHERE_STDIN.split())
     readers += sum(all(given.get(name, STDIN) is None for name in names) for names in _STDIN_WITHOUT)
     if readers > 1:
         raise UsageError("Two inputs cannot both come from stdin.", "Give one of them in a file.")

@@ -12,7 +12,7 @@ from typing import Final
 
 from capsa.api.home.http_address import parse_http
 from capsa.api.home.settings import HomeSettings
-from capsa.api.web.endpoint import listen_for_http, tell_address
+from capsa.api.web.endpoint import listen_for_http, save_address
 from capsa.faces.http.tls import certificate_of, make_context
 
 _log = logging.getLogger(__name__)
@@ -54,7 +54,7 @@ class HttpServer:
         The address stays written down: the next node of the home takes the same port.
         """
         try:
-            await asyncio.to_thread(tell_address, self._root, self.url)
+            await asyncio.to_thread(save_address, self._root, self.url)
             try:
                 if self._prepare is not None:
                     await self._prepare()
@@ -63,7 +63,7 @@ class HttpServer:
             finally:
                 self.close()  # else connections would wait for an answer for ever
         except Exception:  # noqa: BLE001 - the files of others matter more than a page
-            tell_address(self._root, "")
+            save_address(self._root, "")
             _log.exception("the node no longer answers HTTP")
 
     async def _first_connection(self) -> None:
@@ -83,7 +83,7 @@ def http_server(root: Path, settings: HomeSettings, codes: Sequence[str] = ()) -
     """Listen where a home's settings say, and return what answers there; None if they say `off`."""
     address = None if settings.http is None else parse_http(settings.http, "http")
     if address is None and settings.http is not None:
-        tell_address(root, "")
+        save_address(root, "")
         return None
     tls = None
     if address is not None and address.tls:

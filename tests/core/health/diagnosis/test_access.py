@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.health.diagnosis.access import no_access
+from capsa.core.health.diagnosis.home import no_access
 from capsa.errors import HomeError
 
 

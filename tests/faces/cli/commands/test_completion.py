@@ -16,8 +16,7 @@ import pytest
 
 from capsa.faces.cli import main
 from capsa.faces.cli.commands import SUMMARIES
-from capsa.faces.cli.manual.shells.takes import Takes, takes
-from capsa.faces.cli.manual.syntax import arguments_of
+from capsa.faces.cli.manual.syntax import Takes, arguments_of, takes
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network, start
 

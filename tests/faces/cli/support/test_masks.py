@@ -6,8 +6,7 @@ import pytest
 
 from capsa.core.health.event_log import EventLog, Observation, OtherNode
 from capsa.core.ids import NodeId, format_id
-from capsa.faces.cli.support.masks import Masker
-from capsa.faces.cli.support.vocabulary import vocabulary
+from capsa.faces.cli.support.masks import Masker, vocabulary
 
 NODE = NodeId(bytes(range(32)))
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -13,6 +14,7 @@ from capsa.api.health.doctor.network_checks import check_network, look_at_proces
 from capsa.api.home.access import check_access
 from capsa.api.home.folder import FORMAT, Home
 from capsa.api.home.node_factory import default_listen
+from capsa.api.home.settings import settings_or_defaults
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.home import Process, check_files, check_permissions, check_process
 from capsa.core.health.diagnosis.machine import DiskFacts, check_capacity, check_clock, check_disk
@@ -41,6 +43,7 @@ def _is_newer(root: Path) -> bool:
 async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) -> list[Finding]:
     """Make all checks, each by itself: the failure of one, as `explain` has it, is a finding, and the others go on."""
     found = _Findings(explain)
+    disk, process = DiskFacts(free=0, total=0), Process(held=False, answers=False)
     found.check("files", lambda: check_files(home_checks.look_at_files(root)))
     found.check("permissions", lambda: _permissions(root))
     found.check("identity", lambda: home_checks.check_identity(root))
@@ -48,31 +51,21 @@ async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) ->
     found.check("settings", lambda: home_checks.check_settings(root))
     found.check("versions", home_checks.check_versions)
     found.check("limits", home_checks.check_limits)
-    disk = DiskFacts(free=0, total=0)
-    try:
+    with found.checking("disk"):
         disk = home_checks.look_at_disk(root)
         found.add(check_disk(disk))
-    except Exception as error:  # noqa: BLE001 - whatever it is, it is a finding
-        found.fail("disk", error)
-    process = Process(held=False, answers=False)
-    try:
+    with found.checking("node"):
         process = await look_at_process(Home.open(root))
         found.add(check_process(process))
-    except Exception as error:  # noqa: BLE001
-        found.fail("node", error)
     if not process.held:
-        remembered = home_checks.settings_or_defaults(root)
-        listen = (default_listen(),) if remembered.listen is None else remembered.listen
-        found.check("databases", lambda: home_checks.check_databases(root))
-        for address in listen:
-            try:
-                found.add(await home_checks.check_port(address, remembered.tls))
-            except Exception as error:  # noqa: BLE001
-                found.fail("port", error)
-        found.check(
-            "capacity",
-            lambda: check_capacity(capacity=remembered.capacity, used=home_checks.kept_size(root), disk=disk),
-        )
+        settings = settings_or_defaults(root)
+        with found.checking("databases"):
+            found.add(*home_checks.check_databases(root))
+        for address in (default_listen(),) if settings.listen is None else settings.listen:
+            with found.checking("port"):
+                found.add(await home_checks.check_port(address, settings.tls))
+        with found.checking("capacity"):
+            found.add(check_capacity(capacity=settings.capacity, used=home_checks.kept_size(root), disk=disk))
     found.check(_CLOCK, lambda: check_clock(time.time(), newest_file=home_checks.newest_file(root)))
     if process.held and not process.answers:
         return found.all
@@ -81,10 +74,8 @@ async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) ->
             Finding("network", Level.NOTE, "The network was not checked.", "Correct the errors of this home first.")
         )
         return found.all
-    try:
+    with found.checking("network"):
         found.add(*await check_network(root, disk))
-    except Exception as error:  # noqa: BLE001
-        found.fail("network", error)
     return found.all
 
 
@@ -105,16 +96,17 @@ class _Findings:
             self.all = [each for each in self.all if each.name != _CLOCK]
         self.all += findings
 
-    def check(self, name: str, look: Callable[[], Finding | Iterable[Finding]]) -> None:
-        try:
-            told = look()
-            self.add(*([told] if isinstance(told, Finding) else told))
-        except Exception as error:  # noqa: BLE001 - whatever it is, it is a finding, and the other checks go on
-            self.fail(name, error)
+    def check(self, name: str, look: Callable[[], Finding]) -> None:
+        with self.checking(name):
+            self.add(look())
 
-    def fail(self, name: str, error: BaseException) -> None:
-        told = self._explain(error)
-        self.add(Finding(name, Level.ERROR, told.message, told.hint))
+    @contextmanager
+    def checking(self, name: str) -> Iterator[None]:
+        try:
+            yield
+        except Exception as error:  # noqa: BLE001 - whatever it is, it is a finding, and the other checks go on
+            explained = self._explain(error)
+            self.add(Finding(name, Level.ERROR, explained.message, explained.hint))
 
     @property
     def hopeless(self) -> bool:

@@ -18,7 +18,7 @@ import apsw
 from capsa.api.home.access import user_name
 from capsa.api.home.builds import this_build
 from capsa.api.home.folder import Home
-from capsa.api.home.settings import HomeSettings, read_settings
+from capsa.api.home.settings import read_settings
 from capsa.core.health.diagnosis import home as judge
 from capsa.core.health.diagnosis import machine, network
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -104,14 +104,6 @@ def check_settings(root: Path) -> Finding:
     except CapsaError as error:
         return judge.check_settings(problem=error.message, remedy=error.hint)
     return judge.check_settings(problem="", remedy="")
-
-
-def settings_or_defaults(root: Path) -> HomeSettings:
-    """Return the remembered options; none if the file cannot be understood."""
-    try:
-        return read_settings(root)
-    except CapsaError:
-        return HomeSettings()
 
 
 def check_databases(root: Path) -> Iterator[Finding]:

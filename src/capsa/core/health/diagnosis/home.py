@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Sequence
+from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.health.diagnosis.access import give_back, listed
 from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.errors import HomeError
 
 _FILES = "files"
 _PERMISSIONS = "permissions"
+_NAMES_SHOWN: Final = 3
 
 
 class HomeFiles(Struct, frozen=True):
@@ -81,7 +83,7 @@ def check_permissions(files: HomeFiles) -> Finding:
             _PERMISSIONS,
             Level.WARNING,
             f"Another user of this computer owns {listed(files.foreign)}.",
-            give_back(files.folder, files.user),
+            _give_back(files.folder, files.user),
         )
     return Finding(_PERMISSIONS, Level.OK, "Only this user can read the keys and settings.")
 
@@ -145,3 +147,31 @@ def check_database(name: str, *, problem: str, precious: bool) -> Finding:
         f"{name} is damaged ({problem}); it can be rebuilt from the stored data.",
         f"Check the disk. Then remove {name}: the node rebuilds it when it starts.",
     )
+
+
+def no_access(folder: str, names: Sequence[str] = (), *, owner: str, user: str, others_home: bool = False) -> HomeError:
+    """Return the error for a `user` who may not read or write these files of a home, which belong to `owner`."""
+    if others_home:
+        return HomeError(
+            f"The home {folder} belongs to {owner}, and {user} may not use it.",
+            f"Run capsa as {owner}, or name another home with --home.",
+        )
+    if owner == user:
+        return HomeError(
+            f"{user} has no permission to use {listed(names)} in the home {folder}.",
+            f"Run: chmod -R u+rwX {shlex.quote(folder)}",
+        )
+    return HomeError(
+        f"{owner} owns {listed(names)} in the home {folder}, and {user} may not use it.", _give_back(folder, user)
+    )
+
+
+def _give_back(folder: str, user: str) -> str:
+    """Return the command that gives a home's files back to its user."""
+    return f"Run: sudo chown -R {user} {shlex.quote(folder)}"
+
+
+def listed(names: Sequence[str]) -> str:
+    """Return the first few names, and how many more there are."""
+    more = len(names) - _NAMES_SHOWN
+    return ", ".join(names[:_NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")

@@ -8,8 +8,8 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.catalog.gaps import Gap, incomplete
-from capsa.core.health.diagnosis.access import listed
 from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.health.diagnosis.home import listed
 from capsa.core.text.quantities import count_of
 
 _ADDRESSES = "addresses"

@@ -1,11 +1,11 @@
-"""`away`: announce that this computer will be off for a while."""
+"""`away`: announce_absence that this computer will be off for a while."""
 
 from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.members.absence import announce
+from capsa.api.members.network import announce_absence
 from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError
 from capsa.faces.cli.output import Screen
@@ -33,7 +33,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     if options.until is not None and (options.back or not options.until.strip()):
         raise UsageError("Give either a day or --back.", "Write it like --until 2027-08-15.")
     async with at_home(options, members=True) as context:
-        absence = await announce(context, options.until or "", back=options.back)
+        absence = await announce_absence(context, options.until or "", back=options.back)
     screen.document(absence)
     until = absence.until
     screen.say(f"This computer is away until {until:%Y-%m-%d}." if until else "No absence is announced.")

@@ -51,21 +51,11 @@ def main(options: Namespace, screen: Screen) -> Exit:
         return Exit.DONE
     check_is_home(root)
     findings = run(examine(root, as_capsa_error))
-    screen.document(
-        {
-            "checks": [
-                {
-                    "name": each.name,
-                    "level": each.level,
-                    "message": each.message,
-                    "remedy": each.remedy,
-                    **each.details,
-                }
-                for each in findings
-            ],
-            "worst": worst(findings),
-        }
-    )
+    checks = [
+        {"name": each.name, "level": each.level, "message": each.message, "remedy": each.remedy, **each.details}
+        for each in findings
+    ]
+    screen.document({"checks": checks, "worst": worst(findings)})
     for line in show(findings if not screen.quiet else [each for each in findings if each.level is not Level.OK]):
         screen.drawn(line)
     screen.say(_summary(findings))

@@ -1,17 +1,47 @@
-"""`top`: the network and its transfers, live: see `capsa.faces.cli.drawing.top`."""
+"""`top`: the network and its transfers, live."""
 
 from __future__ import annotations
 
+import asyncio
+import os
+import signal
+import sys
+import termios
+import time
+import tty
 from argparse import ArgumentParser, Namespace
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
 from typing import Final
 
-from capsa.faces.cli.drawing.top import top
-from capsa.faces.cli.output import Screen
+from capsa.api.health.figures import Sample, Sampler
+from capsa.api.home.connection import watch_node
+from capsa.core.text.quantities import parse_duration
+from capsa.core.text.times import rfc3339
+from capsa.errors import UnreachableError, UsageError
+from capsa.faces.cli.drawing.dashboard import Window, dashboard, sample_as_json
+from capsa.faces.cli.drawing.style import Style
+from capsa.faces.cli.drawing.terminal import Region, Terminal
+from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.homes import home_root
+from capsa.faces.cli.inputs import whole_number
+from capsa.faces.cli.output import OutputClosedError, Screen, is_terminal
+from capsa.faces.cli.runner import run
+from capsa.faces.cli.start import tell_of_silence
 
 EXAMPLES: Final = (
     ("capsa top", "until you press q or Ctrl-C"),
     ("capsa --json top --count 3 --interval 10s", "three reports as JSON lines, ten seconds apart"),
 )
+_QUIT: Final = b"qQ\x03\x1b"
+"""Keys that end it: q, Ctrl-C, Escape."""
+_SORT: Final = b"sS"
+_PLAIN_COLUMNS: Final = 79
+_PATIENCE_SECONDS: Final = 5.0
+"""A node that takes longer counts as one that does not answer."""
+_KEYS_MAX: Final = 64
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -20,5 +50,142 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> int:
-    """Run it."""
-    return top(options, screen)
+    """Show the running node and its network again and again, until q or Ctrl-C is pressed."""
+    interval = parse_duration(options.interval)
+    count = None if options.count is None else whole_number(options.count, "--count")
+    if count == 0:
+        raise UsageError("--count takes at least 1.", "Leave it out to look until q is pressed.")
+    return run(_top(home_root(options), interval, count, screen))
+
+
+async def _top(root: Path, interval: int, count: int | None, screen: Screen) -> int:
+    async with watch_node(root, tell_of_silence) as context:
+        sampler = Sampler(context)
+        over = asyncio.Event()
+        terminal = None if screen.json else Terminal.on(sys.stdout)
+        if terminal is None:
+            await _show_each(sampler, partial(_print, screen), over, interval, count or 1)
+        else:
+            with _full_screen(terminal, over) as live:
+                await _show_each(sampler, live.show, over, interval, count)
+    return Exit.DONE
+
+
+async def _show_each(
+    sampler: Sampler,
+    show: Callable[[Sample | None], None],
+    over: asyncio.Event,
+    interval: float,
+    left: int | None,
+) -> None:
+    """Show a sample now and every `interval` seconds, `left` times or until `over`; None if the node is silent."""
+    loop = asyncio.get_running_loop()
+    due = loop.time()
+    while not over.is_set():
+        try:
+            async with asyncio.timeout(_PATIENCE_SECONDS):
+                sample = await sampler.take()
+        except (TimeoutError, UnreachableError):
+            sample = None
+        show(sample)
+        left = None if left is None else left - 1
+        if left == 0:
+            return
+        due = max(due + interval, loop.time())
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(due):
+                await over.wait()
+
+
+def _print(screen: Screen, sample: Sample | None) -> None:
+    """Print a sample, for scripts and files."""
+    if sample is None:
+        screen.document({"as_of": rfc3339(time.time()), "running": False})
+        screen.result("The node does not answer.\n")
+        return
+    screen.document(sample_as_json(sample))
+    screen.result("\n".join(dashboard(sample, Window(_PLAIN_COLUMNS), Style())) + "\n")
+
+
+@contextmanager
+def _full_screen(terminal: Terminal, over: asyncio.Event) -> Iterator[_LiveDashboard]:
+    """Draw on the whole window, which is as it was before when the context is left."""
+    loop = asyncio.get_running_loop()
+    live = _LiveDashboard(terminal, over)
+    with _keyboard(live.press) as live.has_keys, terminal.second_screen():
+        loop.add_signal_handler(signal.SIGWINCH, live.draw)
+        try:
+            yield live
+        finally:
+            loop.remove_signal_handler(signal.SIGWINCH)
+
+
+class _LiveDashboard:
+    """The last sample on the whole window, drawn again when a key is pressed or the window resized."""
+
+    def __init__(self, terminal: Terminal, over: asyncio.Event) -> None:
+        self.has_keys = False
+        self._terminal = terminal
+        self._region = Region(terminal)
+        self._over = over
+        self._sample: Sample | None = None
+        self._lost = False
+        self._by_traffic = False
+
+    def show(self, sample: Sample | None) -> None:
+        """Draw a sample, or the last one again if the node does not answer."""
+        self._lost = sample is None
+        self._sample = sample or self._sample
+        self.draw()
+        if not self._terminal.open:
+            raise OutputClosedError
+
+    def press(self, keys: bytes) -> None:
+        """Do what these keys ask for; none at all mean that the terminal is gone."""
+        if not keys or any(key in _QUIT for key in keys):
+            self._over.set()
+        elif any(key in _SORT for key in keys):
+            self._by_traffic = not self._by_traffic
+            self.draw()
+
+    def draw(self) -> None:
+        """Draw for the window as it is now."""
+        if self._sample is None:
+            self._region.draw(["The node does not answer."] if self._lost else [])
+            return
+        window = Window(*self._region.room(), by_traffic=self._by_traffic, keys=self.has_keys)
+        self._region.draw(dashboard(self._sample, window, self._terminal.style, lost=self._lost))
+
+
+@contextmanager
+def _keyboard(pressed: Callable[[bytes], None]) -> Iterator[bool]:
+    """Within, call `pressed` with the bytes of each key, Ctrl-C included, and with none when the terminal is closed.
+
+    Yields whether there is a keyboard. Afterwards the terminal is as it was before.
+    """
+    if not is_terminal(sys.stdin):
+        yield False
+        return
+    keyboard = sys.stdin.fileno()
+    loop = asyncio.get_running_loop()
+
+    def read() -> None:
+        try:
+            data = os.read(keyboard, _KEYS_MAX)
+        except OSError:
+            data = b""
+        if not data:
+            loop.remove_reader(keyboard)
+        pressed(data)
+
+    before = termios.tcgetattr(keyboard)
+    changed = termios.tcgetattr(keyboard)
+    changed[tty.LFLAG] &= ~(termios.ICANON | termios.ECHO | termios.ISIG)
+    termios.tcsetattr(keyboard, termios.TCSADRAIN, changed)
+    loop.add_reader(keyboard, read)
+    try:
+        yield True
+    finally:
+        loop.remove_reader(keyboard)
+        with suppress(termios.error):  # the terminal is closed
+            termios.tcsetattr(keyboard, termios.TCSADRAIN, before)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import webbrowser
 from argparse import ArgumentParser, Namespace
 from collections.abc import Callable
@@ -15,8 +16,7 @@ from capsa.api.home.folder import Home
 from capsa.api.home.node_factory import free_listen
 from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.api.runtime import SystemEntropy
-from capsa.api.web.endpoint import find_address, link_of, listen_for_http, new_code, read_token, tell_address
-from capsa.api.web.login import ask_login
+from capsa.api.web.endpoint import ask_login, find_address, link_of, listen_for_http, new_code, read_token, save_address
 from capsa.errors import CapsaError, UsageError
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.node_process import keep_running
@@ -75,7 +75,7 @@ def main(options: Namespace, screen: Screen) -> None:
         return opening
 
     if url:
-        opening = show(run(ask_login(url, read_token(root), trust_own(root, url))))
+        opening = show(run(asyncio.to_thread(ask_login, url, read_token(root), trust_own(root, url))))
         if not options.no_open:
             opening.join()
         return
@@ -86,7 +86,7 @@ def main(options: Namespace, screen: Screen) -> None:
         try:
             run(server.run())
         finally:
-            tell_address(root, "")  # the node itself has no page
+            save_address(root, "")  # the node itself has no page
     elif Home.exists(root):
         _run_node(root, screen, code, show)
     else:

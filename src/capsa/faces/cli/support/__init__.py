@@ -1,2 +1,1 @@
-"""What `support-bundle` collects for a person who helps: `contents` gathers it, `masking` hides
-people and files in it."""
+"""What `support-bundle` collects: `contents` gathers it, `masks` hides people and files, `secrets` checks it."""

@@ -36,8 +36,7 @@ from capsa.api.home.node_status import (
 from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.errors import CapsaError
 from capsa.faces.cli.exits import as_capsa_error
-from capsa.faces.cli.support.masks import HIDDEN, Masker
-from capsa.faces.cli.support.vocabulary import vocabulary
+from capsa.faces.cli.support.masks import HIDDEN, Masker, vocabulary
 from capsa.faces.service.homes import installed_service
 from capsa.faces.service.managers import read_log
 

@@ -6,12 +6,18 @@ words stay that capsa itself uses; a name that nobody foresaw is none of them.
 
 from __future__ import annotations
 
+import errno
+import os
 import re
+import signal
 from collections.abc import Collection, Mapping, Set
+from functools import cache
+from pathlib import Path
 from typing import Final
 
 from msgspec import Struct
 
+import capsa
 from capsa.core.ids import ID_SIZE, format_id
 from capsa.faces.cli.output import conceal
 
@@ -35,6 +41,19 @@ _NAMES: Final = frozenset({"name", "owner"})
 """Fields of the log that have names."""
 _UNNAMED: Final = frozenset({"Node", "this home", ""})
 _TOKEN_MAX: Final = 40
+_SPEAKING: Final = (
+    "api",
+    "client",
+    "core",
+    "net",
+    "node",
+    "stores",
+    "errors.py",
+    "faces/http",
+    "faces/cli/runner.py",
+)
+"""What logs and judges. Examples for people, with names of files, are elsewhere."""
+_WORD: Final = re.compile(r"[a-z]+")
 
 
 class Masker:
@@ -108,3 +127,18 @@ def _is_place(rest: str) -> bool:
     """Whether a host and a port are as `Masker` writes them."""
     host = re.sub(r":\d+$", "", rest)
     return host in _PLAIN_HOSTS or re.fullmatch(r"host-\d+", host) is not None
+
+
+@cache
+def vocabulary() -> frozenset[str]:
+    """Return all words, in lower case, of capsa's code and of the system's errors; none where the code is not readable.
+
+    A program that was packed into one file may lack it: then texts say less.
+    """
+    package = Path(capsa.__file__).parent
+    texts = [os.strerror(number) for number in errno.errorcode] + [number.name for number in signal.Signals]
+    for name in _SPEAKING:
+        place = package / name
+        for file in [place] if place.is_file() else place.rglob("*.py"):
+            texts.append(file.read_text("utf-8"))
+    return frozenset(word for text in texts for word in _WORD.findall(text.lower()))

@@ -6,7 +6,7 @@ from typing import Annotated, Final, TypeAlias
 
 from msgspec import Meta, Struct
 
-from capsa.api.members.absence import Absence
+from capsa.api.members.network import Absence
 from capsa.api.members.revoke import Revocation
 from capsa.api.members.roster import Member
 from capsa.api.results import Invitation

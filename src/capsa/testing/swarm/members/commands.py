@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from capsa.api.copies.departure import leave, undo_leaving
 from capsa.api.home.connection import HomeConnection
-from capsa.api.members.absence import announce
+from capsa.api.members.network import announce_absence
 from capsa.api.members.rotation import newest_secret, rotate
 from capsa.core.control.commands import Greet, Greeted
 from capsa.testing.swarm.members.cast import Cast, NewSecret
@@ -59,7 +59,7 @@ class Commands:
         cast, home = self._cast, act.home
 
         async def work(connection: HomeConnection) -> None:
-            await announce(connection, _ABSENCE)
+            await announce_absence(connection, _ABSENCE)
 
         async with cast.locks[home]:
             if not cast.runs(home) or not await self._run(home, work):

@@ -9,8 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from capsa.faces.cli.commands import SUMMARIES
-from capsa.faces.cli.manual.shells.takes import Takes, takes, words_of
-from capsa.faces.cli.manual.syntax import arguments_of, common_options
+from capsa.faces.cli.manual.syntax import Takes, arguments_of, common_options, takes, words_of
 
 _EMPTY: Final = "''"
 _HEAD: Final = r"""# Completion of capsa for bash, made by 'capsa completion bash'.

@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from capsa.faces.cli.commands import SUMMARIES
-from capsa.faces.cli.manual.shells.takes import Takes, takes, words_of
-from capsa.faces.cli.manual.syntax import Argument, arguments_of, common_options
+from capsa.faces.cli.manual.syntax import Argument, Takes, arguments_of, common_options, takes, words_of
 
 _HEAD: Final = r"""#compdef capsa
 # Completion of capsa for zsh, made by 'capsa completion zsh'.
