@@ -2,21 +2,25 @@
 
 Use it from here, or as `capsa.Client` and so on:
 
-- `Client`, and `AsyncClient` for asyncio: files, versions, trash, copies, members
+- `Client`, and `AsyncClient` for asyncio: files, versions, the bin, copies, members
 - `create_home`, `join`, `recover`: a home to begin with
 - `run_node`: the home's node, within a program
 
+A method of a client calls one function of these packages, and so does a command.
+
 | to do this | look into |
 |---|---|
-| use a home | `async_client` on `open_home`, `blocking`: the clients; `results`: what they return |
-| find its node, or run one | `connection`, `running_node`, `nodes`; `settings` reads `capsa.toml` |
-| put | `storing`, `put_run` for many files, `sources`, `replacing` |
-| get | `fetching`, `reading` for open files |
-| copy and move | `moves` |
-| make snapshots, and look back | `snapshots`, `looking_back` |
-| list, remove, restore | `catalog`, `browsing`, `finding`; `searching` by name, type, date and size; `usage` adds up |
-| see, invite and revoke others | `network`, `members`, `node_status`, `losing`, `doctor` |
-| make a home, open its keys | `making`, `unlocking` |
+| use a home | `async_client` on `open_home`, and `blocking_client`; `results`: what they return |
+| run its node | `node_runner`; `schedule` backs up folders beside it; `web`: where it answers HTTP |
+| put, get, copy, move, remove, restore | `files` |
+| list, look up, share; find, add up | `catalog`; `search` |
+| make snapshots, and read files as they were | `snapshots` |
+| let all members read a folder | `publications` |
+| verify, repair, offload, evict, leave | `copies` |
+| status, metrics, `doctor` | `health` |
+| list, invite and revoke members | `members` |
+| open the owner's keys, print the kit | `keystore` |
+| make a home, read its settings, connect to its node | `home`, on which all others stand |
 """
 
 from __future__ import annotations
@@ -27,10 +31,15 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
     from capsa.api.blocking_client import Client
+    from capsa.api.copies.departure import Departure
+    from capsa.api.copies.holders import Holder, Holders
     from capsa.api.files.open_file import AsyncStoredFile
     from capsa.api.files.put import NewFile, PutArguments
-    from capsa.api.health.status import Status
+    from capsa.api.health.figures import Figures, Flow, NodeFigures
+    from capsa.api.health.status import JoinedCopies, PeerCounts, RepairWork, SlowedMember, Status
+    from capsa.api.health.verdict import Health
     from capsa.api.home.create import create_home, join, recover
+    from capsa.api.members.network import Absence
     from capsa.api.members.revoke import Revocation
     from capsa.api.members.roster import Member, MemberDevice
     from capsa.api.members.rotation import Rotation
@@ -46,8 +55,11 @@ if TYPE_CHECKING:
         File,
         FileDetails,
         Invitation,
+        KeptFolder,
+        KeysState,
         Listing,
         Loss,
+        NamedNode,
         NewHome,
         NodeOffline,
         OffloadedFile,
@@ -60,14 +72,18 @@ if TYPE_CHECKING:
         TrashEntry,
         Verification,
         Version,
+        WatchedFolder,
     )
     from capsa.api.search.find import FindArguments, FoundFile
     from capsa.api.search.usage import DiskUsage, UsedFolder
     from capsa.api.snapshots.operations import Snapshot
     from capsa.api.snapshots.point_in_time import Change, FileThen
+    from capsa.core.health.verdict import Safety
+    from capsa.core.keystore.kit import Kit
     from capsa.core.snapshots.rules import KeepRules
 
 __all__ = [
+    "Absence",
     "AsyncClient",
     "AsyncStoredFile",
     "Balance",
@@ -75,34 +91,50 @@ __all__ = [
     "Client",
     "CopiedFile",
     "Copies",
+    "Departure",
     "DiskUsage",
     "Event",
     "EvictedOwner",
     "FailedFile",
     "FetchedFile",
+    "Figures",
     "File",
     "FileDetails",
     "FileThen",
     "FindArguments",
+    "Flow",
     "FoundFile",
+    "Health",
+    "Holder",
+    "Holders",
     "Invitation",
+    "JoinedCopies",
     "KeepRules",
+    "KeptFolder",
+    "KeysState",
+    "Kit",
     "Listing",
     "Loss",
     "Member",
     "MemberDevice",
+    "NamedNode",
     "NewFile",
     "NewHome",
+    "NodeFigures",
     "NodeOffline",
     "OffloadedFile",
     "OwnerBalance",
     "Peer",
+    "PeerCounts",
     "PutArguments",
     "RecoveredHome",
     "RemovedFile",
+    "RepairWork",
     "Revocation",
     "Rotation",
+    "Safety",
     "SkippedFile",
+    "SlowedMember",
     "Snapshot",
     "Status",
     "StoredFile",
@@ -110,6 +142,7 @@ __all__ = [
     "UsedFolder",
     "Verification",
     "Version",
+    "WatchedFolder",
     "create_home",
     "join",
     "recover",
@@ -123,11 +156,13 @@ _PLACES: Final = (
     "files.open_file",
     "node_runner",
     "results",
-    "members.rotation",
-    "health.own_status",
+    "health.status",
+    "health.figures",
+    "health.verdict",
+    "copies.holders",
+    "open_home",
     "files.put",
     "members.roster",
-    "members.revoke",
     "snapshots.point_in_time",
     "snapshots.operations",
     "search.find",

@@ -10,12 +10,9 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import astuple
 
+from capsa.core.text.times import MONTHS, WEEKDAYS
+
 _NAMED_MAX: Final = 3
-_DAYS: Final = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
-_MONTHS: Final = (
-    *("January", "February", "March", "April", "May", "June"),
-    *("July", "August", "September", "October", "November", "December"),
-)
 
 
 class Safety(StrEnum):
@@ -208,7 +205,7 @@ def tell_end(now: datetime, seconds: int) -> str:
     if days == 0:
         return f"by {end + timedelta(hours=1):%H}:00" if end.hour < 23 else "by midnight"
     if days < 7:
-        return "by tomorrow" if days == 1 else f"by {_DAYS[end.weekday()]}"
+        return "by tomorrow" if days == 1 else f"by {WEEKDAYS[end.weekday()]}"
     return f"by {_date(end, now)}"
 
 
@@ -219,9 +216,9 @@ def tell_since(now: datetime, then: datetime) -> str:
     if days <= 0:
         return f"{then:%H:%M}"
     if days < 7:
-        return "yesterday" if days == 1 else _DAYS[then.weekday()]
+        return "yesterday" if days == 1 else WEEKDAYS[then.weekday()]
     return _date(then, now)
 
 
 def _date(day: datetime, now: datetime) -> str:
-    return f"{day.day} {_MONTHS[day.month - 1]}{'' if day.year == now.year else f' {day.year}'}"
+    return f"{day.day} {MONTHS[day.month - 1]}{'' if day.year == now.year else f' {day.year}'}"

@@ -9,17 +9,12 @@ from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from typing import Final
 
 from capsa.core.text.quantities import parse_duration
-from capsa.core.text.times import parse_day
+from capsa.core.text.times import MONTHS, WEEKDAYS, parse_day
 from capsa.errors import UsageError
 
 EXAMPLES: Final = "2026-12-15, '15 Dec 2026 03:00', yesterday or '3 days ago'"
 
 _LENGTH_MAX: Final = 80
-_MONTHS: Final = (
-    *("January", "February", "March", "April", "May", "June"),
-    *("July", "August", "September", "October", "November", "December"),
-)
-_WEEKDAYS: Final = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
 _DASHES: Final = re.compile("[\u2010-\u2015\u2212]")
 _FILLING: Final = re.compile(r"[,.](?=\s|$)|\b(?:at|on|of|the)\s")
 """What stands between the parts of a date and says nothing."""
@@ -52,7 +47,7 @@ def parse_moment(text: str, now: float, zone: tzinfo | None = None) -> float | N
 def show_moment(unix_seconds: float, zone: tzinfo | None = None) -> str:
     """Return a local time for people, to the minute: `15 December 2026, 03:00`."""
     moment = _local(unix_seconds, zone)
-    return f"{moment.day} {_MONTHS[moment.month - 1]} {moment.year}, {moment:%H:%M}"
+    return f"{moment.day} {MONTHS[moment.month - 1]} {moment.year}, {moment:%H:%M}"
 
 
 def _parse(plain: str, now: float, zone: tzinfo | None) -> float | None:
@@ -105,7 +100,7 @@ def _last_day(text: str, today: date) -> date | None:
     if found := re.fullmatch("([0-9]{4})-([0-9]{1,2})", text):
         return _month_end(int(found[1]), int(found[2]))
     words = text.split()
-    if len(words) == 2 and (month := _index(words[0], _MONTHS)) is not None and re.fullmatch("[0-9]{4}", words[1]):
+    if len(words) == 2 and (month := _index(words[0], MONTHS)) is not None and re.fullmatch("[0-9]{4}", words[1]):
         return _month_end(int(words[1]), month + 1)
     return _day(text, today)
 
@@ -113,7 +108,7 @@ def _last_day(text: str, today: date) -> date | None:
 def _day(text: str, today: date) -> date | None:
     if text in ("today", "yesterday"):
         return today - timedelta(days=text == "yesterday")
-    if (weekday := _index(text.removeprefix("last "), _WEEKDAYS)) is not None:
+    if (weekday := _index(text.removeprefix("last "), WEEKDAYS)) is not None:
         return today - timedelta(days=(today.weekday() - weekday - 1) % 7 + 1)
     if found := _AGO.fullmatch(text):
         return _back(today, int(found[1]), found[2])
@@ -133,9 +128,9 @@ def _back(today: date, number: int, unit: str) -> date:
 def _named_day(text: str, today: date) -> date | None:
     """Return a day whose month is a word, in any order; without a year, the last such day."""
     words = re.split("[ -]", _ORDINAL.sub(r"\1", text))
-    if len(words) > 2 and _index(words[0], _WEEKDAYS) is not None:
+    if len(words) > 2 and _index(words[0], WEEKDAYS) is not None:
         words = words[1:]
-    months = [month for word in words if (month := _index(word, _MONTHS)) is not None]
+    months = [month for word in words if (month := _index(word, MONTHS)) is not None]
     days = [int(word) for word in words if re.fullmatch("[0-9]{1,2}", word)]
     years = [int(word) for word in words if re.fullmatch("[0-9]{4}", word)]
     if len(months) != 1 or len(days) != 1 or len(years) > 1 or len(words) != 2 + len(years):

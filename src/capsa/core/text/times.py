@@ -8,6 +8,23 @@ from typing import Final
 
 from capsa.errors import UsageError
 
+MONTHS: Final = (
+    "January",
+    "February",
+    "March",
+    "April",
+    "May",
+    "June",
+    "July",
+    "August",
+    "September",
+    "October",
+    "November",
+    "December",
+)
+WEEKDAYS: Final = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
+"""In English, whatever the locale."""
+
 _EARLIEST = -62135596800
 """0001-01-01."""
 _LATEST = 253402300799
