@@ -13,7 +13,10 @@ from benchmarks.snapshots.filling import change, fill
 from benchmarks.telling import mb
 from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.keystore.unlock import unlock_with
-from capsa.api.snapshots.operations import contents_at, find_snapshots, forget_snapshots, make_snapshot
+from capsa.api.snapshots.create import make_snapshot
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.listing import list_snapshots
+from capsa.api.snapshots.point_in_time import look_back
 
 _PLACES: Final = 10
 
@@ -27,16 +30,16 @@ async def _make(connection: HomeConnection, files: int) -> int:
 
 
 async def _look_back(connection: HomeConnection, files: int) -> int:
-    contents, _ = await contents_at(connection, "latest")
+    contents = await (await look_back(connection, "latest", "")).shown()
     async for _ in contents.scan():
         return 1
     return 0
 
 
 async def _forget(connection: HomeConnection, files: int) -> int:
-    *_, newest = await find_snapshots(connection)
-    await forget_snapshots(connection, [newest])
-    return len(await find_snapshots(connection))
+    *_, newest = await list_snapshots(connection)
+    await forget_snapshots(connection, SnapshotChoice(ids=[newest.id]))
+    return len(await list_snapshots(connection))
 
 
 async def _change(connection: HomeConnection, files: int) -> int:

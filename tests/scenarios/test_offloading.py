@@ -54,8 +54,7 @@ async def status(circle: Circle, name: str = "ann") -> StatusReply:
 
 async def verify(circle: Circle, *, deep: bool = False, repair: bool = False) -> CopyReport:
     async def work(desk: Desk) -> CopyReport:
-        contents = await desk.files.catalog.contents()
-        return await verify_copies(desk.link, contents, deep=deep, repair=repair, shape=SHAPE)
+        return await verify_copies(desk.files.recorder, deep=deep, repair=repair, shape=SHAPE)
 
     return await circle.run("ann", work)
 

@@ -19,8 +19,7 @@ async def verify(circle: Circle, name: str, *, deep: bool = False, repair: bool 
     """What `verify` or `repair` finds at a member's home."""
 
     async def work(desk: Desk) -> CopyReport:
-        contents = await desk.files.catalog.contents()
-        return await verify_copies(desk.link, contents, deep=deep, repair=repair, shape=SHAPE)
+        return await verify_copies(desk.files.recorder, deep=deep, repair=repair, shape=SHAPE)
 
     return await circle.run(name, work)
 

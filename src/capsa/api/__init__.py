@@ -76,7 +76,7 @@ if TYPE_CHECKING:
     )
     from capsa.api.search.find import FindArguments, FoundFile
     from capsa.api.search.usage import DiskUsage, UsedFolder
-    from capsa.api.snapshots.operations import Snapshot
+    from capsa.api.snapshots.listing import Snapshot
     from capsa.api.snapshots.point_in_time import Change, FileThen
     from capsa.core.health.verdict import Safety
     from capsa.core.keystore.kit import Kit
@@ -164,7 +164,7 @@ _PLACES: Final = (
     "files.put",
     "members.roster",
     "snapshots.point_in_time",
-    "snapshots.operations",
+    "snapshots.listing",
     "search.find",
     "search.usage",
 )

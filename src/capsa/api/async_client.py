@@ -8,11 +8,12 @@ from datetime import datetime
 from pathlib import Path
 from typing import BinaryIO, Unpack
 
-from capsa.api.catalog import entries
-from capsa.api.catalog import folders as browsing
+from capsa.api.catalog import listing
 from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
 from capsa.api.copies import holders, offload
 from capsa.api.copies.holders import Holders
+from capsa.api.copies.verification import verify_copies
+from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files import get, moves, put, remove
 from capsa.api.files.bin import list_bin, restore
 from capsa.api.files.open_file import AsyncStoredFile
@@ -20,6 +21,7 @@ from capsa.api.files.put import NewFile, PutArguments, PutFolderArguments
 from capsa.api.files.put_run import stored_or_raise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.open_home import OpenHome
+from capsa.api.publications.sharing import share
 from capsa.api.results import (
     CopiedFile,
     FailedFile,
@@ -34,13 +36,16 @@ from capsa.api.results import (
     TrashEntry,
     Verification,
     Version,
+    file_of,
     narrow,
 )
 from capsa.api.search import find
 from capsa.api.search.find import FindArguments, FoundFile
 from capsa.api.search.usage import DiskUsage, measure
-from capsa.api.snapshots import operations, point_in_time
-from capsa.api.snapshots.operations import Snapshot
+from capsa.api.snapshots import point_in_time
+from capsa.api.snapshots.create import make_snapshot
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.point_in_time import Change, When
 from capsa.client.catalog.writer import Expected
 from capsa.client.puts.jobs import Progress, ignore_progress
@@ -48,6 +53,7 @@ from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.rules import KeepRules
+from capsa.core.text.quantities import parse_duration
 
 
 class AsyncClient(OpenHome):
@@ -183,8 +189,8 @@ class AsyncClient(OpenHome):
     @may_end_incomplete
     async def ls(self, prefix: str = "", *, at: When | None = None) -> AsyncIterator[File]:
         """List the files whose keys begin with a prefix, in order; `at` a time, as they were then."""
-        async for file in entries.list_files(await self._looking_back(at, prefix), prefix):
-            yield file
+        async for copies in listing.list_files(await self._looking_back(at, prefix), prefix_spellings(prefix)):
+            yield file_of(copies.version, copies)
 
     @may_be_incomplete
     async def browse(
@@ -195,7 +201,7 @@ class AsyncClient(OpenHome):
         With an empty `delimiter`, all files whose keys begin with the prefix are listed, and no folders.
         """
         connection = await self._looking_back(at, prefix)
-        return await browsing.browse(connection, prefix, delimiter=delimiter, after=after, limit=limit)
+        return await listing.browse(connection, prefix, delimiter=delimiter, after=after, limit=limit)
 
     @may_end_incomplete
     async def find(self, pattern: str = "", **options: Unpack[FindArguments]) -> AsyncIterator[FoundFile]:
@@ -216,12 +222,12 @@ class AsyncClient(OpenHome):
     @may_be_incomplete
     async def look_up(self, key: str, *, version: str | int | None = None, at: When | None = None) -> File:
         """Return one file, or a version of it, at once: as `info`, without asking other computers."""
-        return await browsing.look_up(await self._for(key, at, version), key, _text(version))
+        return await listing.look_up(await self._for(key, at, version), key, _text(version))
 
     @may_be_incomplete
     async def info(self, key: str, *, at: When | None = None) -> File:
         """Return one file, with its copies; the members are asked for those of what another device stored."""
-        return await entries.describe(await self._looking_back(at, key), key)
+        return await holders.describe(await self._looking_back(at, key), key)
 
     @may_be_incomplete
     async def details(self, key: str, *, at: When | None = None) -> FileDetails:
@@ -236,12 +242,12 @@ class AsyncClient(OpenHome):
     @may_be_incomplete
     async def history(self, key: str) -> list[Version]:
         """Return the versions of a file, newest first."""
-        return await entries.list_versions(await self._unlocked(), key)
+        return [version for version, _ in await listing.list_versions(await self._unlocked(), spellings(key))]
 
     @may_be_incomplete
     async def share(self, key: str, *, at: When | None = None) -> str:
         """Return the cap of a file: a secret by which anybody in the network can read it, as it is now, or was `at`."""
-        return await entries.share(await self._looking_back(at, key), key)
+        return (await share(await self._looking_back(at, key), spellings(key))).cap
 
     @may_be_incomplete
     async def copy(
@@ -328,19 +334,21 @@ class AsyncClient(OpenHome):
     @may_be_incomplete
     async def snapshot(self, prefix: str = "", name: str = "") -> Snapshot:
         """Make a snapshot of a folder, or of everything: as long as it is kept, `at` shows files as they are now."""
-        return await operations.make_snapshot(await self._unlocked(), prefix, name)
+        return await make_snapshot(await self._unlocked(), prefix, name)
 
     @may_be_incomplete
     async def snapshots(self) -> list[Snapshot]:
         """Return the snapshots that all of the owner's devices made, the oldest first."""
-        return [Snapshot.of(one) for one in await operations.find_snapshots(await self._unlocked())]
+        return await list_snapshots(await self._unlocked())
 
     @may_end_incomplete
     async def diff(
         self, before: When, after: When = "now", prefix: str = "", *, start_after: str = ""
     ) -> AsyncIterator[Change]:
         """List the files that differ between two times, by their keys, from behind `start_after` on."""
-        async for change in point_in_time.list_changes(await self._unlocked(), before, after, prefix, start_after):
+        connection = await self._unlocked()
+        old, new = [await point_in_time.look_back(connection, at, prefix) for at in (before, after)]
+        async for change in point_in_time.list_changes(old, new, prefix, start_after):
             yield change
 
     @may_be_incomplete
@@ -357,13 +365,15 @@ class AsyncClient(OpenHome):
         Rules spare snapshots that have a name. What nothing else shows goes into the trash. `chosen` may be ids. With
         `preview`, they are only named.
         """
-        return await operations.forget_chosen(await self._unlocked(), chosen, keep, preview=preview)
+        choice = SnapshotChoice(ids=[one.id if isinstance(one, Snapshot) else one for one in chosen])
+        return (await forget_snapshots(await self._unlocked(), choice, keep, preview=preview)).forgotten
 
     # --- copies
 
     async def wait(self, *keys: str, timeout: float | str | None = None) -> int:
         """Wait until these files, or all that this home stored, have their copies; return how many lack some."""
-        return await entries.wait_for_copies(await self._unlocked(), keys, timeout)
+        seconds = parse_duration(timeout) if isinstance(timeout, str) else timeout
+        return await wait_for_copies(await self._unlocked(), [spellings(key) for key in keys], seconds)
 
     @may_be_incomplete
     async def verify(self, key: str = "", *, deep: bool = False) -> Verification:
@@ -371,12 +381,12 @@ class AsyncClient(OpenHome):
 
         With `deep`, every byte of each copy is read, by the node that has it.
         """
-        return await entries.verify(await self._unlocked(), key, deep=deep)
+        return (await verify_copies(await self._unlocked(), key, deep=deep)).verification
 
     @may_be_incomplete
     async def repair(self, key: str = "") -> Verification:
         """Verify copies, and have the missing ones made now; the node goes on if this is cancelled."""
-        return await entries.verify(await self._unlocked(), key, repair=True)
+        return (await verify_copies(await self._unlocked(), key, repair=True)).verification
 
     @may_be_incomplete
     async def offload(self, *keys: str, recursive: bool = False, undo: bool = False) -> list[OffloadedFile]:
@@ -384,7 +394,11 @@ class AsyncClient(OpenHome):
 
         With `recursive`, all under some prefixes is meant; with `undo`, files are fetched back and kept here.
         """
-        return await offload.offload(await self._unlocked(), keys, recursive=recursive, undo=undo)
+        connection = await self._unlocked()
+        outcomes = [one async for one in offload.offload(connection, keys, recursive=recursive, undo=undo)]
+        if failed := [one for one in outcomes if isinstance(one, FailedFile)]:
+            raise failed[0].error
+        return [one for one in outcomes if isinstance(one, OffloadedFile)]
 
 
 def _text(version: str | int | None) -> str | None:

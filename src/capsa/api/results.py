@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import datetime
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, TypeAlias, TypeVar
 
 from msgspec import Struct, field
 from msgspec.structs import astuple
 
 from capsa.client.catalog.versions import version_id
-from capsa.client.copies.counts import VersionCopies
-from capsa.client.puts.jobs import Stored
+from capsa.client.copies import counts
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control import status
 from capsa.core.control.status import AwayLine, PeerLine
@@ -22,7 +21,10 @@ from capsa.errors import CapsaError
 
 if TYPE_CHECKING:
     from capsa.client.catalog.removal import Removed
+    from capsa.client.puts.jobs import Stored
 
+VersionCopies: TypeAlias = counts.VersionCopies
+"""A version with its copies and their absent holders: what a `File` is made of."""
 _Result = TypeVar("_Result", bound=Struct)
 
 
@@ -369,6 +371,11 @@ def moment_if(seconds: float) -> datetime | None:
     return moment(seconds) if seconds else None
 
 
+def copies_of(counted: VersionCopies | Stored) -> Copies:
+    """Return the copies of a version as programs see them."""
+    return Copies(counted.durable, counted.wanted, counted.offline)
+
+
 def file_of(version: VersionEntry, copies: VersionCopies | None = None) -> File:
     """Return a version as programs see it."""
     return File(
@@ -379,7 +386,7 @@ def file_of(version: VersionEntry, copies: VersionCopies | None = None) -> File:
         moment(version.mtime_ns / 1e9),
         format_cap(version.cap),
         moment_if(version.retain_until),
-        Copies(copies.durable, copies.wanted, copies.offline) if copies is not None and copies.wanted else None,
+        copies_of(copies) if copies is not None and copies.wanted else None,
         copies is not None and copies.offloaded,
         version_id(version),
     )
@@ -397,7 +404,7 @@ def stored_file_of(stored: Stored) -> StoredFile:
         stored.blocks,
         stored.new_bytes,
         stored.unchanged,
-        Copies(stored.durable, stored.wanted, stored.offline),
+        copies_of(stored),
         moment_if(stored.retain_until),
         stored.growing,
         stored.metadata_changed,

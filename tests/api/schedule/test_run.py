@@ -17,7 +17,8 @@ from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.results import Copies, FailedFile, StoredFile
 from capsa.api.schedule.run import keep_once
-from capsa.api.snapshots.operations import find_snapshots, make_snapshot
+from capsa.api.snapshots.create import make_snapshot
+from capsa.api.snapshots.listing import find_snapshots
 from capsa.core.files.mirror import MirrorLimit
 from capsa.core.schedule import FolderHistory, FolderRule, Run, RunOrder
 from capsa.core.snapshots.rules import KeepRules

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from capsa.core.snapshots.selector import check_snapshot_name, find_exactly, find_snapshots, means_now, shows
+from capsa.core.snapshots.selector import check_snapshot_name, find_exactly, means_now, select_snapshots, shows
 from capsa.errors import CapsaError, NotFoundError, UsageError
 from tests.core.snapshots.dated import BERLIN, Snapshot, berlin
 
@@ -32,7 +32,7 @@ ALL = [*NIGHTS, TRIP, TUESDAY]
     ],
 )
 def test_a_snapshot_is_found(text: str, asked: str, name: str) -> None:
-    assert find_snapshots(text, ALL, asked, NOW, BERLIN)[-1].name == name
+    assert select_snapshots(text, ALL, asked, NOW, BERLIN)[-1].name == name
 
 
 @pytest.mark.parametrize(
@@ -48,38 +48,38 @@ def test_a_snapshot_is_found(text: str, asked: str, name: str) -> None:
 )
 def test_what_is_not_found_is_explained(text: str, asked: str, kind: type[CapsaError], said: str) -> None:
     with pytest.raises(kind) as raised:
-        find_snapshots(text, ALL, asked, NOW, BERLIN)
+        select_snapshots(text, ALL, asked, NOW, BERLIN)
     assert_says(raised.value, said)
 
 
 def test_without_a_snapshot_that_shows_it_there_is_a_hint() -> None:
     with pytest.raises(NotFoundError) as raised:
-        find_snapshots("yesterday", [], "", NOW, BERLIN)
+        select_snapshots("yesterday", [], "", NOW, BERLIN)
     assert_says(raised.value, "no snapshots yet.*capsa snapshot")
     with pytest.raises(NotFoundError) as raised:
-        find_snapshots("yesterday", NIGHTS, "films", NOW, BERLIN)
+        select_snapshots("yesterday", NIGHTS, "films", NOW, BERLIN)
     assert_says(raised.value, "shows films.*some of photos")
 
 
 def test_newer_snapshots_of_folders_tell_of_them_and_older_ones_of_all_others() -> None:
     films = Snapshot(berlin("2026-12-13 03:00"), "films", "films")
-    names = [one.name for one in find_snapshots("yesterday", [*ALL, films], "", NOW, BERLIN)]
+    names = [one.name for one in select_snapshots("yesterday", [*ALL, films], "", NOW, BERLIN)]
     assert names == ["Before the trip", "night-20"]
-    assert find_snapshots("2026-12-13 04:00", [*NIGHTS, films], "", NOW, BERLIN) == [films, NIGHTS[3]]
-    assert find_snapshots("yesterday", [*ALL, films], "phot", NOW, BERLIN) == [TRIP, NIGHTS[10]]
+    assert select_snapshots("2026-12-13 04:00", [*NIGHTS, films], "", NOW, BERLIN) == [films, NIGHTS[3]]
+    assert select_snapshots("yesterday", [*ALL, films], "phot", NOW, BERLIN) == [TRIP, NIGHTS[10]]
 
 
 def test_the_latest_is_not_one_of_a_clock_that_was_ahead() -> None:
     ahead = Snapshot(berlin("2036-01-01 03:00"), "ahead")
-    assert find_snapshots("latest", [ahead, TRIP], "", NOW, BERLIN) == [TRIP]
-    assert find_snapshots("latest", [ahead], "", NOW, BERLIN) == [ahead]
-    assert find_snapshots("2036-01-01", [ahead, TRIP], "", NOW, BERLIN) == [ahead]
+    assert select_snapshots("latest", [ahead, TRIP], "", NOW, BERLIN) == [TRIP]
+    assert select_snapshots("latest", [ahead], "", NOW, BERLIN) == [ahead]
+    assert select_snapshots("2036-01-01", [ahead, TRIP], "", NOW, BERLIN) == [ahead]
 
 
 def test_of_one_name_or_second_the_last_is_meant() -> None:
     same = [Snapshot(NOW, "a", number=1), Snapshot(NOW, "a", number=2), Snapshot(NOW - 1, "a", number=3)]
-    assert find_snapshots("a", same, "", NOW, BERLIN) == [same[1]]
-    assert find_snapshots("today", same, "", NOW, BERLIN) == [same[1]]
+    assert select_snapshots("a", same, "", NOW, BERLIN) == [same[1]]
+    assert select_snapshots("today", same, "", NOW, BERLIN) == [same[1]]
 
 
 @pytest.mark.parametrize(
@@ -94,7 +94,9 @@ def test_no_name_hides_the_latest() -> None:
     with pytest.raises(UsageError):
         check_snapshot_name(" Latest")
     check_snapshot_name("2026-12-15")
-    assert find_snapshots("latest", [Snapshot(NOW - 9, "latest"), TRIP, Snapshot(NOW)], "", NOW, BERLIN)[-1].name == ""
+    assert (
+        select_snapshots("latest", [Snapshot(NOW - 9, "latest"), TRIP, Snapshot(NOW)], "", NOW, BERLIN)[-1].name == ""
+    )
 
 
 def test_what_is_to_be_forgotten_is_named_exactly() -> None:

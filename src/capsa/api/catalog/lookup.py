@@ -1,8 +1,9 @@
-"""What a key holds, for a command that is about one file: found, or told apart from nothing and from a folder."""
+"""Find the version that a key names, or say why there is none: it is a folder, a cap, or not stored."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.client.catalog.contents import Contents
@@ -33,9 +34,14 @@ async def contents_now(connection: HomeConnection, asked: Spellings) -> Contents
     if connection.past is None and usual(asked).startswith("@"):
         from capsa.api.publications.folders import means_published, open_published  # here, since it is rarely needed
 
-        if await means_published(contents, usual(asked)):
+        if await means_published(connection, usual(asked)):
             return await open_published(connection, usual(asked))
     return contents
+
+
+async def view_now(connection: HomeConnection, asked: Spellings = ("",)) -> HomeConnection:
+    """Return a connection that shows `contents_now`; by default the owner's own files."""
+    return replace(connection, past=await contents_now(connection, asked))
 
 
 async def find_keys(connection: HomeConnection, keys: Sequence[Spellings]) -> list[str]:
@@ -61,3 +67,9 @@ async def find_view(contents: Contents, spellings: Spellings) -> KeyView:
             raise UsageError("This is a cap, but a key is needed.", "Use caps with 'capsa get'.")
         raise nothing_under(key)
     return view
+
+
+def refuse_caps(*keys: str) -> None:
+    """Raise `UsageError` if a cap is given in place of a key, and do not repeat it: it is a secret."""
+    if any(map(looks_like_cap, keys)):
+        raise UsageError("This is a cap, but a key is needed.", "See 'capsa ls' for the keys.")

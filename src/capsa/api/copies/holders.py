@@ -5,15 +5,16 @@ from __future__ import annotations
 from datetime import datetime
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.catalog.lookup import find_version
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
-from capsa.api.results import moment, moment_if
+from capsa.api.results import File, VersionCopies, file_of, moment, moment_if
 from capsa.client.copies.counts import ask_copies
-from capsa.client.copies.proofs import find_holdings
-from capsa.core.files.names import spellings
-from capsa.core.ids import NodeId, format_id
+from capsa.client.copies.proofs import count_holdings, find_copies, find_holdings
+from capsa.core.files.names import Spellings, spellings
+from capsa.core.ids import format_id
 
 
 class Holder(Struct, frozen=True):
@@ -39,28 +40,53 @@ class Holders(Struct, frozen=True):
     holders: tuple[Holder, ...]
 
 
+class FileProof(Struct, frozen=True):
+    """What the members proved of a file: its `copies`, and the `least` number of proofs that any of its blocks had.
+
+    `proven` are the holders that answered, and `silent` those that did not, but had a copy.
+    """
+
+    copies: VersionCopies
+    blocks: int
+    least: int
+    proven: tuple[Holder, ...]
+    silent: tuple[Holder, ...]
+
+
+async def describe(connection: HomeConnection, key: str) -> File:
+    """Return one file with its copies; only those of another device's file are proven now."""
+    version = await find_version(connection, spellings(key))
+    [copies] = await find_copies(connection.link, [version], home=connection.home.node)
+    return file_of(version, copies)
+
+
+async def prove_file(connection: HomeConnection, key: Spellings, version: str | None = None) -> FileProof:
+    """Ask all members to prove now what they have of a file."""
+    link, home = connection.link, connection.home.node
+    found = await find_version(connection, key, version)
+    holdings, own = await find_holdings(link, found.cap), found.dot.device == home
+    [recorded] = await ask_copies(link, [found], home=home, prove=own)
+    now, peers = connection.clock.now(), {line.node: line for line in await ask_peers(link)}
+
+    def holder(node: bytes, name: str, blocks: int | None, known: datetime | None) -> Holder:
+        peer = peers.get(node)
+        name, zone = (name or peer.name, peer.zone) if peer else (name, "")
+        return Holder(format_id(node), name, zone, node == home, blocks, known)
+
+    proven = tuple(holder(node, "", blocks, moment(now)) for node, blocks in holdings.holders.items())
+    silent = tuple(
+        holder(line.node, line.name, None, moment_if(max(0.0, now - line.seconds) if line.seconds >= 0 else 0))
+        for line in recorded.away
+        if line.node not in holdings.holders
+    )
+    copies = recorded if own else count_holdings(found, holdings, home=home)
+    return FileProof(copies, holdings.blocks, holdings.least, proven, silent)
+
+
 async def find_holders(connection: HomeConnection, key: str, version: str | None) -> Holders:
-    """Ask all members to prove now what they have of a file; name those, too, that do not answer but had a copy."""
-    link, home = connection.link, connection.home
-    found = await find_version(connection, spellings(key), version)
-    proven = await find_holdings(link, found.cap)
-    [copies] = await ask_copies(link, [found], home=home.node, prove=False)
-    now, lines = connection.clock.now(), {NodeId(line.node): line for line in await ask_peers(link)}
-
-    def holder(node: NodeId, name: str, blocks: int | None, known: datetime | None) -> Holder:
-        line, here = lines.get(node), node == home.node
-        return Holder(
-            format_id(node), name or (line.name if line else ""), line.zone if line else "", here, blocks, known
-        )
-
-    answering = [
-        holder(node, home.name if node == home.node else "", blocks, moment(now))
-        for node, blocks in proven.holders.items()
-    ]
-    silent = [
-        holder(NodeId(line.node), line.name, None, moment_if(max(0.0, now - line.seconds) if line.seconds >= 0 else 0))
-        for line in copies.away
-        if line.node not in proven.holders
-    ]
-    answering.sort(key=lambda one: (not one.here, -(one.blocks or 0), one.name))
-    return Holders(found.key, proven.blocks, (*answering, *silent))
+    """Return the holders that `prove_file` finds."""
+    proof = await prove_file(connection, spellings(key), version)
+    # A node that does not listen is not among its own peers.
+    proven = [replace(one, name=connection.home.name or one.name) if one.here else one for one in proof.proven]
+    proven.sort(key=lambda one: (not one.here, -(one.blocks or 0), one.name))
+    return Holders(proof.copies.version.key, proof.blocks, (*proven, *proof.silent))

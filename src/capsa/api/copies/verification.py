@@ -4,24 +4,36 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from typing import Final
+from typing import Final, Protocol, TypeAlias
 
-from msgspec import Struct
+from msgspec import Struct, field
 
+from capsa.api.catalog.lookup import refuse_caps
+from capsa.api.results import Verification
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
+from capsa.client.copies import verification
+from capsa.client.copies.verification import CopyVerifier
 from capsa.client.link import HomeLink
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.copies import Repairs, RepairsReply
 from capsa.core.control.status import AwayLine
-from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import as_key, nothing_under, prefix_spellings
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.files.restore_paths import Selection
-from capsa.errors import UsageError
+
+VerifiedVersion: TypeAlias = verification.VerifiedVersion
 
 _LOOK_SECONDS: Final = 0.5
+_NAMED_MAX: Final = 1000
+
+
+class CatalogReader(Protocol):
+    """What verifying needs of a `HomeConnection`; a `Recorder` has it, too."""
+
+    @property
+    def link(self) -> HomeLink: ...
+    async def contents(self) -> CurrentContents: ...
 
 
 class CopyReport(Struct):
@@ -30,6 +42,7 @@ class CopyReport(Struct):
     `missing` blocks had fewer copies than wanted; of `corrupt` copies the bytes were damaged. `repaired` blocks have
     all copies again, and `left` do not, of which `lost` are on no node. Up to `wanted` copies of a block should exist;
     `takers` other nodes take blocks. Nodes in `away` do not answer; those in `sampled` did not read whole blocks.
+    `lacking` has the keys of up to 1,000 files with missing copies.
     """
 
     files: int = 0
@@ -43,38 +56,45 @@ class CopyReport(Struct):
     wanted: int = 0
     away: tuple[AwayLine, ...] = ()
     sampled: tuple[AwayLine, ...] = ()
+    lacking: dict[str, None] = field(default_factory=dict)
+
+    @property
+    def verification(self) -> Verification:
+        """Return the sums as programs see them."""
+        return Verification(
+            self.files, self.blocks, self.missing, self.corrupt, self.repaired, self.lost, tuple(self.lacking)
+        )
 
 
 async def verify_copies(
-    link: HomeLink,
-    contents: CurrentContents,
+    connection: CatalogReader,
     key: str = "",
     *,
     deep: bool = False,
     repair: bool = False,
-    tell: Callable[[VerifiedVersion], None] = lambda found: None,
-    repairing: Callable[[int], None] = lambda missing: None,
+    on_version: Callable[[VerifiedVersion], None] = lambda found: None,
+    on_repair: Callable[[int], None] = lambda missing: None,
     progress: Callable[[int], None] = lambda size: None,
     shape: Shape = DEFAULT_SHAPE,
 ) -> CopyReport:
     """Verify all versions of a file, of all in a folder, or of all whose keys begin so; by default of everything.
 
-    Everything includes the catalog. `tell` is called once for each version. With `repair`, missing copies are made, and
-    `repairing` is called with the number of blocks that lack some; the node goes on if this is cancelled. Raises
+    Everything includes the catalog. `on_version` gets the findings for each version. With `repair`, missing copies are
+    made, and `on_repair` gets the number of blocks that lack some; the node goes on if this is cancelled. Raises
     `NotFoundError` if there is no file.
     """
-    if looks_like_cap(key):  # a secret: it is not repeated
-        raise UsageError("This is a cap, but a key is needed.", "See 'capsa ls' for the keys.")
+    link, contents = connection.link, await connection.contents()
+    refuse_caps(key)
     views = await _select(contents, key)
     catalog = None if as_key(key) else contents  # without it, nothing is found after the loss of this home
     report = await _verify(
-        CopyVerifier(link, deep=deep, repair=repair, progress=progress, shape=shape), views(), catalog, tell
+        CopyVerifier(link, deep=deep, repair=repair, progress=progress, shape=shape), views(), catalog, on_version
     )
     if not report.files and catalog is None:
         raise nothing_under(key)
     left = report
     if repair and report.missing:
-        repairing(report.missing)
+        on_repair(report.missing)
         while True:
             report.takers = await _finish_repairs(link)
             again = await _verify(CopyVerifier(link, repair=True, shape=shape), views(), catalog)
@@ -90,7 +110,7 @@ async def _verify(
     verifier: CopyVerifier,
     views: AsyncIterator[KeyView],
     catalog: CurrentContents | None,
-    tell: Callable[[VerifiedVersion], None] = lambda found: None,
+    on_version: Callable[[VerifiedVersion], None] = lambda found: None,
 ) -> CopyReport:
     report = CopyReport()
 
@@ -106,7 +126,9 @@ async def _verify(
         report.corrupt += found.damaged
         report.lost += found.lost
         report.wanted = max(report.wanted, found.copies.wanted)
-        tell(found)
+        if found.missing and found.key and len(report.lacking) < _NAMED_MAX:
+            report.lacking[found.key] = None
+        on_version(found)
 
     async for found in verifier.verify(versions()):
         add(found)

@@ -58,29 +58,28 @@ async def publish(connection: HomeConnection, prefix: str, name: str = "") -> Pu
         raise NotFoundError(f"{key} is no folder in which anything is stored.", "'capsa ls' lists all files.")
     name = check_folder_name(name or last_part(key))
     async with snapshots_turn(connection.home.root, _LOCK):
-        await _publishing(connection).publish(key, name)
-    [folder] = [one for one in await list_published(connection, own=True) if one.name == name]
+        await _publisher(connection).publish(key, name)
+    [folder] = [one for one in await list_published(connection) if one.name == name]
     return folder
 
 
 async def unpublish(connection: HomeConnection, name: str) -> None:
     """Let others read a folder no longer; what they have read, they may keep. Raises `NotFoundError`."""
     async with snapshots_turn(connection.home.root, _LOCK):
-        await _publishing(connection).unpublish(name)
+        await _publisher(connection).unpublish(name)
 
 
 async def renew_publications(connection: HomeConnection) -> None:
     """Let others see what changed in the folders that this owner publishes."""
     if await read_publications(connection.link, connection.home.network, own=True):
         async with snapshots_turn(connection.home.root, _LOCK):
-            await _publishing(connection).renew()
+            await _publisher(connection).renew()
 
 
-async def list_published(connection: HomeConnection, *, own: bool = False) -> list[PublishedFolder]:
-    """Return the folders that members publish, or only those of this owner."""
-    folders = await list_folders(connection, SIGN)
-    assert folders is not None
-    return [one for one in folders if not own or one.owner == format_id(connection.home.owner)]
+async def list_published(connection: HomeConnection) -> list[PublishedFolder]:
+    """Return the folders that this owner publishes."""
+    folders = await list_folders(connection, SIGN) or []
+    return [one for one in folders if one.owner == format_id(connection.home.owner)]
 
 
 async def list_folders(connection: HomeConnection, path: str) -> list[PublishedFolder] | None:
@@ -89,7 +88,7 @@ async def list_folders(connection: HomeConnection, path: str) -> list[PublishedF
     Raises `NotFoundError` if no member has this name.
     """
     members, publishers = await _read(connection)
-    meant = set(members)
+    path, meant = path.removesuffix(SEPARATOR), set(members)
     if path != SIGN:
         named, owners = find_publishers(path, members)
         if path != named:
@@ -120,9 +119,9 @@ async def open_published(connection: HomeConnection, path: str) -> Contents:
     return OthersContents(connection.link, found.folder.listing, found.folder.key, found.path)
 
 
-async def means_published(contents: Contents, key: str) -> bool:
+async def means_published(connection: HomeConnection, key: str) -> bool:
     """Whether a key is the path of something published: no file of one's own begins with it."""
-    return key.startswith(SIGN) and not await contents.views(KeyRange.under(key), 1)
+    return key.startswith(SIGN) and not await (await connection.contents()).views(KeyRange.under(key), 1)
 
 
 async def _read(connection: HomeConnection) -> tuple[dict[OwnerId, str], list[PublishingMember]]:
@@ -137,5 +136,5 @@ async def _read(connection: HomeConnection) -> tuple[dict[OwnerId, str], list[Pu
     return members, sorted(publishers, key=lambda one: (one.name.casefold(), one.owner))
 
 
-def _publishing(connection: HomeConnection) -> Publisher:
+def _publisher(connection: HomeConnection) -> Publisher:
     return Publisher(connection.files().recorder, HomeNotes(connection.home.root))

@@ -18,7 +18,7 @@ from typing import Final
 
 import msgspec
 
-from capsa.api.catalog.entries import wait_for_copies
+from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files.put import put_sources
 from capsa.api.files.sources import PutSources, make_sources
 from capsa.api.home.connection import HomeConnection, watch_node
@@ -28,8 +28,8 @@ from capsa.api.publications.renewal import renewing
 from capsa.api.results import FailedFile, RemovedFile, StoredFile
 from capsa.api.schedule.settled import SettledSources, check_folder
 from capsa.api.snapshots.after_put import finish_put
-from capsa.api.snapshots.forget import forget_by_rules
-from capsa.api.snapshots.operations import Snapshot
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.listing import Snapshot
 from capsa.client.puts.jobs import PutOptions
 from capsa.core.files.mirror import MirrorLimit
 from capsa.core.files.names import SEPARATOR
@@ -56,7 +56,7 @@ async def keep_once(order: RunOrder) -> Run:
             done = await _keep(connection, order)
             if order.forget and done.snapshot:
                 with suppress(CapsaError):  # the next snapshot is another chance
-                    await forget_by_rules(connection, order.forget, order.rule.key)
+                    await forget_snapshots(connection, SnapshotChoice(folder=(order.rule.key,), own=True), order.forget)
             return done
     except LockedError:
         return Run(problem="run 'capsa unlock'", locked=True)

@@ -1,4 +1,4 @@
-"""Finding files and folders by name, type, date and size: by the index of all names that the catalog has or had."""
+"""Find files and folders by name, type, date and size, in the index of all names that the catalog has or had."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from typing import TypedDict
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.catalog.folders import LIMIT_MAX
+from capsa.api.catalog.listing import check_limit
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keywords import check_keywords
-from capsa.api.publications.folders import means_published
+from capsa.api.publications.folders import list_folders, means_published, open_published
 from capsa.api.results import File, Listing, file_of, moment
-from capsa.api.search.published import find_published
-from capsa.api.snapshots.operations import contents_at
+from capsa.api.snapshots.point_in_time import look_back
 from capsa.client.catalog.contents import Contents
-from capsa.client.search.index import NameIndex
+from capsa.client.publications.reader import OthersContents
+from capsa.client.search.index import NameIndex, read_names
 from capsa.client.search.resolver import Fate, FoundLine, Resolver
 from capsa.core.batches import batched
 from capsa.core.catalog.scan import KeyRange
@@ -28,13 +28,14 @@ from capsa.core.messages import LIST_MAX
 from capsa.core.search.bounds import parse_since
 from capsa.core.search.patterns import Pattern, parse_name, parse_pattern, parse_words
 from capsa.core.search.selection import Hit, Query, Scope, Selector
+from capsa.core.snapshots.selector import means_now
 from capsa.core.text.quantities import parse_size
 from capsa.errors import UsageError
 from capsa.runtime import Lane
 
 
 class FindArguments(TypedDict, total=False):
-    """What files are looked for, besides their names."""
+    """Conditions on the files to find, besides their names."""
 
     type: str
     """`file`, `link`, `folder`, a media type such as `image/jpeg`, or a half of one: `image`, `pdf`."""
@@ -75,13 +76,33 @@ class FoundFile(Struct, frozen=True):
     file: File | None = None
 
 
-async def find(
-    connection: HomeConnection, pattern: str, options: FindArguments, *, details: bool = True
-) -> AsyncIterator[FoundLine]:
-    """Yield what is looked for, in the order of keys; without `details`, only removed versions are looked up.
+async def find_files(
+    connection: HomeConnection, pattern: str, options: FindArguments, *, details: bool = True, of_gone: bool = False
+) -> AsyncIterator[FoundFile]:
+    """Yield the files that fit a pattern and `options`, in the order of their keys.
 
+    Without `details`, a `file` may be None, which spares looking it up; with `of_gone`, one that is gone has it, too.
     Raises `UsageError`, and `NotFoundError` if there is no such snapshot.
     """
+    async for found in _find(connection, pattern, options, details=details):
+        hit = found.hit
+        version = None if found.fate is Fate.GONE and not of_gone else found.version
+        yield FoundFile(
+            hit.key,
+            Kind(hit.kind).name.lower(),
+            hit.size,
+            hit.media_type,
+            None if hit.key.endswith(SEPARATOR) else moment(hit.mtime_ns / 1e9),
+            found.fate.value,
+            None if found.until is None else moment(found.until),
+            found.snapshot,
+            file_of(version, found.copies) if details and version is not None else None,
+        )
+
+
+async def _find(
+    connection: HomeConnection, pattern: str, options: FindArguments, *, details: bool
+) -> AsyncIterator[FoundLine]:
     check_keywords(options, FindArguments.__annotations__)
     contents = await connection.contents()
     prefix = await contents.spelling(prefix_spellings(options.get("prefix", "")), prefix=True)
@@ -89,11 +110,13 @@ async def find(
     if pattern := pattern or ("*" if query.type == "folder" else ""):
         named = await _name_in_use(connection, contents, pattern, Query(scope=query.scope, keys=KeyRange.under(prefix)))
         query = replace(query, pattern=named or parse_pattern(pattern))
-    if await means_published(contents, prefix):
-        async for found in find_published(connection, prefix, query, every=details):
+    if await means_published(connection, prefix):
+        async for found in _find_published(connection, prefix, query, details=details):
             yield found
         return
-    shown = (await contents_at(connection, options["at"], prefix))[0] if options.get("at") else None
+    shown = None
+    if at := options.get("at"):  # 'now' is the newest snapshot here
+        shown = await (await look_back(connection, "latest" if means_now(at) else at, (prefix,))).shown()
     resolver = _resolver(connection, contents)
     async for hits in _each_hits(connection, contents, query):
         resolved = await resolver.resolve(hits, every=details or shown is not None)
@@ -103,6 +126,21 @@ async def find(
             resolved = [one for one in resolved if one.version is not None and one.version.dot in dots]
         for found in resolved:
             yield found
+
+
+async def _find_published(
+    connection: HomeConnection, path: str, query: Query, *, details: bool
+) -> AsyncIterator[FoundLine]:
+    """Yield what fits below a path such as `@Ann/films`, `@Ann` (all that she publishes), or `@` (all members)."""
+    if query.scope is not Scope.NEWEST:
+        raise UsageError("Members publish only what they have now.", "Leave out --deleted, --all and --at.")
+    folders = await list_folders(connection, path)
+    for place in [path] if folders is None else [folder.path for folder in folders]:
+        contents = await open_published(connection, place)
+        resolver = _resolver(connection, contents)
+        async for hits in _each_hits(connection, contents, replace(query, keys=KeyRange.under(place))):
+            for found in await resolver.resolve(hits, every=details):
+                yield found
 
 
 async def _name_in_use(connection: HomeConnection, contents: Contents, text: str, among: Query) -> Pattern | None:
@@ -132,9 +170,13 @@ def _query(prefix: str, options: FindArguments, now: float) -> Query:
 
 
 async def _each_hits(connection: HomeConnection, contents: Contents, query: Query) -> AsyncGenerator[list[Hit], None]:
-    index = NameIndex(connection.home.root, connection.keys, connection.workers, contents)
+    """Yield the lines that fit a query. The index has only the owner's files: others' listings are read."""
+    if isinstance(contents, OthersContents):
+        parts = read_names(contents, query.keys)
+    else:
+        parts = NameIndex(connection.home.root, connection.keys, connection.workers, contents).parts(query.keys)
     selector = Selector(query)
-    async for part, types in index.parts(query.keys):
+    async for part, types in parts:
         for hits in batched(await connection.workers.run(Lane.SEAL, selector.select, part, types), LIST_MAX):
             yield hits
 
@@ -143,30 +185,12 @@ def _resolver(connection: HomeConnection, contents: Contents) -> Resolver:
     return Resolver(connection.link, contents, home=connection.home.node, now=connection.clock.now())
 
 
-async def find_files(connection: HomeConnection, pattern: str, options: FindArguments) -> AsyncIterator[FoundFile]:
-    """Find files by their names and more, as programs see them."""
-    async for found in find(connection, pattern, options):
-        hit, folder = found.hit, found.hit.key.endswith(SEPARATOR)
-        yield FoundFile(
-            hit.key,
-            Kind(hit.kind).name.lower(),
-            hit.size,
-            hit.media_type,
-            None if folder else moment(hit.mtime_ns / 1e9),
-            found.standing.value,
-            None if found.until is None else moment(found.until),
-            found.snapshot,
-            None if found.version is None or found.standing is Fate.GONE else file_of(found.version, found.copies),
-        )
-
-
 async def search(connection: HomeConnection, text: str, *, after: str, limit: int) -> Listing:
     """List files and folders behind `after` whose keys have all words of a text, at least one of them in the name.
 
     Neither capitals nor accents matter.
     """
-    if not 1 <= limit <= LIMIT_MAX:
-        raise UsageError(f"A listing cannot have {limit} lines.", f"Give 1 to {LIMIT_MAX:,}, and go on at 'next'.")
+    check_limit(limit)
     keys = KeyRange().after(after) if after else KeyRange()
     query = Query(parse_words(text), Scope.CURRENT, keys)
     contents, hits = await connection.contents(), list[Hit]()

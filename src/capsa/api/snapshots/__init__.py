@@ -1,1 +1,1 @@
-"""Snapshots: make, list, compare and forget them, and read files as of a `point_in_time`."""
+"""Snapshots: `create` them, get a `listing`, `forget` them, and read or compare files as of a `point_in_time`."""

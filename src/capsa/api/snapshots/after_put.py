@@ -9,7 +9,8 @@ from capsa.api.files.mirror import Mirror
 from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, RemovedFile, removal_result
-from capsa.api.snapshots.operations import Snapshot, find_snapshots, make_snapshot
+from capsa.api.snapshots.create import make_snapshot
+from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.core.files.mirror import MirrorLimit
 from capsa.errors import CapsaError, NotFoundError, UnreachableError
 

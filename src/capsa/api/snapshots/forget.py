@@ -1,31 +1,97 @@
-"""Choose the snapshots to forget, and tell what that would free."""
+"""Forget snapshots: those that are named, or those that no rule keeps."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec import Struct
+
 from capsa.api.home.connection import HomeConnection
-from capsa.api.snapshots.operations import find_snapshots, forget_snapshots
-from capsa.client.snapshots.lookup import StoredSnapshot
-from capsa.client.snapshots.prune import find_shown_only_by, superseded
-from capsa.core.snapshots.rules import KeepRules, apply_rules
+from capsa.api.snapshots.create import snapshot_service
+from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.client.snapshots.forget import NOT_FORGOTTEN
+from capsa.client.snapshots.lookup import StoredSnapshot, read_snapshots
+from capsa.client.snapshots.prune import find_shown_only_by, remove_superseded, superseded
+from capsa.core.files.names import Spellings
+from capsa.core.snapshots.rules import KeepRules, KeptSnapshot, apply_rules
+from capsa.core.snapshots.selector import find_exactly
+from capsa.errors import NotFoundError, UsageError
 
 
-async def forget_by_rules(connection: HomeConnection, rules: KeepRules, prefix: str) -> int:
-    """Forget the snapshots of a folder that this device made and no rule keeps; return how many."""
-    own = [
-        one for one in await find_snapshots(connection) if (one.device, one.prefix) == (connection.home.node, prefix)
-    ]
-    going = [one.snapshot for one in apply_rules(rules, own, connection.clock.now()) if not one.reasons]
-    if going:
-        await forget_snapshots(connection, going)
-    return len(going)
+class SnapshotChoice(Struct, frozen=True):
+    """The snapshots with some `ids`, or with some `names` or times; by default all.
+
+    Only those count that are of one `folder`, if it is given, and with `own` only those that this device made.
+    """
+
+    ids: Sequence[str] = ()
+    names: Sequence[str] = ()
+    folder: Spellings = ()
+    own: bool = False
 
 
-async def size_to_free(
+class ForgetResult(Struct, frozen=True):
+    """Each chosen snapshot with the rules that keep it, and at most how many bytes the others free in each copy."""
+
+    judged: list[tuple[Snapshot, tuple[str, ...]]]
+    freed: int
+
+    @property
+    def forgotten(self) -> list[Snapshot]:
+        """Return the snapshots that no rule keeps."""
+        return [snapshot for snapshot, kept_by in self.judged if not kept_by]
+
+
+async def forget_snapshots(
+    connection: HomeConnection,
+    choice: SnapshotChoice,
+    keep: KeepRules | None = None,
+    *,
+    preview: bool = False,
+    measure: bool = False,
+) -> ForgetResult:
+    """Forget the chosen snapshots, except those that the rules `keep`; with `preview`, only judge them.
+
+    Versions that only they show go into the bin. What that frees is counted only with `measure`. Raises
+    `NotFoundError` if an id or a name fits no snapshot.
+    """
+    if not choice.ids and not choice.names and keep is None:
+        raise UsageError("It is not said which snapshots to forget.", "Name some, or what to keep.")
+    found = await find_snapshots(connection)
+    now = connection.clock.now()
+    chosen = _choose(choice, [one for one in found if not choice.own or one.device == connection.home.node], now)
+    judged = [KeptSnapshot(one, ()) for one in chosen] if keep is None else apply_rules(keep, chosen, now)
+    going = [one.snapshot for one in judged if not one.reasons]
+    freed = await _size_to_free(connection, going, [one for one in found if one not in going]) if measure else 0
+    if going and not preview:
+        await _forget(connection, going)
+    return ForgetResult([(Snapshot.of(one.snapshot), one.reasons) for one in judged], freed)
+
+
+def _choose(choice: SnapshotChoice, found: list[StoredSnapshot], now: float) -> list[StoredSnapshot]:
+    if choice.folder:  # two folders may differ only in their normal form: the first spelling with snapshots is meant
+        found = next((some for key in choice.folder if (some := [one for one in found if one.prefix == key])), [])
+    by_id = {one.record.batch.hex(): one for one in found}
+    if unknown := [one for one in choice.ids if one not in by_id]:
+        raise NotFoundError(f"There is no snapshot {unknown[0]!r}.", "It may be forgotten already.")
+    named = [by_id[one] for one in choice.ids] + [find_exactly(text, found, now) for text in choice.names]
+    return list({one.entry.key: one for one in named or found}.values())
+
+
+async def _forget(connection: HomeConnection, going: Sequence[StoredSnapshot]) -> None:
+    async with snapshot_service(connection) as service:
+        contents, keys = await connection.contents(), {one.entry.key for one in going}
+        staying = [one for one in await read_snapshots(connection.link, contents) if one.entry.key not in keys]
+        contents.check_whole(NOT_FORGOTTEN)
+        ended = await find_shown_only_by(connection.link, contents, going, staying)
+        await remove_superseded(connection.files().recorder, ended)  # first: if this ends here, a repeat goes on
+        await service.forget(going)
+
+
+async def _size_to_free(
     connection: HomeConnection, going: Sequence[StoredSnapshot], staying: Sequence[StoredSnapshot]
 ) -> int:
-    """Return how many bytes less are stored, in each copy, once snapshots are forgotten; less if files are alike."""
+    """Return at most how many bytes forgetting these snapshots frees in each copy: files may share blocks."""
     contents, now = await connection.contents(), connection.clock.now()
     versions = await find_shown_only_by(connection.link, contents, going, staying)
     dots = {version.dot for version in versions}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from typing import Literal, TypeAlias
@@ -11,20 +11,24 @@ from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import StoredFile, moment, stored_file_of
-from capsa.api.snapshots.operations import Snapshot, contents_at
+from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.client.batches import abatched
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.contents import Contents
+from capsa.client.snapshots.lookup import open_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.caps import looks_like_cap
-from capsa.core.files.names import prefix_spellings, usual
+from capsa.core.files.names import Spellings, prefix_spellings, usual
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Difference, Differences
-from capsa.core.snapshots.selector import means_now
-from capsa.errors import CapsaError, NotFoundError, UsageError
+from capsa.core.snapshots.layers import ranges_of
+from capsa.core.snapshots.selector import means_now, select_snapshots, shows
+from capsa.errors import NotFoundError, UsageError
 
 When: TypeAlias = str | datetime | Snapshot
 """A snapshot, its name or id, or a day or time as people write them."""
+_What: TypeAlias = Literal["added", "removed", "changed"]
 
 
 class FileThen(Struct, frozen=True):
@@ -39,22 +43,30 @@ class Change(Struct, frozen=True):
     """A file that was added, removed or changed between two times; a file that moved is removed and added."""
 
     key: str
-    what: Literal["added", "removed", "changed"]
+    what: _What
     before: FileThen | None
     after: FileThen | None
 
 
-async def look_back(connection: HomeConnection, at: When | None, key: str) -> HomeConnection:
-    """Return a connection that shows files as they were at a time, by a snapshot that covers `key`.
+async def look_back(
+    connection: HomeConnection,
+    at: When | None,
+    key: str | Spellings,
+    on_found: Callable[[Sequence[Snapshot]], None] = lambda snapshots: None,
+) -> HomeConnection:
+    """Return a connection that shows files as they were at a time, by the snapshots that cover `key`.
 
-    Nothing can be written by it. Raises `NotFoundError` if there is no such snapshot.
+    `on_found` gets these, the oldest first. Raises `NotFoundError` if there is none.
     """
     if at is None or (isinstance(at, str) and means_now(at)):
         return connection
-    if isinstance(at, Snapshot):
-        at = at.id
-    when = at.astimezone().isoformat() if isinstance(at, datetime) else at
-    contents, _ = await contents_at(connection, when, usual(prefix_spellings(key)))
+    when = at.id if isinstance(at, Snapshot) else at.astimezone().isoformat() if isinstance(at, datetime) else at
+    key = usual(prefix_spellings(key) if isinstance(key, str) else key)
+    snapshots = await find_snapshots(connection)
+    found = [one for one in snapshots if one.record.batch.hex() == when and shows(one, key)]
+    found = found or select_snapshots(when, snapshots, key, connection.clock.now())
+    contents = await open_snapshots(connection.link, found)
+    on_found([Snapshot.of(one) for one in found])
     return replace(connection, past=contents)
 
 
@@ -65,16 +77,14 @@ def check_alone(at: When | None, what: str, version: object) -> None:
 
 
 async def list_changes(
-    connection: HomeConnection, before: When, after: When, prefix: str, start_after: str = ""
+    before: HomeConnection, after: HomeConnection, prefix: str, start_after: str = ""
 ) -> AsyncIterator[Change]:
-    """Yield the files whose keys begin with a prefix, behind `start_after`, and that differ between two times."""
-    old, new = [await (await look_back(connection, at, prefix)).shown() for at in (before, after)]
+    """Yield the files below a prefix, behind `start_after`, that differ between what two connections show."""
+    old, new = await before.shown(), await after.shown()
     keys = KeyRange.under(await new.spelling(prefix_spellings(prefix), prefix=True))
-    differences = Differences(
-        [*old.roots.values()], [*new.roots.values()], keys.after(start_after) if start_after else keys
-    )
-    while (found := await new.drive(differences.next_one())) is not None:
-        yield _change_of(found)
+    async for found in _compare(old, new, keys.after(start_after) if start_after else keys):
+        what: _What = "added" if found.before is None else "removed" if found.after is None else "changed"
+        yield Change(found.key, what, _then(found.before), _then(found.after))
 
 
 async def bring_back(connection: HomeConnection, key: str, at: When) -> list[StoredFile]:
@@ -84,44 +94,24 @@ async def bring_back(connection: HomeConnection, key: str, at: When) -> list[Sto
     """
     past = await (await look_back(connection, at, key)).shown()
     selection = Selection(await past.spelling(Selection.spellings(key)))
-    if selection.key and not await _is_in(past, selection.key):
+    if selection.key and not ((await past.look_up(selection.key)).versions or await past.is_folder(selection.key)):
         raise NotFoundError(f"{selection.key} was not stored then.", "'capsa snapshots' lists the days.")
     now, restorer = await connection.contents(), connection.files().restorer
-    stored: list[StoredFile] = []
-    errors: list[CapsaError] = []
-    wanted: list[RestoreRequest] = []
-
-    async def store() -> None:
-        for one in await restorer.bring_back(wanted):
-            if one.error is not None:
-                errors.append(one.error)
-            else:
-                stored.append(stored_file_of(one))
-        wanted.clear()
-
-    for keys in ([KeyRange.only(selection.key)] if selection.key else []) + [KeyRange.under(selection.prefix)]:
-        differences = Differences([*past.roots.values()], [*now.roots.values()], keys)
-        while (found := await now.drive(differences.next_one())) is not None:
-            if found.before is not None:
-                wanted.append(RestoreRequest(found.before, found.key))
-            if len(wanted) == RESTORED_MAX:
-                await store()
-    if wanted:
-        await store()
-    if errors:
-        raise errors[0]
-    return stored
+    wanted = (
+        RestoreRequest(found.before, found.key)
+        for keys in ranges_of(selection.key)
+        async for found in _compare(past, now, keys)
+        if found.before is not None
+    )
+    stored = [one async for batch in abatched(wanted, RESTORED_MAX) for one in await restorer.bring_back(batch)]
+    return [stored_file_of(one) for one in stored]
 
 
-async def _is_in(contents: Contents, key: str) -> bool:
-    return bool((await contents.look_up(key)).versions) or await contents.is_folder(key)
-
-
-def _change_of(found: Difference) -> Change:
-    what: Literal["added", "removed", "changed"] = "changed"
-    if found.before is None or found.after is None:
-        what = "added" if found.before is None else "removed"
-    return Change(found.key, what, _then(found.before), _then(found.after))
+async def _compare(before: Contents, after: Contents, keys: KeyRange) -> AsyncIterator[Difference]:
+    """Yield the keys in a range that differ, in order; pages that both sides share are not read."""
+    differences = Differences([*before.roots.values()], [*after.roots.values()], keys)
+    while (found := await after.drive(differences.next_one())) is not None:
+        yield found
 
 
 def _then(version: VersionEntry | None) -> FileThen | None:

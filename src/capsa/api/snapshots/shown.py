@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.snapshots.notes import snapshots_turn
-from capsa.api.snapshots.operations import find_snapshots, make_desk
+from capsa.api.snapshots.create import snapshot_service
+from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.scan import KeyRange
@@ -43,8 +43,8 @@ async def find_showing(connection: HomeConnection, ranges: Sequence[KeyRange]) -
 
 async def take_out(connection: HomeConnection, ranges: Sequence[KeyRange]) -> ShownKeys:
     """Remove files from the snapshots of this computer, and return what showed them."""
-    async with snapshots_turn(connection.home.root):
+    async with snapshot_service(connection) as service:
         showing = await find_showing(connection, ranges)
         if showing.own:
-            await make_desk(connection).take_out(ranges, showing.own)
+            await service.take_out(ranges, showing.own)
     return showing

@@ -18,7 +18,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.claims import ClaimsOfBatch, SnapshotClaims
 from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX, Offload, OffloadReply, OffloadStep
-from capsa.core.files.names import SEPARATOR, nothing_under
+from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.text.quantities import count_of
@@ -156,7 +156,7 @@ class FileOffloader:
         return [replace(file, in_snapshots=frozenset(found[file.key])) for file in files]
 
     async def _nothing(self, key: str) -> NotFoundError:
-        if await anext(aiter(self._contents.scan(key + SEPARATOR)), None) is not None:
+        if await self._contents.is_folder(key):
             return NotFoundError(f"{key} is a folder, not a file.", f"'capsa offload -r {key}' offloads all in it.")
         return nothing_under(key)
 

@@ -51,6 +51,18 @@ class _Types:
         return self._places[name]
 
 
+async def read_names(contents: Contents, keys: KeyRange) -> AsyncIterator[Names]:
+    """Yield the lines of a range of keys from a catalog or a listing itself, without an index."""
+    types, lines = _Types(()), Lines()
+    cursor = UnionCursor(contents.roots.values(), keys)
+    while (view := await contents.drive(cursor.next_key())) is not None:
+        lines.merge(view.key, (*view.versions, *view.removed, *view.removals), types.place_of)
+        if len(lines.keys) == PART_KEYS:
+            yield lines.cut(PART_KEYS), types.names
+    while lines.keys:
+        yield lines.cut(PART_KEYS), types.names
+
+
 class NameIndex:
     """The index of one home, for one catalog as it is now."""
 
@@ -75,8 +87,8 @@ class NameIndex:
                 part = await self._workers.run(Lane.READ, self._load, ref)
                 if part is None:
                     await self._workers.run(Lane.READ, self._throw_away, table)
-                    async for names_made in self._made_again(ref):
-                        yield names_made
+                    async for again in read_names(self._contents, KeyRange(ref.first, ref.last + "\0")):
+                        yield again
                 else:
                     yield part, names
 
@@ -119,15 +131,6 @@ class NameIndex:
                 change = await self._contents.drive(unread.next_key())
             while lines.keys:
                 yield lines.cut(len(lines.keys) if len(lines.keys) < 2 * PART_KEYS else PART_KEYS)
-
-    async def _made_again(self, ref: PartRef) -> AsyncIterator[Names]:
-        """Yield the lines of a part that was lost from the catalog."""
-        types, lines = _Types(()), Lines()
-        cursor = UnionCursor(self._contents.roots.values(), KeyRange(ref.first, ref.last + "\0"))
-        while (view := await self._contents.drive(cursor.next_key())) is not None:
-            lines.merge(view.key, (*view.versions, *view.removed, *view.removals), types.place_of)
-        while lines.keys:
-            yield lines.cut(PART_KEYS), types.names
 
     # --- the disk; all of this runs in a thread
 

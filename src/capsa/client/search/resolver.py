@@ -1,4 +1,4 @@
-"""From lines of the index to the versions that they stand for, and what became of removed ones."""
+"""Look up the versions that lines of the index stand for, and find out what became of removed ones."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class FoundLine(Struct, frozen=True):
     """
 
     hit: Hit
-    standing: Fate
+    fate: Fate
     version: VersionEntry | None = None
     copies: VersionCopies | None = None
     until: int | None = None
@@ -52,7 +52,7 @@ class FoundLine(Struct, frozen=True):
 
 
 class Resolver:
-    """Looks up in the catalog, and asks the home's node."""
+    """Resolves lines by the catalog, its snapshots, and what the home's node says of their blocks."""
 
     def __init__(self, link: HomeLink, contents: Contents, *, home: NodeId, now: float) -> None:
         self._link = link
@@ -85,8 +85,8 @@ class Resolver:
             elif hit.removed:
                 found.append(self._removed(hit, version, None if version is None else left[version.root]))
             else:
-                standing = Fate.OLDER if hit.rank else Fate.CURRENT
-                found.append(FoundLine(hit, standing, version, None if version is None else counted[version.dot]))
+                fate = Fate.OLDER if hit.rank else Fate.CURRENT
+                found.append(FoundLine(hit, fate, version, None if version is None else counted[version.dot]))
         return found
 
     async def _snapshots_of(self, versions: Iterable[VersionEntry]) -> dict[Dot, str]:

@@ -51,7 +51,7 @@ def check_snapshot_name(name: str) -> None:
         raise UsageError(f"{name!r} means whatever snapshot is the newest then.", "Choose another name.")
 
 
-def find_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, zone: tzinfo | None = None) -> list[S]:
+def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, zone: tzinfo | None = None) -> list[S]:
     """Return the snapshots that together show the `asked` key or prefix as it was at a time, the oldest first.
 
     A day or a time means the newest that were made up to its end: one that shows all, and those of folders in it that

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from argparse import ArgumentParser, Namespace
+from argparse import ArgumentParser
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
-from capsa.api.catalog.lookup import contents_now
+from capsa.api.catalog.lookup import view_now
 from capsa.api.home.connection import HomeConnection
-from capsa.client.catalog.contents import Contents
 from capsa.core.files.names import Spellings, usual
-from capsa.core.snapshots.selector import means_now
 from capsa.errors import UsageError
 from capsa.faces.cli.output import Screen, one_line
+
+if TYPE_CHECKING:
+    from capsa.api.snapshots.listing import Snapshot
 
 
 def add_at(parser: ArgumentParser) -> None:
@@ -18,26 +21,26 @@ def add_at(parser: ArgumentParser) -> None:
     parser.add_argument("--at", metavar="WHEN", help="as it was then: a day, a time, 'yesterday', or a snapshot's name")
 
 
-async def contents_of(options: Namespace, context: HomeConnection, asked: Spellings, screen: Screen) -> Contents:
-    """Return what was stored at the time of `--at`; without it, `contents_now`."""
-    if options.at is None:
-        return await contents_now(context, asked)
-    return await contents_then(options.at, context, asked, screen)
+async def view_at(when: str | None, context: HomeConnection, asked: Spellings, screen: Screen) -> HomeConnection:
+    """Return a connection that shows what is `asked` for as it was at a time, and name its snapshots on stderr.
 
-
-async def contents_then(when: str, context: HomeConnection, asked: Spellings, screen: Screen) -> Contents:
-    """Return what was stored at a time, by a snapshot that shows what is `asked` for, and say on stderr by which."""
-    if means_now(when):
-        return await context.contents()
+    Without a time, a path such as `@Ann/films` leads to what that member publishes.
+    """
+    if when is None:
+        return await view_now(context, asked)
     from capsa.api.publications.folders import means_published  # here, since few look back
-    from capsa.api.snapshots.operations import contents_at
+    from capsa.api.snapshots.point_in_time import look_back
     from capsa.core.snapshots.moments import show_moment
+    from capsa.core.snapshots.selector import means_now
 
-    if await means_published(await context.contents(), usual(asked)):
+    def name_them(snapshots: Sequence[Snapshot]) -> None:
+        for snapshot in snapshots:
+            name = f" {one_line(snapshot.name)!r}" if snapshot.name else ""
+            what = "As it was" if len(snapshots) == 1 else f"{one_line(snapshot.prefix) or 'All other files'}: as"
+            screen.note(f"{what} in the snapshot{name} of {show_moment(snapshot.created.timestamp())}.")
+
+    if means_now(when):
+        return await view_now(context)
+    if await means_published(context, usual(asked)):
         raise UsageError("What members publish can only be had as it is now.", "Leave out --at.")
-    contents, snapshots = await contents_at(context, when, usual(asked))
-    for snapshot in snapshots:
-        name = f" {one_line(snapshot.name)!r}" if snapshot.name else ""
-        what = "As it was" if len(snapshots) == 1 else f"{one_line(snapshot.prefix) or 'All other files'}: as"
-        screen.note(f"{what} in the snapshot{name} of {show_moment(snapshot.created.timestamp())}.")
-    return contents
+    return await look_back(context, when, asked, name_them)

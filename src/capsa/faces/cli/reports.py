@@ -21,7 +21,7 @@ from capsa.faces.cli.versions import show_copies
 if TYPE_CHECKING:
     from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
     from capsa.api.home.node_status import AwayLine
-    from capsa.api.snapshots.operations import Snapshot
+    from capsa.api.snapshots.listing import Snapshot
 
 _SKIPPED: Final[Mapping[str, str]] = {
     "home": "a capsa home",

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from msgspec.structs import asdict
+
+from capsa.api.catalog.listing import read_link
+from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import AwayLine
+from capsa.api.results import File, VersionCopies
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.files.caps import format_cap
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind
 from capsa.core.ids import format_id
@@ -17,26 +21,16 @@ from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError
 from capsa.faces.cli.output import Json, one_line, safe_line
 
-if TYPE_CHECKING:
-    from capsa.api.home.connection import HomeConnection
-    from capsa.client.copies.counts import VersionCopies
-
 ID_SHOWN: Final = 10
 """Characters of a version's id that tell it from others."""
 _NAMED_MAX: Final = 3
 
 
-def version_as_json(version: VersionEntry) -> Json:
-    """Return what `--json` says of a version."""
-    return {
-        "key": version.key,
-        "kind": version.kind.name.lower(),
-        "size": version.size,
-        "media_type": version.media_type,
-        "mtime": show_mtime(version),
-        "cap": format_cap(version.cap),
-        "retain_until": show_retention(version) or None,
-    }
+def file_as_json(file: File) -> dict[str, object]:
+    """Return the fields of a file that every command prints, up to its `copies`."""
+    fields = asdict(file)
+    del fields["offloaded"], fields["version"]
+    return fields
 
 
 def show_mtime(version: VersionEntry) -> str:
@@ -58,14 +52,9 @@ async def show_target(context: HomeConnection, version: VersionEntry) -> str:
     """Return what stands behind a key: where a link leads, as far as that can be found out, or a folder's slash."""
     if version.kind is Kind.LINK:
         with suppress(CapsaError):
-            return f" -> {one_line((await context.reader().open(version.cap)).link_target)}"
+            return f" -> {one_line(await read_link(context, version))}"
         return " -> ?"
     return SEPARATOR if version.kind is Kind.FOLDER else ""
-
-
-def copies_as_json(copies: VersionCopies) -> Json:
-    """Return what `--json` says of copies; `offline` of the durable ones are on nodes that do not answer."""
-    return {"durable": copies.durable, "wanted": copies.wanted, "offline": copies.offline}
 
 
 def show_copies(durable: int, wanted: int, offline: int, away: Sequence[AwayLine]) -> str:

@@ -10,7 +10,7 @@ import pytest
 
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
-from capsa.api.snapshots.operations import make_snapshot
+from capsa.api.snapshots.create import make_snapshot
 from tests.faces.cli.inprocess import Capsa, run
 
 

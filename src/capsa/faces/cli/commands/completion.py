@@ -7,10 +7,7 @@ from argparse import SUPPRESS, ArgumentParser, Namespace
 from contextlib import suppress
 from typing import Final
 
-from capsa.api.home.folder import Home
-from capsa.api.home.running_node import link_to_node
-from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
-from capsa.core.catalog.siblings import Siblings
+from capsa.api.catalog.completion import complete_key
 from capsa.core.files.names import check_prefix
 from capsa.errors import CapsaError
 from capsa.faces.cli.homes import home_root
@@ -54,22 +51,10 @@ def main(options: Namespace, screen: Screen) -> None:
 async def _keys(options: Namespace, screen: Screen) -> None:
     """Print keys and folders that begin with what was typed, one a line. Works only while the home's node runs."""
     prefix = check_prefix(options.keys)
+    # No passphrase is asked for in the middle of a line.
+    unlock = CommandUnlocker(Namespace(**{**vars(options), "passphrase_file": None, "no_passphrase": True}))
     async with asyncio.timeout(_PATIENCE_SECONDS):
-        home = Home.open(home_root(options))
-        link = link_to_node(home)
-        try:
-            # No passphrase is asked for in the middle of a line.
-            given = Namespace(**{**vars(options), "passphrase_file": None, "no_passphrase": True})
-            keys = await CommandUnlocker(given)(home, link)
-            heads = await ask_heads(link)
-            contents = await CurrentContents(link, Owner(keys, home.network, home.node, 0), heads, {}).read()
-            names = Siblings(contents.roots.values(), prefix)
-            for _ in range(_KEYS_MAX):
-                name = await contents.drive(names.next_name())
-                if name is None:
-                    break
-                if not name.startswith("-"):  # it would be taken for an option
-                    screen.document({"key": name})
-                    screen.result(name)
-        finally:
-            link.close()
+        async for name in complete_key(home_root(options), prefix, unlock, _KEYS_MAX):
+            if not name.startswith("-"):  # it would be taken for an option
+                screen.document({"key": name})
+                screen.result(name)

@@ -6,17 +6,14 @@ from argparse import ArgumentParser, Namespace
 from collections import Counter
 from typing import Final
 
-from capsa.api.snapshots.diff import compare
-from capsa.core.catalog.entries import VersionEntry
+from capsa.api.snapshots.point_in_time import Change, list_changes
 from capsa.core.files.names import prefix_spellings
-from capsa.core.snapshots.differences import Difference
 from capsa.core.text.quantities import show_size
 from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Json, Screen, one_line
-from capsa.faces.cli.point_in_time import contents_then
+from capsa.faces.cli.output import Screen, one_line
+from capsa.faces.cli.point_in_time import view_at
 from capsa.faces.cli.start import at_home
-from capsa.faces.cli.versions import show_mtime, show_size_of
 
 _SIGNS: Final = {"added": "+", "removed": "-", "changed": "~"}
 
@@ -44,38 +41,18 @@ async def main(options: Namespace, screen: Screen) -> None:
     counts = Counter[str]()
     size = 0
     async with at_home(options, keys=True) as context:
-        before = await contents_then(options.before, context, asked, screen)
-        after = await contents_then(options.after, context, asked, screen)
-        prefix = await after.spelling(asked, prefix=True)
+        before, after = [await view_at(when, context, asked, screen) for when in (options.before, options.after)]
         async with gathering(screen):
-            async for found in compare(before, after, prefix):
-                what = _what(found)
-                counts[what] += 1
-                size += _size(found.after) - _size(found.before)
-                screen.document(
-                    {"key": found.key, "what": what, "before": _as_json(found.before), "after": _as_json(found.after)}
-                )
-                screen.result(_as_text(found, what))
-    told = ", ".join(f"{counts[what]:,} {what}" for what in _SIGNS if counts[what])
-    screen.note(f"{told}; {'+' if size >= 0 else '-'}{show_size(abs(size))}" if counts else "Nothing changed.")
+            async for change in list_changes(before, after, options.prefix):
+                counts[change.what] += 1
+                size += (change.after.size if change.after else 0) - (change.before.size if change.before else 0)
+                screen.document(change)
+                screen.result(_as_text(change))
+    sums = ", ".join(f"{counts[what]:,} {what}" for what in _SIGNS if counts[what])
+    screen.note(f"{sums}; {'+' if size >= 0 else '-'}{show_size(abs(size))}" if counts else "Nothing changed.")
 
 
-def _what(found: Difference) -> str:
-    if found.before is None:
-        return "added"
-    return "removed" if found.after is None else "changed"
-
-
-def _size(version: VersionEntry | None) -> int:
-    return 0 if version is None else version.size
-
-
-def _as_json(version: VersionEntry | None) -> Json | None:
-    if version is None:
-        return None
-    return {"kind": version.kind.name.lower(), "size": version.size, "mtime": show_mtime(version)}
-
-
-def _as_text(found: Difference, what: str) -> str:
-    sizes = dict.fromkeys(show_size_of(one) for one in (found.before, found.after) if one is not None)
-    return f"{_SIGNS[what]} {' -> '.join(sizes):>20}  {one_line(found.key)}"
+def _as_text(change: Change) -> str:
+    sides = [side for side in (change.before, change.after) if side is not None]
+    sizes = dict.fromkeys(show_size(side.size) if side.kind == "file" else side.kind for side in sides)
+    return f"{_SIGNS[change.what]} {' -> '.join(sizes):>20}  {one_line(change.key)}"

@@ -5,10 +5,12 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.search.usage import DiskUsage, UsedFolder, measure
+from msgspec.structs import asdict
+
+from capsa.api.search.usage import DiskUsage, measure
 from capsa.core.text.quantities import parse_count, show_size
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Json, Screen
+from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -28,31 +30,12 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Tell how much is stored in each folder, what that costs on this computer and others, and what could be freed."""
+    """Show how much is stored in each folder, what that costs on this computer and others, and what could be freed."""
     async with at_home(options, keys=True) as context:
         usage = await measure(context, options.prefix, options.depth)
-    screen.document(
-        {
-            **_as_json(usage.total),
-            "here": usage.here,
-            "elsewhere": usage.elsewhere,
-            "missing": usage.missing,
-            "binned": usage.binned,
-            "folders": [_as_json(folder) for folder in usage.folders],
-        }
-    )
+    costs = {name: getattr(usage, name) for name in ("here", "elsewhere", "missing", "binned")}
+    screen.document({**asdict(usage.total), **costs, "folders": usage.folders})
     screen.result("\n".join(_as_lines(usage)))
-
-
-def _as_json(folder: UsedFolder) -> Json:
-    return {
-        "key": folder.key,
-        "files": folder.files,
-        "versions": folder.versions,
-        "size": folder.size,
-        "older": folder.older,
-        "snapshots": folder.snapshots,
-    }
 
 
 def _as_lines(usage: DiskUsage) -> list[str]:

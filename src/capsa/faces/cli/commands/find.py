@@ -5,18 +5,13 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.search.find import FindArguments, find
-from capsa.client.catalog.versions import version_id
-from capsa.client.search.resolver import Fate, FoundLine
-from capsa.core.files.names import SEPARATOR
-from capsa.core.files.pages import Kind
+from capsa.api.search.find import FindArguments, FoundFile, find_files
 from capsa.core.text.quantities import show_size
 from capsa.core.text.times import rfc3339
 from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen
 from capsa.faces.cli.start import at_home
-from capsa.faces.cli.versions import copies_as_json, version_as_json
 
 EXPLANATION: Final = (
     "PATTERN is a word of the name, or a pattern in quotes: '*.jpg' for names, 'photos/**/sea.jpg' for whole keys, as "
@@ -31,12 +26,12 @@ EXAMPLES: Final = (
     ("capsa find sea --prefix @", "find what members publish; --prefix @Ann: what Ann does"),
     ("capsa find report.txt --all", "find every version"),
 )
-_WORDS: Final = {
-    Fate.CURRENT: "",
-    Fate.OLDER: "  (older version)",
-    Fate.SNAPSHOT: "  (in a snapshot)",
-    Fate.BIN: "  (removed, in the bin)",
-    Fate.GONE: "  (removed for good)",
+_STATES: Final = {
+    "current": "",
+    "older": "  (older version)",
+    "snapshot": "  (in a snapshot)",
+    "bin": "  (removed, in the bin)",
+    "gone": "  (removed for good)",
 }
 _TIME_WIDTH: Final = 20
 
@@ -70,7 +65,7 @@ async def main(options: Namespace, screen: Screen) -> None:
             asked[name] = given
     any_found = False
     async with at_home(options, keys=True) as context, gathering(screen):
-        async for found in find(context, options.pattern, asked, details=screen.json):
+        async for found in find_files(context, options.pattern, asked, details=screen.json, of_gone=True):
             any_found = True
             if screen.json:
                 screen.document(_as_json(found))
@@ -80,29 +75,19 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.note("Nothing was found.")
 
 
-def _as_text(found: FoundLine) -> str:
-    hit = found.hit
-    size = show_size(hit.size) if hit.kind == Kind.FILE else Kind(hit.kind).name.lower()
-    modified = "" if hit.key.endswith(SEPARATOR) else rfc3339(hit.mtime_ns / 1e9)
-    standing = _WORDS[found.standing]
+def _as_text(found: FoundFile) -> str:
+    size = show_size(found.size) if found.kind == "file" else found.kind
+    modified = "" if found.mtime is None else rfc3339(found.mtime.timestamp())
+    state = _STATES[found.state]
     if found.snapshot is not None:
-        standing = f"  (removed, in snapshot {found.snapshot!r})"
+        state = f"  (removed, in snapshot {found.snapshot!r})"
     elif found.until is not None:
-        standing = f"  (removed, in the bin until {rfc3339(found.until)[:10]})"
-    return f"{size:>9}  {modified:{_TIME_WIDTH}}  {hit.key}{standing}"
+        state = f"  (removed, in the bin until {found.until.date()})"
+    return f"{size:>9}  {modified:{_TIME_WIDTH}}  {found.key}{state}"
 
 
-def _as_json(found: FoundLine) -> Json:
-    hit, version, copies = found.hit, found.version, found.copies
-    if version is not None:
-        told = {**version_as_json(version), "version": version_id(version)}
-    else:
-        told = {"key": hit.key, "kind": Kind(hit.kind).name.lower(), "size": hit.size, "media_type": hit.media_type}
-        told |= {"mtime": None, "cap": None, "retain_until": None, "version": None}
-    return {
-        **told,
-        "copies": copies_as_json(copies) if copies is not None and copies.wanted else None,
-        "state": found.standing.value,
-        "until": None if found.until is None else rfc3339(found.until),
-        "snapshot": found.snapshot,
-    }
+def _as_json(found: FoundFile) -> Json:
+    fields = {"key": found.key, "kind": found.kind, "size": found.size, "media_type": found.media_type}
+    for name in ("mtime", "cap", "retain_until", "version", "copies"):
+        fields[name] = getattr(found.file, name, None)
+    return {**fields, "state": found.state, "until": found.until, "snapshot": found.snapshot}

@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
-from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.snapshots.forget import size_to_free
-from capsa.api.snapshots.operations import Snapshot, find_snapshots, forget_snapshots
-from capsa.client.snapshots.lookup import StoredSnapshot as Found
-from capsa.core.files.names import spellings
-from capsa.core.snapshots.rules import KeepRules, KeptSnapshot, apply_rules, parse_keep_count, parse_keep_within
-from capsa.core.snapshots.selector import find_exactly
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.core.files.names import Spellings, spellings
+from capsa.core.snapshots.rules import KeepRules, parse_keep_count, parse_keep_within
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import UsageError
 from capsa.faces.cli.commands.snapshots import names_of_devices, snapshot_as_json, snapshot_as_text
@@ -48,35 +44,24 @@ def add_options(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Forget the snapshots that are named, or that no rule keeps."""
-    rules = _rules_of(options)
+    rules, dry_run = _rules_of(options), options.dry_run
     async with at_home(options, keys=True, members=True) as context:
-        found = await find_snapshots(context)
-        judged = _judge(options.snapshots, rules, _below(options.prefix, found), context.clock.now())
-        going = [each.snapshot for each in judged if not each.reasons]
-        size = 0
-        if options.dry_run:
-            size = await size_to_free(context, going, [one for one in found if one not in going])
-        elif going:
-            await forget_snapshots(context, going)
+        choice = SnapshotChoice(names=options.snapshots, folder=_folder_of(options.prefix))
+        result = await forget_snapshots(context, choice, rules or None, preview=dry_run, measure=dry_run)
         names = {} if screen.json else await names_of_devices(context)
-    gone = "would be forgotten" if options.dry_run else "forgotten"
-    for each in judged:
-        snapshot = Snapshot.of(each.snapshot)
-        screen.document({**snapshot_as_json(snapshot), "forgotten": not each.reasons, "kept_by": list(each.reasons)})
-        what = f"kept: {', '.join(each.reasons)}" if each.reasons else gone
+    gone, count = "would be forgotten" if dry_run else "forgotten", len(result.forgotten)
+    for snapshot, kept_by in result.judged:
+        screen.document({**snapshot_as_json(snapshot), "forgotten": not kept_by, "kept_by": kept_by})
+        what = f"kept: {', '.join(kept_by)}" if kept_by else gone
         screen.say(f"{snapshot_as_text(snapshot, names)}  {what}")
-    freed = f", which frees up to {show_size(size)} in each copy" if options.dry_run and going else ""
-    screen.say(f"{count_of(len(going), 'snapshot')} {gone}{freed}.")
-    if options.dry_run:
-        screen.document({"would_forget": len(going), "would_free": size})
+    freed = f", which frees up to {show_size(result.freed)} in each copy" if dry_run and count else ""
+    screen.say(f"{count_of(count, 'snapshot')} {gone}{freed}.")
+    if dry_run:
+        screen.document({"would_forget": count, "would_free": result.freed})
 
 
-def _below(prefix: str | None, found: Sequence[Found]) -> Sequence[Found]:
-    if prefix is None:
-        return found
-    keys = ("",) if prefix == "." else spellings(prefix.rstrip("/"))
-    # Two folders may differ only in their normal form: the first spelling that has snapshots is meant.
-    return next((some for key in keys if (some := [one for one in found if one.prefix == key])), [])
+def _folder_of(prefix: str | None) -> Spellings:
+    return () if prefix is None else ("",) if prefix == "." else spellings(prefix.rstrip("/"))
 
 
 def _rules_of(options: Namespace) -> KeepRules:
@@ -92,10 +77,3 @@ def _rules_of(options: Namespace) -> KeepRules:
     if not options.snapshots and not rules:
         raise UsageError("Nothing says which snapshots to keep.", "Give a rule such as --keep-daily 30, or name some.")
     return rules
-
-
-def _judge(typed: Sequence[str], rules: KeepRules, found: Sequence[Found], now: float) -> Sequence[KeptSnapshot[Found]]:
-    if not typed:
-        return apply_rules(rules, found, now)
-    named = {one.entry.key: one for one in (find_exactly(text, found, now) for text in typed)}
-    return [KeptSnapshot(one, ()) for one in named.values()]

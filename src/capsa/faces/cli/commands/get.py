@@ -6,7 +6,6 @@ import time
 from argparse import ArgumentParser, Namespace
 from collections.abc import Coroutine
 from contextlib import aclosing, closing
-from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -28,7 +27,7 @@ from capsa.faces.cli.keys.paste import read_or_paste
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.outlets import Outlet, is_stdout, open_outlet, open_stdout
 from capsa.faces.cli.output import Screen, one_line, path_as_text
-from capsa.faces.cli.point_in_time import add_at, contents_of
+from capsa.faces.cli.point_in_time import add_at, view_at
 from capsa.faces.cli.reports import Report
 from capsa.faces.cli.start import at_home
 
@@ -167,9 +166,7 @@ async def _look_back(
     options: Namespace, connection: HomeConnection, asked: Spellings | Cap, screen: Screen
 ) -> HomeConnection:
     """Return a connection that shows what is asked for: at the time of `--at`, or as a member publishes it."""
-    if isinstance(asked, Cap):
-        return connection
-    return replace(connection, past=await contents_of(options, connection, asked, screen))
+    return connection if isinstance(asked, Cap) else await view_at(options.at, connection, asked, screen)
 
 
 async def _get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen) -> Exit:

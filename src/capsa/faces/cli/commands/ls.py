@@ -5,28 +5,27 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
+from capsa.api.catalog.listing import list_files, spell_prefix
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import AwayLine
-from capsa.client.catalog.contents import Contents
-from capsa.client.copies.counts import each_copies
+from capsa.api.results import file_of
 from capsa.core.files.caps import looks_like_cap, parse_cap
-from capsa.core.files.names import Spellings, nothing_under, prefix_spellings
+from capsa.core.files.names import nothing_under, prefix_spellings, usual
 from capsa.core.files.pages import Kind
 from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError
 from capsa.faces.cli.inputs import read_text
 from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import add_keys, expanded
-from capsa.faces.cli.output import Screen
-from capsa.faces.cli.point_in_time import add_at, contents_of
+from capsa.faces.cli.output import Screen, one_line
+from capsa.faces.cli.point_in_time import add_at, view_at
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import (
-    copies_as_json,
+    file_as_json,
     show_absent_holders,
     show_mtime,
     show_size_of,
     show_target,
-    version_as_json,
 )
 
 EXPLANATION: Final = "PREFIX is the beginning of the keys: photos also finds photos2/sea.jpg, photos/ does not."
@@ -58,39 +57,43 @@ async def main(options: Namespace, screen: Screen) -> None:
     asked = ("",) if cap is not None else prefix_spellings(options.prefix)
     lacking, away, found = 0, dict[bytes, AwayLine](), False
     async with at_home(options, keys=True) as context:
-        contents: Contents
         if cap is not None:
-            from capsa.client.publications.reader import (
-                open_shared,  # here and below, since most look at their own files
-            )
+            from capsa.api.publications.sharing import view_shared  # here and below, since most list their own files
 
-            contents, prefix = await open_shared(context.link, context.reader(), cap), ""
-        elif options.prefix.startswith("@") and await _show_folders(context, asked, screen):
+            view = await view_shared(context, cap)
+        elif options.prefix.startswith("@") and await _show_folders(context, usual(asked), screen):
             return
         else:
-            contents = await contents_of(options, context, asked, screen)
-            prefix = await contents.spelling(asked, prefix=True)
+            view = await view_at(options.at, context, asked, screen)
         async with gathering(screen):
-            async for copies in each_copies(context.link, contents, prefix, home=context.home.node, prove=False):
+            async for copies in list_files(view, asked):
                 version, found = copies.version, True
                 lacking += copies.under_replicated
-                away |= {line.node: line for line in copies.away}
+                if copies.away:
+                    away |= {line.node: line for line in copies.away}
                 if screen.json:
-                    known = copies.wanted > 0  # of what another device put, 'info' asks the members
-                    screen.document({**version_as_json(version), "copies": copies_as_json(copies) if known else None})
+                    screen.document(file_as_json(file_of(version, copies)))
                     continue
                 target = "" if version.kind is Kind.FILE else await show_target(context, version)
                 screen.result(f"{show_size_of(version):>9}  {show_mtime(version)}  {version.key}{target}")
-    if prefix and not found:
-        nothing = nothing_under(prefix)
-        screen.note(f"{nothing.message} {nothing.hint}")
+        if not found and (prefix := await spell_prefix(view, asked)):
+            nothing = nothing_under(prefix)
+            screen.note(f"{nothing.message} {nothing.hint}")
     if lacking:
         screen.note(f"{count_of(lacking, 'file lacks', 'files lack')} copies: 'capsa wait' waits for them.")
     if away:
         screen.note(show_absent_holders(away.values()))
 
 
-async def _show_folders(context: HomeConnection, asked: Spellings, screen: Screen) -> bool:
-    from capsa.faces.cli.published import show_folders
+async def _show_folders(context: HomeConnection, path: str, screen: Screen) -> bool:
+    """List the published folders for `@`, or those of one member for `@Ann`; return whether the path is such a one."""
+    from capsa.api.publications.folders import list_folders, means_published
 
-    return await show_folders(context, asked, screen)
+    if not await means_published(context, path) or (folders := await list_folders(context, path)) is None:
+        return False
+    for folder in folders:
+        screen.document(folder)
+        screen.result(one_line(folder.path))
+    if not folders:
+        screen.note("Nothing is published there. 'capsa publish' lets all members read a folder.")
+    return True

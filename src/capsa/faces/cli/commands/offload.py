@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import time
 from argparse import ArgumentParser, Namespace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from capsa.api.copies.offload import offload_each
+from msgspec.structs import asdict
+
+from capsa.api.copies.offload import offload
+from capsa.api.results import FailedFile, OffloadedFile
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
@@ -14,9 +17,6 @@ from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.reports import Report
 from capsa.faces.cli.start import at_home
-
-if TYPE_CHECKING:
-    from capsa.client.copies.offload import Offloaded
 
 EXPLANATION: Final = (
     "Frees this computer's disk of files that it stored. First, one more node gets a copy, so that as many are left; "
@@ -49,7 +49,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     with Progress(screen, "fetch" if options.undo else "offload", None, time.monotonic) as progress:
         report = _OffloadReport(screen, progress, undo=options.undo, dry_run=options.dry_run)
         async with at_home(options, keys=True, members=True) as context:
-            async for outcome in offload_each(
+            async for outcome in offload(
                 context,
                 options.keys,
                 recursive=options.recursive,
@@ -57,42 +57,37 @@ async def main(options: Namespace, screen: Screen) -> Exit:
                 dry_run=options.dry_run,
                 progress=progress,
             ):
-                report.tell(outcome)
+                report.add(outcome)
     if options.recursive or len(options.keys) > 1:
         report.sum_up()
     return report.exit
 
 
 class _OffloadReport(Report):
-    """Tells of each key that is offloaded or fetched back, or would be."""
+    """Reports each key that is offloaded or fetched back, or would be."""
 
     def __init__(self, screen: Screen, progress: Progress, *, undo: bool, dry_run: bool) -> None:
         super().__init__(screen, progress.clear)
-        self._undo = undo
         self._already = "already here" if undo else "already offloaded"
         self._what = ("would be " if dry_run else "") + ("fetched back" if undo else "offloaded")
-        self._changed = not dry_run
         self._size = 0
 
-    def tell(self, outcome: Offloaded) -> None:
-        """Tell of one key."""
-        if outcome.error is not None:
+    def add(self, outcome: OffloadedFile | FailedFile) -> None:
+        """Report one key."""
+        if isinstance(outcome, FailedFile):
             self.fail(outcome.key, outcome.error)
             return
         self._files["stays" if outcome.stays else "done" if outcome.size else "already"] += 1
         self._size += outcome.size
-        offloaded = self._changed and not self._undo and not outcome.stays
         self._make_room()
-        self._screen.document(
-            {"key": outcome.key, "size": outcome.size, "offloaded": offloaded, "stays": outcome.stays or None}
-        )
+        self._screen.document({**asdict(outcome), "stays": outcome.stays or None})
         what = f"{self._what}, {show_size(outcome.size)}"
         if not outcome.size:
             what = _STAYS.get(outcome.stays, self._already)
         self._screen.say(f"{one_line(outcome.key)}: {what}")
 
     def sum_up(self) -> None:
-        """Tell of all files in one line."""
+        """Sum up all files in one line."""
         names = {"already": self._already, "stays": "left", "failed": "failed"}
         rest = "".join(f", {self._files[what]:,} {name}" for what, name in names.items() if self._files[what])
         self._screen.say(f"{count_of(self._files['done'], 'file')} {self._what}{rest}; {show_size(self._size)}")

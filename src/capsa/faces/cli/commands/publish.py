@@ -13,7 +13,6 @@ from capsa.errors import RefusedError
 from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
-from capsa.faces.cli.published import published_as_json
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -39,13 +38,13 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> None:
     """Publish a folder, or list the published ones."""
     async with at_home(options, keys=True, members=True) as context:
-        published = await list_published(context, own=True)
+        published = await list_published(context)
         if options.prefix is not None:
             if not published:
                 await _make_sure(context, options, screen)
             published = [await publish(context, options.prefix, options.name)]
     for folder in published:
-        screen.document(published_as_json(folder))
+        screen.document(folder)
         screen.result(f"{one_line(folder.path)}  {one_line(folder.key)}")
     if not published:
         screen.note("You publish no folder.")

@@ -5,15 +5,11 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.catalog.lookup import find_view
-from capsa.api.snapshots.operations import share_folder
-from capsa.core.files.caps import format_cap
-from capsa.core.files.pages import Kind
+from capsa.api.publications.sharing import share
 from capsa.core.files.restore_paths import Selection
-from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.options import add_key
 from capsa.faces.cli.output import Screen
-from capsa.faces.cli.point_in_time import add_at, contents_then
+from capsa.faces.cli.point_in_time import add_at, view_at
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -39,23 +35,9 @@ async def main(options: Namespace, screen: Screen) -> None:
     """Print the cap of a file's version, or of a folder, and nothing else on stdout: it is to be piped on."""
     asked = Selection.spellings(options.key)
     async with at_home(options, keys=True) as context:
-        contents = await contents_then("now" if options.at is None else options.at, context, asked, screen)
-        key = await contents.spelling(asked)
-        if not key:
-            raise UsageError("Not everything can be shared at once.", "Name a file or a folder.")
-        folder = await contents.is_folder(key)
-        if folder:
-            cap = await share_folder(context, key, options.at)
-        else:
-            version = (await find_view(contents, (key,))).versions[0]
-            if version.kind is not Kind.FILE:
-                raise RefusedError(
-                    f"{key} is a {version.kind.name.lower()}, and only files and folders can be shared.",
-                    "Share the folder that it is in.",
-                )
-            cap = format_cap(version.cap)
-    screen.document({"key": key, "cap": cap})
-    screen.result(cap)
-    what = "the folder as it was then" if options.at and folder else "the folder as it is now"
-    what = what if folder else "this version of the file"
+        view = await view_at("now" if options.at is None else options.at, context, asked, screen)
+        shared = await share(view, asked, folders=True, at=options.at)
+    screen.document({"key": shared.key, "cap": shared.cap})
+    screen.result(shared.cap)
+    what = f"the folder as it {'was then' if options.at else 'is now'}" if shared.folder else "this version of the file"
     screen.note(f"Any member who has this cap can read {what}. It cannot be taken back.")

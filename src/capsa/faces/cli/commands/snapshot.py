@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.snapshots.operations import make_snapshot
+from capsa.api.snapshots.create import make_snapshot
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.commands.snapshots import snapshot_as_json
 from capsa.faces.cli.exits import Exit

@@ -9,13 +9,11 @@ from typing import Final
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
-from capsa.api.snapshots.operations import Snapshot, find_snapshots
+from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.core.files.names import spellings
 from capsa.core.ids import format_id
 from capsa.core.snapshots.moments import show_moment
-from capsa.core.snapshots.selector import shows
 from capsa.core.text.quantities import count_of, show_size
-from capsa.core.text.times import rfc3339
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen, one_line
 from capsa.faces.cli.start import at_home
@@ -39,16 +37,16 @@ def add_options(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> None:
     """List the snapshots that all of the owner's devices made, the oldest first."""
-    folders = () if options.prefix is None else spellings(options.prefix.rstrip("/"))
+    folder = () if options.prefix is None else spellings(options.prefix.rstrip("/"))
     async with at_home(options, keys=True) as context:
-        found = await find_snapshots(context)
+        shown = await list_snapshots(context, folder)
+        there_are_some = shown or (folder and await list_snapshots(context))
         names = {} if screen.json else await names_of_devices(context)
-    shown = [Snapshot.of(one) for one in found if not folders or any(shows(one, folder) for folder in folders)]
     for snapshot in shown:
         screen.document(snapshot_as_json(snapshot))
         screen.result(snapshot_as_text(snapshot, names))
     if not shown:
-        what = f"No snapshot shows {options.prefix}." if found else "There are no snapshots yet."
+        what = f"No snapshot shows {options.prefix}." if there_are_some else "There are no snapshots yet."
         screen.note(f"{what} 'capsa snapshot' makes one.")
 
 
@@ -67,7 +65,7 @@ def snapshot_as_json(snapshot: Snapshot) -> Json:
     """Return what `--json` says of a snapshot."""
     return {
         "name": snapshot.name,
-        "time": rfc3339(snapshot.created.timestamp()),
+        "time": snapshot.created,
         "prefix": snapshot.prefix,
         "files": snapshot.files,
         "bytes": snapshot.size,

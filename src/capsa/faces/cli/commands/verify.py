@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import time
 from argparse import ArgumentParser, Namespace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from capsa.api.copies.verification import CopyReport, verify_copies
+from msgspec.structs import asdict
+
+from capsa.api.copies.verification import CopyReport, VerifiedVersion, verify_copies
 from capsa.core.text.quantities import count_of
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
@@ -14,9 +16,6 @@ from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import show_absent_holders, show_copies, show_unreadable
-
-if TYPE_CHECKING:
-    from capsa.client.copies.verification import VerifiedVersion
 
 EXPLANATION: Final = (
     "Asks the members now for proof that they have each block of all versions. Copies on nodes that are offline "
@@ -46,36 +45,28 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
 
 async def check(options: Namespace, screen: Screen, *, deep: bool = False, repair: bool = False) -> CopyReport:
-    """Verify what the options name, tell of each file that lacks copies, and return the sums."""
+    """Verify what the options name, name each file that lacks copies, and return the sums."""
     with Progress(screen, "repair" if repair else "verify", None, time.monotonic) as progress:
 
-        def tell(found: VerifiedVersion) -> None:
+        def show(found: VerifiedVersion) -> None:
             progress.end()
             if found.missing or found.damaged:
                 progress.clear()
-                _tell(found, screen)
+                _show_lacking(found, screen)
 
-        def repairing(missing: int) -> None:
+        def announce(missing: int) -> None:
             progress.clear()
             screen.note(f"Making missing copies of {count_of(missing, 'block')}. The node goes on if you press Ctrl-C.")
 
         async with at_home(options, keys=True, members=True) as context:
             return await verify_copies(
-                context.link,
-                await context.contents(),
-                options.key,
-                deep=deep,
-                repair=repair,
-                tell=tell,
-                repairing=repairing,
-                progress=progress,
+                context, options.key, deep=deep, repair=repair, on_version=show, on_repair=announce, progress=progress
             )
 
 
 def finish(report: CopyReport, screen: Screen) -> Exit:
     """Print the sums; return the exit code that they mean."""
-    counts = {name: getattr(report, name) for name in ("files", "blocks", "missing", "corrupt", "repaired", "lost")}
-    screen.document(counts)
+    screen.document({name: count for name, count in asdict(report.verification).items() if name != "lacking"})
     what = f"{count_of(report.files, 'file')}, {count_of(report.blocks, 'block')}: "
     found = [
         (report.missing, "with too few copies"),
@@ -95,7 +86,7 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
     return Exit.FEWER_COPIES if report.left else Exit.DONE
 
 
-def _tell(found: VerifiedVersion, screen: Screen) -> None:
+def _show_lacking(found: VerifiedVersion, screen: Screen) -> None:
     copies = found.copies
     counts = {"blocks": found.blocks, "missing": found.missing, "corrupt": found.damaged, "lost": found.lost}
     durable = {"durable": copies.durable, "wanted": copies.wanted, "offline": copies.offline}

@@ -1,0 +1,98 @@
+"""List what is stored: all files below a prefix, a folder one page at a time, and the versions of a file."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import Final
+
+from capsa.api.catalog.lookup import find_version, find_view
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import File, Listing, Version, VersionCopies, file_of
+from capsa.client.catalog.versions import number_versions, version_id
+from capsa.client.copies.counts import ask_copies, each_copies
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import UnionCursor
+from capsa.core.files.names import Spellings, prefix_spellings, spellings
+from capsa.errors import UsageError
+
+LIMIT_MAX: Final = 1000
+
+
+async def list_files(connection: HomeConnection, prefix: Spellings) -> AsyncIterator[VersionCopies]:
+    """Yield the current version of each key that begins with a prefix, in order; asks no other computer."""
+    contents = await connection.shown()
+    begin = await contents.spelling(prefix, prefix=True)
+    async for copies in each_copies(connection.link, contents, begin, home=connection.home.node, prove=False):
+        yield copies
+
+
+async def spell_prefix(connection: HomeConnection, prefix: Spellings) -> str:
+    """Return the spelling of a prefix under which something is stored, or was; else the usual one."""
+    return await (await connection.shown()).spelling(prefix, prefix=True)
+
+
+def check_limit(limit: int) -> None:
+    """Raise `UsageError` unless a page of a listing can have so many lines."""
+    if not 1 <= limit <= LIMIT_MAX:
+        raise UsageError(f"A listing cannot have {limit} lines.", f"Give 1 to {LIMIT_MAX:,}, and go on at 'next'.")
+
+
+async def browse(connection: HomeConnection, prefix: str, *, delimiter: str, after: str, limit: int) -> Listing:
+    """List up to `limit` files and folders whose keys begin with a prefix, in order, behind `after`.
+
+    Keys that have the `delimiter` behind the prefix are listed as one folder, whose name ends with it.
+    """
+    check_limit(limit)
+    contents = await connection.shown()
+    begin = await contents.spelling(prefix_spellings(prefix), prefix=True)
+    keys = KeyRange.under(begin)
+    if after:
+        is_folder = delimiter and after.endswith(delimiter)
+        keys = KeyRange(KeyRange.under(after).high or "", keys.high) if is_folder else keys.after(after)
+    cursor = UnionCursor(contents.roots.values(), keys)
+    versions: list[VersionEntry] = []
+    folders: list[str] = []
+    last = ""
+    while (view := await contents.drive(cursor.next_key())) is not None:
+        if not view.versions:
+            continue
+        if len(versions) + len(folders) == limit:
+            break
+        name, found, _ = view.key[len(begin) :].partition(delimiter) if delimiter else ("", "", "")
+        if found:
+            last = f"{begin}{name}{delimiter}"
+            folders.append(last)
+            cursor.skip_to(KeyRange.under(last).high or "")
+        else:
+            last = view.key
+            versions.append(view.versions[0])
+    copies = await ask_copies(connection.link, versions, home=connection.home.node, prove=False)
+    return Listing(tuple(file_of(one.version, one) for one in copies), tuple(folders), last if view else None)
+
+
+async def look_up(connection: HomeConnection, key: str, version: str | None) -> File:
+    """Return one version of a file as this computer knows it; no other is asked."""
+    found = await find_version(connection, spellings(key), version)
+    [copies] = await ask_copies(connection.link, [found], home=connection.home.node, prove=False)
+    return file_of(found, copies)
+
+
+async def list_versions(connection: HomeConnection, key: Spellings) -> list[tuple[Version, VersionCopies]]:
+    """Return the versions of a file, newest first, each with its copies as the members prove them."""
+    from capsa.client.copies.proofs import find_copies  # here, since `capsa ls` walks no file's tree
+
+    view = await find_view(await connection.shown(), key)
+    found = await find_copies(connection.link, view.versions, home=connection.home.node)
+    return [
+        (
+            Version(one.number, version_id(one.version), one.version == view.current, file_of(one.version, copies)),
+            copies,
+        )
+        for one, copies in zip(number_versions(view), found, strict=True)
+    ]
+
+
+async def read_link(connection: HomeConnection, link: VersionEntry) -> str:
+    """Return where a stored link leads; this reads its first block."""
+    return (await connection.reader().open(link.cap)).link_target

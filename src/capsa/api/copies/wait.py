@@ -1,0 +1,55 @@
+"""Wait until files have all their copies."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Sequence
+
+from capsa.api.catalog.lookup import find_view
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_status, ask_unfinished, looks
+from capsa.client.copies.counts import VersionCopies, each_copies
+from capsa.client.copies.proofs import find_copies
+from capsa.core.files.names import Spellings
+
+
+async def wait_for_copies(
+    connection: HomeConnection,
+    keys: Sequence[Spellings],
+    timeout: float | None,
+    *,
+    on_file: Callable[[VersionCopies], None] = lambda copies: None,
+    on_wait: Callable[[int, int], None] | None = None,
+) -> int:
+    """Wait until these files, or all that this home stored, have their copies; return how many lack some.
+
+    `on_file` is called for each of the `keys` once it has them, or the time is up. `on_wait` is called once, if any are
+    missing, with the most copies that are wanted and the number of nodes that are online.
+    """
+    link, home, waiting = connection.link, connection.home.node, []
+    if keys:
+        contents = await connection.contents()
+        waiting = [(await find_view(contents, key)).versions[0] for key in keys]
+    short = 0
+    async for last in looks(timeout):
+        found = await find_copies(link, waiting, home=home)
+        for copies in found:
+            if last or not copies.under_replicated:
+                on_file(copies)
+        lacking = [copies for copies in found if copies.under_replicated]
+        waiting = [copies.version for copies in lacking]
+        short = len(waiting) if keys else (await ask_status(link)).underreplicated
+        if not short:
+            break
+        if on_wait is not None:
+            wanted = [one.wanted for one in lacking] or [line.wanted for line in (await ask_unfinished(link)).short]
+            on_wait(max(wanted, default=0), (await ask_status(link)).alive + 1)
+            on_wait = None
+    return short
+
+
+async def list_short(connection: HomeConnection) -> AsyncIterator[VersionCopies]:
+    """Yield all versions that lack copies, in the order of their keys."""
+    contents = await connection.contents()
+    async for copies in each_copies(connection.link, contents, home=connection.home.node, all_versions=True):
+        if copies.under_replicated:
+            yield copies

@@ -1,0 +1,54 @@
+"""Share one file or folder by its cap, and open a folder that was shared so."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from msgspec import Struct
+
+from capsa.api.catalog.lookup import find_view
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.create import share_folder
+from capsa.client.publications.reader import open_shared
+from capsa.core.files.caps import Cap, format_cap
+from capsa.core.files.names import Spellings
+from capsa.core.files.pages import Kind
+from capsa.errors import RefusedError, UsageError
+
+
+class SharedKey(Struct, frozen=True):
+    """A file or a `folder`, and the `cap` that lets members read it: a secret."""
+
+    key: str
+    cap: str
+    folder: bool
+
+    def __repr__(self) -> str:
+        return f"SharedKey(key={self.key!r})"
+
+
+async def share(
+    connection: HomeConnection, asked: Spellings, *, folders: bool = False, at: str | None = None
+) -> SharedKey:
+    """Return the cap of the file that a connection shows; with `folders` also of a folder, as it is or was `at`."""
+    contents = await connection.shown()
+    key = await contents.spelling(asked)
+    if not key:
+        raise UsageError("Not everything can be shared at once.", "Name a file or a folder.")
+    if await contents.is_folder(key):
+        if folders:
+            return SharedKey(key, await share_folder(connection, key, at), folder=True)
+        kind = Kind.FOLDER
+    else:
+        version = (await find_view(contents, (key,))).versions[0]
+        if (kind := version.kind) is Kind.FILE:
+            return SharedKey(key, format_cap(version.cap), folder=False)
+    what = f"{key} is a {kind.name.lower()}"
+    if folders:
+        raise RefusedError(f"{what}, and only files and folders can be shared.", "Share the folder that it is in.")
+    raise RefusedError(f"{what}, and only single files can be shared.", "Share each file by itself.")
+
+
+async def view_shared(connection: HomeConnection, cap: Cap) -> HomeConnection:
+    """Return a connection that shows a shared folder; raises `RefusedError` for the cap of a file."""
+    return replace(connection, past=await open_shared(connection.link, connection.reader(), cap))

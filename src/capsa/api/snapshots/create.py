@@ -1,0 +1,56 @@
+"""Make snapshots, one command at a time."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
+from capsa.client.snapshots.maker import SnapshotService
+from capsa.core.files.caps import format_cap
+from capsa.core.files.names import nothing_under
+from capsa.core.files.restore_paths import Selection
+from capsa.core.members.statements import check_name
+from capsa.core.snapshots.record import SHARED
+from capsa.core.snapshots.selector import check_snapshot_name, means_now, select_snapshots, shows
+
+
+@asynccontextmanager
+async def snapshot_service(connection: HomeConnection) -> AsyncIterator[SnapshotService]:
+    """Wait until no other command of this home makes or forgets snapshots; yield what does so."""
+    async with snapshots_turn(connection.home.root):
+        yield SnapshotService(connection.files(), HomeNotes(connection.home.root))
+
+
+async def make_snapshot(
+    connection: HomeConnection, prefix: str = "", name: str = "", *, maybe_empty: bool = False
+) -> Snapshot:
+    """Make a snapshot of all that is stored under a key, or of everything; return once it is whole.
+
+    Raises `NotFoundError` if nothing is stored there, unless it is `maybe_empty`: the key may be mistyped.
+    """
+    contents = await connection.contents()
+    key = await contents.spelling(Selection.spellings(prefix or "."))
+    if key and not maybe_empty and not ((await contents.look_up(key)).versions or await contents.is_folder(key)):
+        raise nothing_under(key)
+    check_name(name)
+    check_snapshot_name(name)
+    async with snapshot_service(connection) as service:
+        return Snapshot.of(await service.make(key, name))
+
+
+async def share_folder(connection: HomeConnection, key: str, when: str | None = None) -> str:
+    """Return a cap of all that is stored under a key, or was at some time: for as long as its snapshot is kept.
+
+    That snapshot shows only this folder, and has a name, so that rules do not forget it.
+    """
+    async with snapshot_service(connection) as service:
+        earlier = None
+        if when is not None and not means_now(when):
+            showing = [one for one in await find_snapshots(connection) if shows(one, key)]
+            earlier = select_snapshots(when, showing, key, connection.clock.now())[-1]
+        if earlier is None or (earlier.prefix, earlier.name) != (key, SHARED):
+            earlier = await service.make(key, SHARED, earlier)
+    return format_cap(earlier.entry.cap)
