@@ -294,4 +294,4 @@ async def test_a_huge_segment_of_garbage_takes_little_memory(garbage: bytes, tmp
         tracemalloc.stop()
     assert (
         peak < 40 * 1024 * 1024
-    )  # of which 16 MiB are the index's bits of what it knows (`capsa.stores.tables.id_filter`)
+    )  # of which 16 MiB are the index's bits of what it knows (`capsa.stores.tables.id_map`)

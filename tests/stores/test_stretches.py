@@ -6,8 +6,7 @@ import pytest
 
 from capsa.core.store.segments import RECORD_HEADER_SIZE
 from capsa.stores.queries import Place
-from capsa.stores.reader import SegmentReader
-from capsa.stores.stretches import read_records
+from capsa.stores.reader import SegmentReader, read_records
 from capsa.testing.world.faults import Operation
 from tests.stores.rigs import sim_disk
 from tests.stores.test_scrub import SEGMENTS, segment

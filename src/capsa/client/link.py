@@ -41,7 +41,7 @@ class HomeLink:
     ) -> None:
         """Use an open `session` first, if one is given.
 
-        `on_lost` is called when the line is lost, before the wait for the node to come back.
+        `on_lost` is called when the link is lost, before the wait for the node to come back.
         """
         self._connect = connect
         self._patience = patience
@@ -52,9 +52,9 @@ class HomeLink:
         self.on_recorded: Callable[[OwnerKeys], None] = lambda _: None
         """Called with the keys that signed it when a command has published a new head over this link."""
         self.gaps = GapLog()
-        """Where the catalog could not be read over this line."""
+        """Where the catalog could not be read over this link."""
         self.recording = asyncio.Lock()
-        """For whoever takes the node's head lock over this line: the node cannot tell the line's users apart."""
+        """Held with the node's head lock: the node cannot tell the users of one link apart."""
 
     async def ask(self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
         """Return the node's answer; raise what the node raised, `LostConnectionError` if it stays away."""
@@ -70,8 +70,8 @@ class HomeLink:
 
     async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
         """Return those that come at once, checked, and as many as one message carries: meant for small ones."""
-        told, payload, _ = await self.call(FetchSeveral(tuple(blocks)), GotSeveral)
-        return dict(unpack(told.ids, told.sizes, payload)) if told.ids else {}
+        reply, payload, _ = await self.call(FetchSeveral(tuple(blocks)), GotSeveral)
+        return dict(unpack(reply.ids, reply.sizes, payload)) if reply.ids else {}
 
     async def call(
         self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()

@@ -115,7 +115,7 @@ class Pool(Server):
         self._meeting: defaultdict[NodeId, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._accept_limiter = AcceptLimiter()
         self._joiners = AcceptLimiter()
-        self._rekeying = SecretChooser(authenticator, lambda secret: self._session(Role.INITIATOR, secret))
+        self._secrets = SecretChooser(authenticator, lambda secret: self._session(Role.INITIATOR, secret))
         self._memory = BulkMemory()
         self.sessions: Mapping[NodeId, Session] = MappingProxyType(self._sessions)
         """The session with each admitted peer."""
@@ -160,7 +160,7 @@ class Pool(Server):
         reply = await session.call(self._greet(session), timeout=DIAL_TIMEOUT_SECONDS)
         if not isinstance(reply.body, Hello):
             raise ProtocolError(f"The node at {address} did not answer the greeting.")
-        if await self._rekeying.renew(session, address, reply.body, seconds=DIAL_TIMEOUT_SECONDS, last=last):
+        if await self._secrets.renew(session, address, reply.body, seconds=DIAL_TIMEOUT_SECONDS, last=last):
             session.close()
             async with self._proven(address, session.peer.node) as renewed:
                 return await self._say_hello(renewed, address, last=True)
@@ -182,7 +182,7 @@ class Pool(Server):
         session: Session | None = None
         try:
             async with asyncio.timeout(DIAL_TIMEOUT_SECONDS):
-                session = await self._rekeying.open(transport, address)
+                session = await self._secrets.open(transport, address)
                 peer = session.peer
                 if peer.node == self._authenticator.node:
                     raise OwnAddressError(f"The node at {address} is this node, or has its device key.")
@@ -321,13 +321,13 @@ class Pool(Server):
     async def _handle(self, session: Session, message: Message, payload: memoryview) -> Answer:
         """Answer hellos; pass on other requests once the peer has said hello."""
         if isinstance(message, Hello):
-            hello = self._rekeying.greet(session, message, self._greet(session))
+            hello = self._secrets.greet(session, message, self._greet(session))
             if not session.outdated:
                 self._greeted(session, message)
             return hello, ()
         if session.hello is None and not session.dialled:
             raise BusyError("Say hello first.")
-        self._rekeying.check(session, message)
+        self._secrets.check(session, message)
         return await self._handler(session, message, payload)
 
     def _greeted(self, session: Session, hello: Hello) -> Session:

@@ -7,6 +7,8 @@ a lane; errors are `OSError`s, and `apsw.Error`s from databases.
 from __future__ import annotations
 
 import errno
+import fcntl
+import mmap
 import os
 import shutil
 import sys
@@ -22,10 +24,8 @@ from msgspec import Struct
 
 from capsa.core.ids import Buffer
 from capsa.errors import DiskError
-from capsa.stores import macos
-from capsa.stores.durable_files import sync_file, sync_folder, write_at
+from capsa.stores.durable_files import LARGE, allocate_on_macos, sync_file, sync_folder, write_at
 from capsa.stores.ownership import create_file, make_folder
-from capsa.stores.uncached import UncachedReader
 
 OVERSTRAINED: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ESTALE})
 """Errors of a machine that is short of something, or lost sight of the disk: they say nothing about what lies there."""
@@ -37,6 +37,9 @@ _CACHE_KIB: Final = 4096
 _PAGES_BEFORE_CHECKPOINT: Final = 1000
 _CACHED_SIZE: Final = 2 * 1024 * 1024
 """Linux caches files in pieces of up to so many bytes, and lets none go of which a part is to stay."""
+_DIRECT: Final[int] = getattr(os, "O_DIRECT", 0)
+_ALIGNMENT: Final = 4096
+_DIRECT_BUFFER_SIZE: Final = 2 * 1024 * 1024
 
 
 def hint_of(error: OSError) -> str:
@@ -162,6 +165,54 @@ def file_status(disk: Disk, name: str) -> FileStatus | None:
     return FileStatus(None, None) if last in disk.names(folder) else None
 
 
+class UncachedReader:
+    """Reads large blocks straight from the disk (Linux: open(2), O_DIRECT), for any number of threads.
+
+    They are seldom read twice. Through the cache, each takes ever new memory pages, pushes out what other programs
+    need, and has its neighbours read ahead, which other holders are asked for: that costs three times the processor
+    time.
+    """
+
+    def __init__(self) -> None:
+        self._spare: deque[memoryview] = deque()
+        self._works = bool(_DIRECT)
+
+    def read(self, descriptor: int, offset: int, size: int) -> bytes:
+        """Return the first of `size` bytes from `offset`: usually all, but none where this does not pay or work.
+
+        Raises nothing: reading as usual shows whether the disk fails. No other thread may use the descriptor.
+        """
+        before = offset % _ALIGNMENT
+        aligned = -(-(before + size) // _ALIGNMENT) * _ALIGNMENT
+        if not self._works or size < LARGE or aligned > _DIRECT_BUFFER_SIZE:
+            return b""
+        try:
+            buffer = self._take()
+            count = _read_direct(descriptor, buffer[:aligned], offset - before)
+        except OSError as error:
+            self._works = error.errno != errno.EINVAL  # as file systems without direct reads answer
+            return b""
+        data = bytes(buffer[before : min(count, before + size)])
+        self._spare.append(buffer)
+        return data
+
+    def _take(self) -> memoryview:
+        try:
+            return self._spare.pop()
+        except IndexError:
+            # Shared, as by default: direct reads into private memory are not safe beside a fork.
+            return memoryview(mmap.mmap(-1, _DIRECT_BUFFER_SIZE))
+
+
+def _read_direct(descriptor: int, buffer: memoryview, offset: int) -> int:
+    flags = fcntl.fcntl(descriptor, fcntl.F_GETFL)
+    fcntl.fcntl(descriptor, fcntl.F_SETFL, flags | _DIRECT)
+    try:
+        return os.preadv(descriptor, [buffer], offset)
+    finally:
+        fcntl.fcntl(descriptor, fcntl.F_SETFL, flags)
+
+
 class SystemFile:
     """A `DiskFile` of the operating system (POSIX)."""
 
@@ -204,7 +255,7 @@ class SystemFile:
         if present >= size:
             return
         if sys.platform == "darwin":
-            macos.allocate(self._descriptor, size, size - present)
+            allocate_on_macos(self._descriptor, size, size - present)
         else:
             os.posix_fallocate(self._descriptor, present, size - present)
 
@@ -299,3 +350,13 @@ class SystemDisk:
         connection.pragma("fullfsync", durable)  # on macOS, where syncing else stops at the drive's cache
         connection.pragma("checkpoint_fullfsync", True)
         connection.pragma("user_version")  # the first look into it shows whether it can be used
+
+
+class BorrowingDisk(SystemDisk):
+    """A disk whose links may lead to another disk's files, which are only read."""
+
+    def open(self, name: str, *, create: bool = False) -> SystemFile:
+        path = self._root / name
+        if create or not path.is_symlink():
+            return super().open(name, create=create)
+        return SystemFile(os.open(path, os.O_RDONLY | os.O_CLOEXEC), writable=False)

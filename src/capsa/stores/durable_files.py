@@ -1,9 +1,11 @@
-"""Write to files at a position, and make files and folders survive power loss."""
+"""Write to files at a position, and make files and folders survive power loss; macOS has its own calls for that."""
 
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
+import struct
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -11,7 +13,6 @@ from typing import Final
 
 from capsa.core.batches import batched
 from capsa.core.ids import Buffer
-from capsa.stores import macos
 
 LARGE: Final = 256 * 1024
 """Bytes of a buffer that does not stay in the machine's memory once it is on the disk."""
@@ -20,6 +21,14 @@ _PAGE_SIZE: Final = 4096
 _RWF_DONTCACHE: Final = 0x80
 """Linux 6.14, pwritev2(2): memory pages that the write needs are given back, and taken again by the next write."""
 _UNSUPPORTED: Final = (errno.EOPNOTSUPP, errno.ENOTSUP, errno.EINVAL, errno.ENOSYS)
+_FULL_SYNC: Final = 51
+"""F_FULLFSYNC of fcntl(2): fsync there stops at the drive's cache."""
+_PREALLOCATE: Final = 42
+_ALLOCATE_ALL: Final = 4
+_FROM_PHYSICAL_END: Final = 3
+_FSTORE: Final = struct.Struct("@Iiqqq")
+"""`fstore_t`: flags, where from, offset, length, and how much there came to be."""
+_NO_FULL_SYNC: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY, errno.ENOSYS)
 
 
 def write_at(descriptor: int, offset: int, buffers: Sequence[Buffer]) -> None:
@@ -40,7 +49,7 @@ def write_at(descriptor: int, offset: int, buffers: Sequence[Buffer]) -> None:
 def sync_file(descriptor: int) -> None:
     """Make what was written survive power loss. After an error, what it covered may be lost for good."""
     if sys.platform == "darwin":
-        macos.sync(descriptor)
+        _sync_on_macos(descriptor)
     else:
         os.fdatasync(descriptor)
 
@@ -48,7 +57,7 @@ def sync_file(descriptor: int) -> None:
 def sync_whole(descriptor: int) -> None:
     """Make a file with its times and permissions, or the names in a folder, survive power loss."""
     if sys.platform == "darwin":
-        macos.sync(descriptor)
+        _sync_on_macos(descriptor)
     else:
         os.fsync(descriptor)
 
@@ -63,6 +72,22 @@ def sync_folder(path: Path) -> None:
             raise
     finally:
         os.close(descriptor)
+
+
+def _sync_on_macos(descriptor: int) -> None:
+    """Make what was written survive power loss, as far as the file system can: only those of local disks fully do."""
+    try:
+        fcntl.fcntl(descriptor, _FULL_SYNC)
+    except OSError as error:
+        if error.errno not in _NO_FULL_SYNC:
+            raise
+        os.fsync(descriptor)
+
+
+def allocate_on_macos(descriptor: int, size: int, more: int) -> None:
+    """Make a file `size` bytes long, with room on the disk for the `more` bytes that it lacks; `ENOSPC`."""
+    fcntl.fcntl(descriptor, _PREALLOCATE, _FSTORE.pack(_ALLOCATE_ALL, _FROM_PHYSICAL_END, 0, more, 0))
+    os.ftruncate(descriptor, size)
 
 
 def _split(buffers: Sequence[Buffer], size: int) -> tuple[Sequence[Buffer], Sequence[Buffer]]:

@@ -1,6 +1,6 @@
 """The index of a segment store: an SQLite database that can be rebuilt from the segments at any time.
 
-It follows the segments by one road: `commit` takes records as they lie there, in order, whether they have just been
+It follows the segments in one way: `commit` takes records as they lie there, in order, whether they have just been
 appended or recovery finds them, so both end at the same index. `quarantine`, `rotten`, `lose` and `cut` tell it what
 the disk has lost; `move`, `drop_parts` and `drop_segment` what was copied elsewhere.
 """

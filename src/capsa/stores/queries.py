@@ -113,7 +113,7 @@ class Queries:
         connection.row_trace = _checked
         self._ids = ids or IdMap(connection)
         self.sums = SumRows(connection)
-        self.keeping = Coverage(connection, self._ids)
+        self.coverage = Coverage(connection, self._ids)
 
     def close(self) -> None:
         """Let go of the connection."""

@@ -7,13 +7,13 @@ from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import Final, TypeAlias
 
 import apsw
 from blake3 import blake3
 
 from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId, format_block_id
-from capsa.core.store.segments import PAYLOAD_SIZE_MAX
+from capsa.core.store.segments import PAYLOAD_SIZE_MAX, RECORD_HEADER_SIZE
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, OverstrainedError
 from capsa.stores.base import first_of
 from capsa.stores.disk import OVERSTRAINED, Disk, DiskFile, file_status, hint_of
@@ -26,6 +26,12 @@ INDEX_NAME: Final = "index.db"
 """What lies beside the folder of segments for as long as the store is there."""
 _OFFSET_MAX: Final = 2**62
 _HINT: Final = "Fetch its blocks from other holders."
+_STRETCH_SIZE: Final = 1024 * 1024
+_GAP_MAX: Final = 16 * 1024
+"""Bytes between two records that are rather read than skipped."""
+
+Read: TypeAlias = tuple[bytes, bytes]
+"""A record's header and payload as they were read, or a part of that; both empty where the disk refused."""
 
 
 class SegmentReader:
@@ -196,3 +202,52 @@ def _read_twice(file: DiskFile, offset: int, size: int) -> bytes:
         return file.read_once(offset, size)
     except OSError:
         return file.read(offset, size)
+
+
+def read_records(reader: SegmentReader, places: Sequence[Place]) -> Iterator[Read]:
+    """Yield the records at places of one segment, in the order given, which should be that of the disk.
+
+    Neighbours are read together: a read costs as much as its first pages. Nothing is verified. A caller that finds a
+    wrong record reads it again alone (`SegmentReader.verified`), so that an unreadable page costs only its own records.
+    `OSError` if the machine is overstrained.
+    """
+    for run in _stretches(places):
+        start = run[0].offset - RECORD_HEADER_SIZE
+        data = _read_stretch(reader, run[0].segment, start, _end(run[-1]) - start) if _is_readable(run[0]) else b""
+        for place in run:
+            at = place.offset - start
+            yield data[at - RECORD_HEADER_SIZE : at], data[at : at + place.length]
+
+
+def _stretches(places: Iterable[Place]) -> Iterator[list[Place]]:
+    """Runs of places that lie close together behind each other."""
+    run: list[Place] = []
+    for place in places:
+        if run and not (
+            0 <= place.offset - _end(run[-1]) <= _GAP_MAX
+            and _end(place) - run[0].offset <= _STRETCH_SIZE
+            and _is_readable(run[0])
+            and _is_readable(place)
+        ):
+            yield run
+            run = []
+        run.append(place)
+    if run:
+        yield run
+
+
+def _is_readable(place: Place) -> bool:
+    return place.offset >= RECORD_HEADER_SIZE and is_possible(place)
+
+
+def _end(place: Place) -> int:
+    return place.offset + place.length
+
+
+def _read_stretch(reader: SegmentReader, segment: int, start: int, size: int) -> bytes:
+    try:
+        return reader.file(segment).read(start, size)
+    except OSError as error:
+        if error.errno in OVERSTRAINED:
+            raise
+        return b""

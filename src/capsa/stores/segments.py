@@ -23,7 +23,6 @@ from capsa.errors import CapsaError, DiskError, NoSpaceError
 from capsa.runtime import Clock, Entropy, Lane, Workers, wait_uncancelled
 from capsa.stores.base import COLLECTED_MAX, Scrubbed, StoreStats
 from capsa.stores.commit import AbandonBlocks, Committer, DropBlocks, KeepSigned, PutBlocks, Request, still_claimed
-from capsa.stores.commit_queue import QueuedRequest, take_batch
 from capsa.stores.compaction import CARE_RATE, Compaction
 from capsa.stores.disk import Disk
 from capsa.stores.guard import FileGuard
@@ -47,6 +46,40 @@ _DROPPED_MAX: Final = 4096
 """Blocks that are dropped, or claims that end, at a time, so that others need not wait for all."""
 _FEWER: Final = 4
 """By what they become fewer where there is no room to drop as many."""
+_BATCH_SIZE: Final = 32 * 1024 * 1024
+
+
+class _QueuedRequest:
+    """A request and the caller who waits for it."""
+
+    def __init__(self, request: Request, done: asyncio.Future[None]) -> None:
+        self.request = request
+        self.done = done
+
+    def finish(self, outcome: CapsaError | None) -> None:
+        if self.done.done():
+            return
+        if outcome is None:
+            self.done.set_result(None)
+        else:
+            self.done.set_exception(outcome)
+            self.done.exception()  # marks it as retrieved, also if the caller was cancelled
+
+
+def _take_batch(queue: deque[_QueuedRequest]) -> list[_QueuedRequest]:
+    """Take from a queue what is committed together next: at least one request, and a batch's size at most."""
+    batch = [queue.popleft()]
+    size = batch[0].request.size
+    while queue and _joins(batch, queue[0]) and size + queue[0].request.size <= _BATCH_SIZE:
+        batch.append(queue.popleft())
+        size += batch[-1].request.size
+    return batch
+
+
+def _joins(batch: Sequence[_QueuedRequest], candidate: _QueuedRequest) -> bool:
+    """What is dropped is judged by what is committed, so it never shares a batch."""
+    alone = (DropBlocks, AbandonBlocks)
+    return not isinstance(batch[0].request, alone) and not isinstance(candidate.request, alone)
 
 
 class SegmentStore:
@@ -80,14 +113,14 @@ class SegmentStore:
         """Set when files turn out to be lost; whoever waits for it clears it."""
         self._misplaced = False
         self._guard: FileGuard | None = None
-        self._queue: deque[QueuedRequest] = deque()
+        self._queue: deque[_QueuedRequest] = deque()
         self._arrived = asyncio.Event()
         self._index: Index | None = None
         self._committer: Committer | None = None
         self._readers: dict[Lane, SegmentReader] = {}
         self._care_rate = care_rate
         self._compaction: Compaction | None = None
-        self._scrubbing: Scrub | None = None
+        self._scrub: Scrub | None = None
 
     @property
     def failure(self) -> DiskError | None:
@@ -120,7 +153,7 @@ class SegmentStore:
             self._compaction = Compaction(
                 self._readers, carrier, self._workers, segment_size=self._segment_size, rate=self._care_rate
             )
-            self._scrubbing = Scrub(self._readers[Lane.CARE], carrier, self._workers, self._clock)
+            self._scrub = Scrub(self._readers[Lane.CARE], carrier, self._workers, self._clock)
         except (OSError, *ERRORS) as error:
             raise not_opened(error) from error
 
@@ -148,7 +181,7 @@ class SegmentStore:
     async def close(self) -> None:
         while self._queue and self._committer is not None:
             await self._commit_batch()
-        self._compaction = self._scrubbing = None
+        self._compaction = self._scrub = None
         for lane in tuple(self._readers):
             await self._workers.run(lane, self._readers.pop(lane).close)
         await self._workers.run(Lane.DISK, self._close_writer)
@@ -165,7 +198,7 @@ class SegmentStore:
         """Commit what waits, up to a batch's size. A cancellation waits until the callers can be told."""
         if self._committer is None:
             raise closed()
-        batch = take_batch(self._queue)
+        batch = _take_batch(self._queue)
         requests = [waiting.request for waiting in batch]
         job = asyncio.ensure_future(self._workers.run(Lane.DISK, self._committer.commit, requests))
         try:
@@ -187,7 +220,7 @@ class SegmentStore:
         """Wait until a request is carried out, once it has begun also if cancelled: its buffers may be reused then."""
         if self._committer is None:
             raise closed()
-        waiting = QueuedRequest(request, asyncio.get_running_loop().create_future())
+        waiting = _QueuedRequest(request, asyncio.get_running_loop().create_future())
         self._queue.append(waiting)
         self._arrived.set()
         try:
@@ -271,10 +304,10 @@ class SegmentStore:
             return await self._compaction.step()
 
     async def scrub(self, position: int, size: int) -> Scrubbed:
-        if self._scrubbing is None:
+        if self._scrub is None:
             raise closed()
         with reading():
-            return await self._scrubbing.scrub(position, size)
+            return await self._scrub.scrub(position, size)
 
     async def quarantine(self, blocks: Sequence[BlockId]) -> None:
         await self._workers.run(Lane.DISK, self._take_out, lambda: self._writing_index.quarantine(blocks))
@@ -310,22 +343,22 @@ class SegmentStore:
     async def revive_claims(self, owner: OwnerId) -> None:
         """Undo `end_claims`, and take out of the bin what these claims keep."""
         last = b""
-        while claims := await self._read(self._reading.index.keeping.ended_claims, owner, last, _DROPPED_MAX):
+        while claims := await self._read(self._reading.index.coverage.ended_claims, owner, last, _DROPPED_MAX):
             last = claims[-1]
             revive = partial(self._writing_index.revive_claims, owner, claims)
             await self._workers.run(Lane.DISK, self._take_out, revive)
 
     async def open_claims(self, owner: OwnerId, after: bytes, limit: int) -> list[ClaimId]:
         """The next claims of an owner behind one that are not released, in order."""
-        return await self._read(self._reading.index.keeping.open_claims, owner, after, limit)
+        return await self._read(self._reading.index.coverage.open_claims, owner, after, limit)
 
     async def released(self, owner: OwnerId, claims: Sequence[ClaimId]) -> set[ClaimId]:
         """Those of an owner's claims of which a release is here."""
-        return await self._read(self._reading.index.keeping.released, owner, claims)
+        return await self._read(self._reading.index.coverage.released, owner, claims)
 
     async def claimants(self, claim: ClaimId | None = None) -> list[OwnerId]:
         """The owners who have claims here, released or not; with `claim`, those who have this one."""
-        return await self._read(self._reading.index.keeping.claimants, claim)
+        return await self._read(self._reading.index.coverage.claimants, claim)
 
     def _take_out(self, take_out: Callable[[], R]) -> R:
         def attempt() -> R:
@@ -403,7 +436,7 @@ class SegmentStore:
 
     async def retained(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         """Those of `blocks` that are here and that a claim retains now, released or not."""
-        return await self._confirmed(partial(self._reading.index.keeping.retained, blocks, self._clock.now()))
+        return await self._confirmed(partial(self._reading.index.coverage.retained, blocks, self._clock.now()))
 
     async def parts(self, owner: OwnerId | None = None) -> list[bytes]:
         return await self._read(self._reading.index.parts, owner)
@@ -418,7 +451,7 @@ class SegmentStore:
 
     async def claims_on(self, blocks: Sequence[BlockId], owner: OwnerId) -> dict[BlockId, set[ClaimId]]:
         """The claims on those of `blocks` that are here or damaged, and that only an owner's claims keep."""
-        return await self._read(self._reading.index.keeping.claims_on, blocks, owner)
+        return await self._read(self._reading.index.coverage.claims_on, blocks, owner)
 
     async def releases(self, owner: OwnerId, claims: Sequence[ClaimId], limit: int) -> list[bytes]:
         """Up to `limit` signed releases that end claims of an owner."""

@@ -77,7 +77,7 @@ def test_a_catalog_is_left_out_only_once_all_of_it_is_here(entries: int) -> None
     assert folds.whole(b"own", SILENT) == (entries == SILENT.entries)
     assert not folds.whole(b"another", SILENT)
     assert not folds.whole(b"own", head(2, sequence=2)), "the device has spoken again"
-    assert folds.told([LIVELY, SILENT]) == (Fold(SILENT.digest, entries),)
+    assert folds.of([LIVELY, SILENT]) == (Fold(SILENT.digest, entries),)
 
 
 def test_what_was_taken_over_is_forgotten_where_another_took_the_place_of_our_head() -> None:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from capsa.api.home.folder import Home
 from capsa.api.home.running_node import link_to_node
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
-from capsa.core.catalog.siblings import Siblings
+from capsa.core.catalog.view import Siblings
 
 if TYPE_CHECKING:
     from capsa.api.home.connection import Unlock

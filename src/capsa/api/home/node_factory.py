@@ -23,9 +23,8 @@ from capsa.net.transports.table import PORT, make_transports
 from capsa.net.transports.unix import UnixTransport
 from capsa.node.app import Node
 from capsa.node.settings import RELAY, REPAIR_AFTER_SECONDS, REPAIR_PERCENT, NodeConfig, Timing
-from capsa.stores.borrowed_disk import BorrowingDisk
 from capsa.stores.compaction import CARE_RATE
-from capsa.stores.disk import SystemDisk
+from capsa.stores.disk import BorrowingDisk, SystemDisk
 from capsa.stores.log import segment_size_for
 from capsa.stores.preallocation import PREALLOCATION
 

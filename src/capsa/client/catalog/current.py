@@ -80,7 +80,7 @@ class CurrentContents(Contents):
         self.partial: dict[NodeId, bool] = {}
         """The devices whose newest tree lacks pages, and whether an earlier one is whole. `roots` has what is left."""
         self.gaps: dict[NodeId, Gap] = {}
-        """The devices of which something is hidden that must be told."""
+        """The devices of which something is hidden that the user must know of."""
         self.awaited: set[NodeId] = set()
         """The devices, revoked or not, of which something is hidden that a node which is off may have."""
 
@@ -106,12 +106,12 @@ class CurrentContents(Contents):
         return self
 
     async def do_without(self, device: NodeId, *, lost: bool) -> bool:
-        told = await self._link.ask(TellDevice(device), DeviceReport)
-        if not told.own and not told.revoked:
-            self._note(Gap(device, told.name))
-        if not told.own and not lost:
+        reply = await self._link.ask(TellDevice(device), DeviceReport)
+        if not reply.own and not reply.revoked:
+            self._note(Gap(device, reply.name))
+        if not reply.own and not lost:
             self.awaited.add(device)
-        return not told.own
+        return not reply.own
 
     def _note(self, gap: Gap) -> None:
         self.gaps[gap.device] = gap
@@ -136,11 +136,11 @@ class CurrentContents(Contents):
 
     async def _fall_back(self, head: Head, left: PageRef | None, missing: dict[BlockId, bool]) -> None:
         """Read what is `left` of a device's newest tree, and its earlier trees back to the first that is whole."""
-        told = await self._link.ask(TellDevice(head.device), DeviceReport)
-        if told.own:
+        reply = await self._link.ask(TellDevice(head.device), DeviceReport)
+        if reply.own:
             return
         self.roots[head.device] = left
-        earlier = [Head.parse(signed, self._owner.network) for signed in told.earlier]
+        earlier = [Head.parse(signed, self._owner.network) for signed in reply.earlier]
         trees = [(one, root) for one in earlier if (root := self.root_of(one)) is not None]
         missing = missing | await self._gather([root for _, root in trees])
         whole = False
@@ -154,8 +154,8 @@ class CurrentContents(Contents):
         lost = all(missing.values())
         if not lost:
             self.awaited.add(head.device)
-        if matters(revoked=told.revoked, lost=lost, complete_missing=complete_missing):
-            self._note(Gap(head.device, told.name))
+        if matters(revoked=reply.revoked, lost=lost, complete_missing=complete_missing):
+            self._note(Gap(head.device, reply.name))
 
     async def _gather(self, roots: Sequence[PageRef]) -> dict[BlockId, bool]:
         """Have the home's node keep all pages of these trees; return those that it cannot, and if each is lost."""
@@ -163,8 +163,8 @@ class CurrentContents(Contents):
         level = dict.fromkeys(roots, True)
         while level:
             for some in batched(list(dict.fromkeys(ref.id for ref in level)), LIST_MAX):
-                told = await self._link.ask(Gather(tuple(some)), Gathered)
-                missing |= dict.fromkeys(map(BlockId, told.missing), told.lost)
+                reply = await self._link.ask(Gather(tuple(some)), Gathered)
+                missing |= dict.fromkeys(map(BlockId, reply.missing), reply.lost)
             below: dict[PageRef, bool] = {}
             for ref in (ref for ref, may_be_inner in level.items() if may_be_inner and ref.id not in missing):
                 try:
@@ -226,9 +226,9 @@ async def find_missing_roots(link: HomeLink, network: NetworkId, home: NodeId) -
     devices = {head.root_id: head.device for head in heads if head.root_id is not None and head.device != home}
     for some in batched(list(devices), LIST_MAX):
         for root in (await link.ask(Gather(tuple(some)), Gathered)).missing:
-            told = await link.ask(TellDevice(device := devices[BlockId(root)]), DeviceReport)
-            if not told.own and not told.revoked:
-                link.gaps.note(Gap(device, told.name))
+            reply = await link.ask(TellDevice(device := devices[BlockId(root)]), DeviceReport)
+            if not reply.own and not reply.revoked:
+                link.gaps.note(Gap(device, reply.name))
 
 
 async def read_contents(

@@ -120,7 +120,7 @@ class Catalog:
     def expect(self, key: str, expected: Expected) -> None:
         """Have `add` refuse versions of this key by a `SurpriseError` unless it holds what is expected.
 
-        While the catalog has gaps, that cannot be told: `add` raises `IncompleteError`.
+        While the catalog has gaps, that is unknown: `add` raises `IncompleteError`.
         """
         self._expected[key] = expected
 

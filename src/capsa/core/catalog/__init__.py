@@ -1,8 +1,6 @@
 """The catalog: an owner's ordered map from keys to file versions, an immutable tree of pages for each device.
 
-`entries` has what a catalog holds, `pages` the nodes of its tree; `update` writes one tree, `reading` reads one, and
+`entries` has what a catalog holds, `pages` the nodes of its tree; `update` writes one tree, `scan` reads one, and
 `view` reads the union of all devices' trees. Functions that need pages are `Steps` generators: they yield where a page
 is, are sent that page, and return their result.
 """
-
-from __future__ import annotations

@@ -21,7 +21,7 @@ from capsa.core.catalog.entries import (
     encode_entry,
     order_of,
 )
-from capsa.core.catalog.pages import Inner, Leaf, Page, PageRef, Place, Steps, fetch, fetch_root, places_in
+from capsa.core.catalog.pages import Inner, Leaf, Page, PageRef, Place, Steps, fetch_at, fetch_root, places_in
 from capsa.core.catalog.scan import Cursor, KeyRange
 from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError
@@ -41,13 +41,9 @@ def lacks(tree: PageRef | None, part: PageRef | None) -> Steps[int]:
     ahead: list[Place | PageRef] = [part]
     while ahead:
         place = ahead.pop()
-        below = None
-        if isinstance(place, Place):
-            if place.child.page.id in shared:
-                continue
-            page, below = (yield from fetch(place)), place.below
-        else:
-            page = yield from fetch_root(place)
+        if isinstance(place, Place) and place.child.page.id in shared:
+            continue
+        page, below = yield from fetch_at(place)
         if isinstance(page, Inner):
             ahead += reversed(places_in(page, below))
         else:

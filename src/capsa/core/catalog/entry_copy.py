@@ -7,7 +7,7 @@ from bisect import bisect_left
 from msgspec import Struct
 
 from capsa.core.catalog.entries import NewerEntry, Order, StoredEntry, order_of
-from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch, fetch_root, places_in
+from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch, fetch_at, fetch_root, places_in
 from capsa.core.files.names import check_key
 from capsa.errors import UsageError
 
@@ -49,14 +49,10 @@ def _read(root: PageRef | None, skip: int, leaves_max: int) -> Steps[tuple[list[
     ahead: list[Place | PageRef] = [] if root is None else [root]
     while ahead and leaves < leaves_max:
         place = ahead.pop()
-        below: Order | None = None
-        if isinstance(place, Place):
-            if skip >= place.child.entries:
-                skip -= place.child.entries
-                continue
-            page, below = (yield from fetch(place)), place.below
-        else:
-            page = yield from fetch_root(place)
+        if isinstance(place, Place) and skip >= place.child.entries:
+            skip -= place.child.entries
+            continue
+        page, below = yield from fetch_at(place)
         if isinstance(page, Inner):
             ahead += reversed(places_in(page, below))
             continue

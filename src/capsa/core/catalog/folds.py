@@ -64,7 +64,7 @@ class Folds(Struct, frozen=True):
         """Whether all entries of another head's catalog were taken over."""
         return self.taken.get(head.digest) == head.entries
 
-    def told(self, heads: Iterable[Head]) -> tuple[Fold, ...]:
+    def of(self, heads: Iterable[Head]) -> tuple[Fold, ...]:
         """Return what is known of these heads."""
         return tuple(Fold(head.digest, self.taken[head.digest]) for head in heads if head.digest in self.taken)
 

@@ -223,6 +223,13 @@ def places_in(parent: Inner, below: Order | None) -> list[Place]:
     return [Place(child, parent.height - 1, bound) for child, bound in zip(parent.items, bounds, strict=True)]
 
 
+def fetch_at(place: Place | PageRef) -> Steps[tuple[Page, Order | None]]:
+    """Return a root or the page at a place, and the place that its entries stay below. Raises as `fetch`."""
+    if isinstance(place, Place):
+        return (yield from fetch(place)), place.below
+    return (yield from fetch_root(place)), None
+
+
 def fetch(place: Place) -> Steps[Page]:
     """Return the page at a place. Raises as `fetch_root`, and `FormatError` if its parent describes another page."""
     page = yield from fetch_root(place.child.page)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from capsa.core.catalog.entries import StoredEntry
-from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch, fetch_root, places_in
+from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at, places_in
 
 _CHARACTER_LAST = chr(0x10FFFF)
 
@@ -55,11 +55,7 @@ class Cursor:
         a repeat continues where the last successful call ended.
         """
         while self._ahead:
-            place = self._ahead[-1]
-            if isinstance(place, Place):
-                page, below = (yield from fetch(place)), place.below
-            else:
-                page, below = (yield from fetch_root(place)), None
+            page, below = yield from fetch_at(self._ahead[-1])
             self._ahead.pop()
             if isinstance(page, Inner):
                 self._ahead += reversed([child for child in places_in(page, below) if self._may_hold(child)])

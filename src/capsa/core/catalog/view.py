@@ -15,6 +15,7 @@ from capsa.core.catalog.entries import MOVED, Dot, Entry, NewerEntry, RemovalEnt
 from capsa.core.catalog.pages import PageRef, Steps
 from capsa.core.catalog.scan import Cursor, KeyRange
 from capsa.core.encoding import encode
+from capsa.core.files.names import SEPARATOR
 
 
 class KeyView(Struct, frozen=True):
@@ -158,3 +159,30 @@ def look_up_all(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[d
             ended = found is None
         views[key] = found if found is not None and found.key == key else KeyView.of(key, ())
     return views
+
+
+class Siblings:
+    """Completes a key: lists those that begin with `prefix`, and those beyond a further slash as their folder, once.
+
+    Folders are skipped, not read: the cost depends on the length of the answer, not on the catalog's.
+    """
+
+    def __init__(self, roots: Iterable[PageRef | None], prefix: str) -> None:
+        self._roots = tuple(roots)
+        self._prefix = prefix
+        self._high = KeyRange.under(prefix).high
+        self._cursor = UnionCursor(self._roots, KeyRange.under(prefix))
+
+    def next_name(self) -> Steps[str | None]:
+        """Return the next key or, ending in a slash, folder; None at the end. Raises as `UnionCursor.next_key`."""
+        while (view := (yield from self._cursor.next_key())) is not None:
+            if not view.versions:
+                continue
+            name, slash, _ = view.key[len(self._prefix) :].partition(SEPARATOR)
+            found = self._prefix + name + slash
+            if slash:
+                beyond = KeyRange.under(found).high
+                assert beyond is not None  # characters above the slash exist
+                self._cursor = UnionCursor(self._roots, KeyRange(beyond, self._high))
+            return found
+        return None

@@ -32,9 +32,8 @@ from capsa.core.files.restore_paths import RestorePath, check_link
 from capsa.errors import IncompleteError, NotFoundError, RefusedError, UsageError
 from capsa.faces.fsspec import paths
 from capsa.faces.fsspec.clients import SharedClient
-from capsa.faces.fsspec.new_file import NewFile, NewTextFile
+from capsa.faces.fsspec.open_files import NewFile, NewTextFile, StoredFile
 from capsa.faces.fsspec.paths import Pair
-from capsa.faces.fsspec.stored_file import StoredFile
 
 Info: TypeAlias = dict[str, Any]
 """What fsspec wants to know of a file or folder: at least `name`, `size` and `type`."""
@@ -43,8 +42,16 @@ _FROM_HERE: Final = re.compile(r"\A(?:\.?/)*(?:\.\Z)?")
 _PUT_OPTIONS: Final = frozenset(PutArguments.__annotations__)
 _HINTS: Final = frozenset(
     {
-        *("asynchronous", "loop", "use_listings_cache", "listings_expiry_time", "max_paths"),
-        *("auto_mkdir", "batch_size", "block_size", "cache_options", "cache_type"),
+        "asynchronous",
+        "loop",
+        "use_listings_cache",
+        "listings_expiry_time",
+        "max_paths",
+        "auto_mkdir",
+        "batch_size",
+        "block_size",
+        "cache_options",
+        "cache_type",
     }
 )
 """Options that programs give to any file system. They say how to work, not what to do, and can be passed over."""

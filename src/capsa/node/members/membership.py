@@ -186,7 +186,7 @@ class Members(Component):
 
     def folds(self) -> tuple[Fold, ...]:
         """Return what this home's catalog has merged of the catalogs that are read beside it."""
-        return self._folds.told(self.own_heads())
+        return self._folds.of(self.own_heads())
 
     def revoked(self) -> list[NodeId]:
         """Return the devices that signed heads for our owner, and are not theirs any more."""

@@ -7,7 +7,7 @@ from msgspec import Struct
 from capsa.runtime import Entropy
 from capsa.stores.disk import Disk
 from capsa.stores.log import SEGMENT_SIZE, SegmentLog, segment_name, segment_numbers
-from capsa.stores.recovery.startup import Told, not_opened, open_index, open_store, remove_index
+from capsa.stores.recovery.startup import Progress, not_opened, open_index, open_store, remove_index
 from capsa.stores.tables.schema import ERRORS
 
 
@@ -33,7 +33,7 @@ def segments_size(disk: Disk, folder: str = "store") -> int:
     return size
 
 
-def rebuild(disk: Disk, entropy: Entropy, told: Told = lambda size: None, folder: str = "store") -> Rebuilt:
+def rebuild(disk: Disk, entropy: Entropy, progress: Progress = lambda size: None, folder: str = "store") -> Rebuilt:
     """Rebuild the index from the segments. If this ends early, the next opening of the store continues.
 
     Raises `HomeError`, and the index stays, if a newer capsa wrote it; `NoSpaceError`, `DiskError`.
@@ -45,7 +45,7 @@ def rebuild(disk: Disk, entropy: Entropy, told: Told = lambda size: None, folder
         remove_index(disk, index_name)
         disk.sync_folder(folder)
         log = SegmentLog(disk, segments, entropy, SEGMENT_SIZE)
-        index = open_store(disk, index_name, segments, log, SEGMENT_SIZE, told)
+        index = open_store(disk, index_name, segments, log, SEGMENT_SIZE, progress)
         try:
             stats = index.stats(None)
             return Rebuilt(len(index.segments()), stats.blocks, stats.claims, len(index.damaged()))

@@ -70,14 +70,20 @@ from capsa.stores.scan import Unreadable, headers, scan
 from capsa.stores.tables.schema import DAMAGES, ERRORS
 
 _OUT: Final = (
-    *(errno.EACCES, errno.EPERM, errno.EIO),
-    *(errno.ENOENT, errno.EISDIR, errno.ELOOP, errno.ENXIO, errno.ESPIPE),  # a link to nowhere, a folder, a pipe
+    errno.EACCES,
+    errno.EPERM,
+    errno.EIO,
+    errno.ENOENT,  # a link to nowhere
+    errno.ELOOP,
+    errno.EISDIR,
+    errno.ENXIO,  # a pipe
+    errno.ESPIPE,
 )
 """What is said of one file, as opposed to our running out of something."""
 _PIECE_SIZE: Final = 1024 * 1024
 
-Told: TypeAlias = Callable[[int], None]
-"""Is told of each number of further bytes that were looked at."""
+Progress: TypeAlias = Callable[[int], None]
+"""Called with each number of further bytes that were read."""
 
 
 def open_index(disk: Disk, name: str) -> Index:
@@ -99,7 +105,7 @@ def open_store(
     folder: str,
     log: SegmentLog,
     size_max: int,
-    told: Told = lambda size: None,
+    progress: Progress = lambda size: None,
     now: int | None = None,
 ) -> Index:
     """The index, brought up to date with the segments in `folder`; if damage shows meanwhile, it is made anew, once.
@@ -109,12 +115,12 @@ def open_store(
     index = open_index(disk, index_name)
     try:
         try:
-            recover(disk, folder, index, log, size_max, told, now)
+            recover(disk, folder, index, log, size_max, progress, now)
         except DAMAGES:
             index.close()
             remove_index(disk, index_name)
             index = open_index(disk, index_name)
-            recover(disk, folder, index, log, size_max, told, now)
+            recover(disk, folder, index, log, size_max, progress, now)
     except BaseException:
         index.close()
         raise
@@ -175,7 +181,7 @@ def recover(
     index: Index,
     log: SegmentLog,
     size_max: int,
-    told: Told = lambda size: None,
+    progress: Progress = lambda size: None,
     now: int | None = None,
 ) -> None:
     """Bring the index up to date with the segments in `folder`, and `log` to where it may go on appending."""
@@ -189,7 +195,7 @@ def recover(
     for number in known.keys() - set(numbers):
         index.cut(number, 0)
         del known[number]
-    recovery = _Recovery(disk, folder, index, known, numbers, size_max, told)
+    recovery = _Recovery(disk, folder, index, known, numbers, size_max, progress)
     current: OpenSegment | None = None
     for number in numbers:
         current = recovery.segment(number)
@@ -211,7 +217,7 @@ class _Recovery:
     known: dict[int, SegmentState]
     numbers: Sequence[int]
     size_max: int
-    told: Told
+    progress: Progress
     discards: Discards = field(default_factory=Discards)
     from_nothing: bool = field(init=False)
     """Whether all segments are unknown: more than can be written again."""
@@ -276,7 +282,7 @@ class _Recovery:
                 late=any(other > number for other in self.known),
                 doubtful=newest or not self.from_nothing,
             )
-            if not tail.take_in(self.index, self.discards, self.told):
+            if not tail.take_in(self.index, self.discards, self.progress):
                 return None
         if newest and not segment.sealed and segment.end < self.size_max:
             return segment
@@ -299,7 +305,7 @@ class _Recovery:
                 batch.add(applied_of(header, found), found)
             if batch.full:
                 self._commit_damaged(batch, out)
-                self.told(found.end - reached)
+                self.progress(found.end - reached)
                 reached = found.end
         self._commit_damaged(batch, back)
         return back

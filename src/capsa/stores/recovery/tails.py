@@ -80,7 +80,7 @@ class Tail(Struct):
     torn: set[BlockId] = field(default_factory=set)
     """Blocks with a genuine header over wrong bytes: never acknowledged, or acknowledged and lost."""
 
-    def take_in(self, index: Index, discards: Discards, told: Callable[[int], None]) -> bool:
+    def take_in(self, index: Index, discards: Discards, progress: Callable[[int], None]) -> bool:
         """Index the intact records and move the frontier behind the last; whether all is as it should be.
 
         If so, the newest segment's file ends there, and any other is sealed. Else it is not to be written any more,
@@ -107,7 +107,7 @@ class Tail(Struct):
                     index.doubt()
             if batch.full:
                 batch.commit([self._state(discards)])
-                told(segment.end - start)
+                progress(segment.end - start)
                 start = segment.end
         if self.torn:
             batch.commit([self._state(discards)])
@@ -115,7 +115,7 @@ class Tail(Struct):
         # Not before all of it was taken in: what is sealed is never read again.
         segment.sealed = durable and not self.newest and not unreadable.size
         batch.commit([self._state(discards)])
-        told(segment.end - start)
+        progress(segment.end - start)
         if unreadable.size:
             index.doubt()
         segment.frontier = segment.end
