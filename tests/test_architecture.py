@@ -36,7 +36,6 @@ CONCRETE = (
     "capsa.stores.disk.SystemDisk",
     "capsa.stores.disk.SystemFile",
     "capsa.stores.index",
-    "capsa.stores.memory",
     "capsa.stores.segments",
     "capsa.stores.wrappers",
 )

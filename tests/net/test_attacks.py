@@ -19,11 +19,11 @@ from capsa.net.local import CommandServer, connect
 from capsa.net.pool import Pool
 from capsa.net.rpc import HANDLERS_MAX, REPLY_BYTES_MAX, REQUEST_BYTES_MAX, REQUESTS_MAX, Answer
 from capsa.net.session import Session
-from capsa.net.transports.memory import MemoryNetwork
 from capsa.net.transports.tcp import TcpTransport
 from capsa.testing.sessions import MESSAGES
 from capsa.testing.transports import Recorder, pattern
 from tests.net.cast import Meddler, make_pool, running
+from tests.net.memory_network import MemoryNetwork
 from tests.net.roads import ROADS, Road
 
 CODEC = Codec(MESSAGES)

@@ -12,10 +12,10 @@ from capsa.net.dialler import AT_ONCE_MAX, RELAY_SECONDS, STAGGER_SECONDS, order
 from capsa.net.identity import SharedSecret
 from capsa.net.pool import HANDSHAKE_TIMEOUT_SECONDS, Pool
 from capsa.net.session import Session
-from capsa.net.transports.memory import MemoryConnection, MemoryNetwork
 from capsa.testing.sessions import MESSAGES, echo
 from capsa.testing.world.loop import run
 from tests.net.cast import NETWORK, SECRET, CountedEntropy, device, make_pool, running
+from tests.net.memory_network import MemoryConnection, MemoryNetwork
 from tests.net.test_pool import ping
 
 B = device("b").node

@@ -6,10 +6,10 @@ import asyncio
 
 from capsa.net.identity import Peer, Role, SharedSecret
 from capsa.net.pool import JOINER_SECONDS, Pool
-from capsa.net.transports.memory import MemoryNetwork
 from capsa.testing.sessions import MESSAGES, echo
 from capsa.testing.world.loop import run
 from tests.net.cast import NETWORK, SECRET, CountedEntropy, device, make_pool, running
+from tests.net.memory_network import MemoryNetwork
 
 
 class Doorman(SharedSecret):

@@ -27,10 +27,10 @@ from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.secure import SecureChannel
 from capsa.net.session import Session
-from capsa.net.transports.memory import MemoryNetwork
 from capsa.testing.sessions import MESSAGES, echo
 from capsa.testing.world.loop import run
 from tests.net.cast import NETWORK, SECRET, CountedEntropy, device, make_pool, running
+from tests.net.memory_network import MemoryNetwork
 
 A, B, C, D = (device(name).node for name in "abcd")
 

@@ -19,12 +19,12 @@ from capsa.net.secret_choice import SECRETS_TRIED, SecretChooser, UnprovenError
 from capsa.net.session import Session
 from capsa.net.transports.grpc import GrpcTransport
 from capsa.net.transports.http import HttpTransport
-from capsa.net.transports.memory import MemoryNetwork
 from capsa.net.transports.tcp import TcpTransport
 from capsa.net.transports.ws import WebSocketTransport
 from capsa.testing.sessions import MESSAGES, echo
 from capsa.testing.world.loop import run
 from tests.net.cast import NETWORK, CountedEntropy, device, running
+from tests.net.memory_network import MemoryNetwork
 
 SECRETS = [bytes([number]) * 32 for number in range(9)]
 

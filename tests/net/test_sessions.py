@@ -16,11 +16,11 @@ from capsa.core.messages import Message, Ping, Put
 from capsa.errors import LostConnectionError, NoSpaceError
 from capsa.net.local import CommandServer, connect
 from capsa.net.session import Session
-from capsa.net.transports.memory import MemoryNetwork
 from capsa.net.transports.unix import UnixTransport
 from capsa.testing.sessions import MESSAGES, SESSION_CHECKS, Joiner, SessionCheck, echo
 from capsa.testing.transports import pattern
 from tests.net.cast import Trickle, joined_by_control, joined_by_pools
+from tests.net.memory_network import MemoryNetwork
 from tests.net.roads import ROADS, Road
 from tests.variants import few
 

@@ -12,9 +12,9 @@ import pytest
 from capsa.core.messages import Ping
 from capsa.errors import LostConnectionError
 from capsa.net.session import RETIRE_GRACE_SECONDS, Session
-from capsa.net.transports.memory import MemoryNetwork
 from capsa.testing.world.loop import run
 from tests.net.cast import make_pool, running
+from tests.net.memory_network import MemoryNetwork
 
 BUSY, QUIET = 0.7, 1.5
 """Seconds between two requests."""

@@ -11,9 +11,9 @@ from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.net.throttle import limit_transports
-from capsa.net.transports.memory import MemoryNetwork
 from capsa.testing.world.loop import run
 from tests.net.cast import make_pool, running
+from tests.net.memory_network import MemoryNetwork
 
 RATE = 100_000
 BLOCKS, BLOCK = 12, bytes(500_000)

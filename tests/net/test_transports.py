@@ -16,10 +16,10 @@ import pytest
 from capsa.errors import RefusedError, UsageError
 from capsa.net.base import Transport
 from capsa.net.throttle import limit_transports
-from capsa.net.transports.memory import MemoryNetwork
 from capsa.net.transports.tcp import TcpTransport, format_address, has_host, parse_address
 from capsa.net.transports.unix import UnixTransport
 from capsa.testing.transports import TRANSPORT_CHECKS, Recorder, TransportCheck, opened, paired
+from tests.net.memory_network import MemoryNetwork
 from tests.net.roads import ROADS, Road
 
 

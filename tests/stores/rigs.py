@@ -9,13 +9,13 @@ from capsa.core.ids import OwnerId
 from capsa.runtime import Lane, Workers
 from capsa.stores.base import BlockStore
 from capsa.stores.disk import Disk
-from capsa.stores.memory import MemoryStore
 from capsa.stores.segments import SegmentStore
 from capsa.stores.wrappers.quota import QuotaStore, SpaceGuard
 from capsa.stores.wrappers.verify import VerifyingStore
 from capsa.testing.store_cast import TestClock
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.sources import SeededEntropy
+from tests.stores.memory_store import MemoryStore
 
 P = ParamSpec("P")
 R = TypeVar("R")

@@ -20,7 +20,6 @@ from msgspec.structs import replace
 from capsa.core.ids import BlockId, ClaimId
 from capsa.errors import DiskError, IntegrityError, NotFoundError, RefusedError
 from capsa.stores.base import PENDING_SECONDS, BlockStore, StoreStats
-from capsa.stores.memory import MemoryStore
 from capsa.stores.segments import SegmentStore
 from capsa.stores.wrappers.verify import VerifyingStore
 from capsa.testing.store_cast import (
@@ -38,6 +37,7 @@ from capsa.testing.store_cast import (
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.sources import SeededEntropy
 from tests.stores.contents import remove_index
+from tests.stores.memory_store import MemoryStore
 from tests.stores.rigs import InlineWorkers
 from tests.variants import some
 

@@ -10,7 +10,6 @@ import pytest
 from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId, format_block_id
 from capsa.errors import IntegrityError, NoSpaceError, RefusedError
 from capsa.stores.base import PENDING_SECONDS
-from capsa.stores.memory import MemoryStore
 from capsa.stores.wrappers.cancelled_puts import AbandoningStore
 from capsa.stores.wrappers.quota import QuotaStore, SpaceGuard
 from capsa.stores.wrappers.verify import VerifyingStore
@@ -26,6 +25,7 @@ from capsa.testing.store_cast import (
     release_of,
     running,
 )
+from tests.stores.memory_store import MemoryStore
 from tests.stores.rigs import InlineWorkers, SegmentRig, sim_disk
 
 ME = OwnerId(ALICE.public)

@@ -10,11 +10,11 @@ import pytest
 
 from capsa.errors import DeadlineError
 from capsa.net.base import Connection, Receiver
-from capsa.net.transports.memory import MemoryNetwork
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links
 from capsa.node.settings import Timing
 from tests.net.cast import device, make_pool, running
+from tests.net.memory_network import MemoryNetwork
 from tests.node.relays import members as relays
 
 

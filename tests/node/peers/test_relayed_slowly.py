@@ -9,8 +9,8 @@ import pytest
 from capsa.core.members.features import RELAY, RELAYED
 from capsa.core.messages import Ping, Pong
 from capsa.net.throttle import LimitedTransport, RateLimit
-from capsa.net.transports.memory import MemoryNetwork
 from capsa.testing.world.loop import run
+from tests.net.memory_network import MemoryNetwork
 from tests.node.relays import LIMIT, Member, members
 
 RATE = 20_000

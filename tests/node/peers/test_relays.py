@@ -14,12 +14,12 @@ from capsa.core.peers.relays import PIECE_SIZE_MAX, PIECES_MAX, OfferRelayed, Op
 from capsa.errors import BusyError, LostConnectionError, NotFoundError, ProtocolError, RefusedError, UnreachableError
 from capsa.net.relay import PASSED_AT_ONCE
 from capsa.net.session import Session
-from capsa.net.transports.memory import MemoryNetwork
 from capsa.net.transports.tcp import TcpTransport
 from capsa.node.peers import relays
 from capsa.testing.transports import TRANSPORT_CHECKS, Recorder, TransportCheck, opened, paired, pattern
 from capsa.testing.world.loop import run
 from tests.net.cast import device
+from tests.net.memory_network import MemoryNetwork
 from tests.node.relays import Member, Passage, members
 
 SECRET = b"what only the two ends may read"

@@ -14,11 +14,11 @@ from capsa.core.peers.failure_detector import Membership
 from capsa.core.store.collection import Allowance
 from capsa.node.store.collector import Collector
 from capsa.stores.base import PENDING_SECONDS
-from capsa.stores.memory import MemoryStore
 from capsa.testing.store_cast import START, claim_id, claim_part, ids_of, make_blocks, release_of
 from tests.core.genuine import VALUES
 from tests.node.caring import SetClocks, Stage
 from tests.node.stubs import stub_context
+from tests.stores.memory_store import MemoryStore
 
 ALL, UNRETAINED, NOTHING = Allowance.ALL, Allowance.UNRETAINED, Allowance.NOTHING
 BLOCKS = make_blocks(*range(100, 108))

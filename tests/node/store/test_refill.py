@@ -18,11 +18,11 @@ from capsa.node.state.tables import REFILLING
 from capsa.node.store.refill import Refiller
 from capsa.runtime import wait_uncancelled
 from capsa.stores.base import StoreStats
-from capsa.stores.memory import MemoryStore
 from capsa.testing.store_cast import BOB, NETWORK, START, claim_id, claim_part, ids_of, make_blocks
 from capsa.testing.world.loop import run
 from tests.node.caring import Stage
 from tests.node.stubs import stub_context
+from tests.stores.memory_store import MemoryStore
 
 BLOCKS = make_blocks(100, 200)
 PART = claim_part(claim_id(1), BLOCKS)

@@ -11,10 +11,10 @@ from capsa.core.ids import BlockId
 from capsa.errors import DiskError
 from capsa.node.store.scrubber import Scrubber
 from capsa.stores.base import Scrubbed, StoreStats
-from capsa.stores.memory import MemoryStore
 from capsa.testing.world.loop import run
 from tests.node.caring import Stage
 from tests.node.stubs import stub_context
+from tests.stores.memory_store import MemoryStore
 
 DAY = 86400.0
 MB = 1_000_000
