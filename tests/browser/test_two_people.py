@@ -44,7 +44,7 @@ def _join(stack: ExitStack, playwright: Playwright, machine: Machine, invite: st
     page.goto(link)
     page.get_by_role("button", name="I was invited").click()
     page.get_by_label("The invite").fill(invite)
-    expect(page.get_by_text("The road is open.")).to_be_visible(timeout=FIVE_MINUTES)
+    expect(page.get_by_text("Connected to ")).to_be_visible(timeout=FIVE_MINUTES)
     page.get_by_label("Your name").fill(name)
     page.get_by_role("button", name="Join").click()
     expect(page.get_by_role("heading", name=f"Welcome, {name}")).to_be_visible(timeout=FIVE_MINUTES)

@@ -84,7 +84,7 @@ def test_a_film_is_stored_found_shared_and_plays_on_without_its_owner(tmp_path: 
 def _join(page: Page, name: str, invite: str) -> None:
     page.get_by_role("button", name="I was invited").click()
     page.get_by_label("The invite").fill(invite)
-    expect(page.get_by_text("The road is open.")).to_be_visible(timeout=START_MS)
+    expect(page.get_by_text("Connected to ")).to_be_visible(timeout=START_MS)
     check_accessible(page)
     page.get_by_label("Your name").fill(name)
     page.get_by_role("button", name="Join").click()

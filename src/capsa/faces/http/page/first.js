@@ -80,7 +80,7 @@ function join(known) {
     wrong.textContent = "";
     road.replaceChildren();
     if (!text.trim()) return;
-    road.replaceChildren(h("p", { class: "quiet" }, "Looking for the road to the others …"));
+    road.replaceChildren(h("p", { class: "quiet" }, "Connecting to the other members …"));
     try {
       const facts = await call("POST", "/first-steps/invite", { invite: text });
       if (turn === asked) road.replaceChildren(describe(facts, () => take(field.value)));
@@ -107,7 +107,7 @@ function join(known) {
 
 function describe(facts, again) {
   const whose = facts.founder ? `the network that ${facts.founder} began` : "a network";
-  if (facts.reached) return h("div", { class: "road" }, icon("check"), h("p", {}, `This leads to ${whose}. The road is open.`));
+  if (facts.reached) return h("div", { class: "road" }, icon("check"), h("p", {}, `Connected to ${whose}.`));
   return h("div", { class: "road silent" }, icon("warning"), h("p", {}, h("strong", {}, facts.problem)), h("p", {}, facts.hint),
     h("p", {}, "You can join now all the same: it completes by itself as soon as one of them answers. "), h("p", {}, button("Try again", again, { picture: "again" })));
 }
