@@ -9,9 +9,9 @@ import pytest
 from capsa.api.files.mirror import Mirror
 from capsa.api.files.put_run import PutRun
 from capsa.api.files.sources import PutSources
-from capsa.client.puts.borders import Borders
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import PutOptions, ignore_progress
+from capsa.client.puts.mounts import Borders
 from capsa.core.files.mirror import MirrorLimit
 from capsa.testing.world.members import Circle, Desk
 from capsa.testing.world.world import World, simulate

@@ -15,9 +15,9 @@ from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.home.create import create_home
 from capsa.api.keystore.unlock import unlock_with
-from capsa.client.puts.borders import Borders
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import Job, PutOptions, ignore_progress
+from capsa.client.puts.mounts import Borders
 from capsa.client.puts.sources import FileSource
 from capsa.core.files.mirror import parse_mirror_limit
 from capsa.errors import DiskError, NoSpaceError, RefusedError

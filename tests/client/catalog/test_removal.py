@@ -11,9 +11,8 @@ import pytest
 from capsa.client.catalog import removal
 from capsa.client.catalog.removal import Removed
 from capsa.client.files.blocks import block_ids
-from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job, PutOptions
-from capsa.client.puts.sources import FileSource
+from capsa.client.puts.sources import FileSource, Fingerprint
 from capsa.client.puts.walk import walk
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.view import KeyView

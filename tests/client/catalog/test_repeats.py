@@ -14,9 +14,8 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.api.runtime import SystemClock
-from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import BATCH_FILES, Job, Preview, PutOptions, Stored
-from capsa.client.puts.sources import FileSource, FolderSource, LinkSource, Source, StreamSource
+from capsa.client.puts.sources import FileSource, Fingerprint, FolderSource, LinkSource, Source, StreamSource
 from capsa.core.files.pages import Kind
 from capsa.errors import NotFoundError, RefusedError
 from capsa.node.store.refill import Refiller

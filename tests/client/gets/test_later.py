@@ -9,8 +9,8 @@ import msgspec
 import pytest
 
 from capsa.api.runtime import ThreadWorkers
-from capsa.client.gets.part_file import part_path
 from capsa.client.gets.reader import FileReader
+from capsa.client.gets.target_file import part_path
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.encoding import encode
 from capsa.core.encryption import seal, unseal

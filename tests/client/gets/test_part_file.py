@@ -6,12 +6,13 @@ import errno
 import os
 import stat
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from capsa.client.gets.durability import finish_all
-from capsa.client.gets.part_file import PartFile, part_path
+from capsa.client.gets.group_commit import finish_all
+from capsa.client.gets.target_file import PartFile, part_path
 from capsa.core.ids import BlockId, Buffer
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError, RefusedError
 
@@ -25,7 +26,7 @@ def target(tmp_path: Path) -> Path:
 
 
 def _fetch(target: Path, data: bytes, *, overwrite: bool = False) -> None:
-    with PartFile(target, ROOT, overwrite=overwrite) as part:
+    with closing(PartFile(target, ROOT, overwrite=overwrite)) as part:
         part.truncate(0)
         part.write(data)
         part.finish(mtime_ns=MTIME_NS, mode=0o640)
@@ -36,7 +37,7 @@ def _names(folder: Path) -> list[str]:
 
 
 def test_a_whole_file_takes_its_name_time_and_mode(target: Path) -> None:
-    with PartFile(target, ROOT) as part:
+    with closing(PartFile(target, ROOT)) as part:
         assert part.path.parent == target.parent
         assert stat.S_IMODE(part.path.stat().st_mode) == 0o600
         part.write(b"hello, ")
@@ -50,9 +51,9 @@ def test_a_whole_file_takes_its_name_time_and_mode(target: Path) -> None:
 
 
 def test_an_earlier_part_is_read_cut_and_continued(target: Path) -> None:
-    with PartFile(target, ROOT) as part:
+    with closing(PartFile(target, ROOT)) as part:
         part.write(b"right then wrong")
-    with PartFile(target, ROOT) as part:
+    with closing(PartFile(target, ROOT)) as part:
         buffer = memoryview(bytearray(5))
         assert part.size == 16
         assert part.read_into(buffer, 6) == 5 and bytes(buffer) == b"then "
@@ -73,7 +74,7 @@ def test_an_existing_target_is_refused_before_anything_is_fetched(target: Path) 
 
 
 def test_a_target_that_comes_into_being_meanwhile_is_refused(target: Path) -> None:
-    with PartFile(target, ROOT) as part:
+    with closing(PartFile(target, ROOT)) as part:
         part.write(b"theirs")
         target.write_bytes(b"mine")
         with pytest.raises(RefusedError, match="exists already"):
@@ -116,7 +117,7 @@ def test_what_is_no_plain_file_is_never_replaced(target: Path, overwrite: bool, 
 
 
 def test_two_gets_at_once_do_not_mix(target: Path) -> None:
-    with PartFile(target, ROOT) as first:
+    with closing(PartFile(target, ROOT)) as first:
         first.write(b"first")
         with pytest.raises(RefusedError, match="Another get is fetching"):
             PartFile(target, ROOT)
@@ -130,7 +131,7 @@ def test_a_finished_file_that_still_has_its_part_name_is_not_written_to(target: 
     """As a crash between giving the name and removing the part leaves it."""
     target.write_bytes(b"finished")
     part_path(target, ROOT).hardlink_to(target)
-    with PartFile(target, ROOT, overwrite=True) as part:
+    with closing(PartFile(target, ROOT, overwrite=True)) as part:
         assert part.size == 0
         part.write(b"spoiled?")
         assert target.read_bytes() == b"finished"
@@ -167,7 +168,7 @@ def test_a_full_disk_keeps_what_was_written(target: Path, monkeypatch: pytest.Mo
             raise OSError(errno.ENOSPC, "No space left on device")
         return write(descriptor, [memoryview(buffers[0])[: 8 - offset]])
 
-    with PartFile(target, ROOT) as part:
+    with closing(PartFile(target, ROOT)) as part:
         part.write(b"hello")
         monkeypatch.setattr(os, "writev", full)
         with pytest.raises(NoSpaceError):
@@ -183,8 +184,8 @@ def test_what_a_failed_sync_leaves_is_not_taken_for_right_by_the_next_get(
     def fail(_: int) -> None:
         raise OSError(errno.EIO, os.strerror(errno.EIO))
 
-    monkeypatch.setattr("capsa.client.gets.part_file._CACHED_TAIL_SIZE", 0)
-    with PartFile(target, ROOT) as part:
+    monkeypatch.setattr("capsa.client.gets.target_file._CACHED_TAIL_SIZE", 0)
+    with closing(PartFile(target, ROOT)) as part:
         part.write(b"hello")
         part.flush()
         part.write(b" wide")
@@ -206,7 +207,7 @@ def test_nor_is_it_where_many_files_are_finished_together(target: Path, monkeypa
     def fail(_: int) -> None:
         raise OSError(errno.EIO, os.strerror(errno.EIO))
 
-    with PartFile(target, ROOT) as part, ThreadPoolExecutor(1) as threads:
+    with closing(PartFile(target, ROOT)) as part, ThreadPoolExecutor(1) as threads:
         part.write(b"hello")
         monkeypatch.setattr(os, "fsync", fail)
         assert isinstance(finish_all([part], threads)[0], CapsaError)
@@ -221,10 +222,10 @@ def test_a_file_system_without_hard_links(target: Path, monkeypatch: pytest.Monk
     monkeypatch.setattr(os, "link", refuse)
     _fetch(target, b"hello")
     assert target.read_bytes() == b"hello"
-    with PartFile(target, ROOT, overwrite=True) as part:
+    with closing(PartFile(target, ROOT, overwrite=True)) as part:
         part.discard()
     other = target.with_name("other")
-    with PartFile(other, ROOT) as part:
+    with closing(PartFile(other, ROOT)) as part:
         other.write_bytes(b"mine")
         with pytest.raises(RefusedError):
             part.finish(mtime_ns=0, mode=0o644)
@@ -232,7 +233,7 @@ def test_a_file_system_without_hard_links(target: Path, monkeypatch: pytest.Monk
 
 
 def test_discard_leaves_nothing(target: Path) -> None:
-    with PartFile(target, ROOT) as part:
+    with closing(PartFile(target, ROOT)) as part:
         part.write(b"x")
         part.discard()
     assert _names(target.parent) == []
@@ -246,14 +247,14 @@ def test_long_names_have_part_files_too(tmp_path: Path) -> None:
 
 
 def test_what_cannot_fit_is_refused_before_anything_is_fetched(tmp_path: Path) -> None:
-    with PartFile(tmp_path / "film.mkv", ROOT) as part:
+    with closing(PartFile(tmp_path / "film.mkv", ROOT)) as part:
         part.expect(1000)
         with pytest.raises(NoSpaceError, match="more bytes are needed"):
             part.expect(2**62)
 
 
 def test_a_get_to_which_nothing_came_leaves_nothing(target: Path) -> None:
-    with pytest.raises(NoSpaceError), PartFile(target, ROOT) as part:
+    with pytest.raises(NoSpaceError), closing(PartFile(target, ROOT)) as part:
         part.expect(2**60)
     assert _names(target.parent) == []
 
@@ -262,7 +263,7 @@ def test_an_empty_file_is_whole_and_another_gets_part_file_stays(target: Path) -
     part = PartFile(target, ROOT)
     part.dress(mtime_ns=0, mode=0o644)
     part.take_name()
-    with PartFile(target, ROOT, overwrite=True) as others:
+    with closing(PartFile(target, ROOT, overwrite=True)) as others:
         part.close()
         assert _names(target.parent) == [others.path.name, "film.mp4"]
     assert _names(target.parent) == ["film.mp4"]

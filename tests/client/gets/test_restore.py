@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from capsa.client.gets import group_commit
-from capsa.client.gets.part_file import part_path
 from capsa.client.gets.restore import BUDGET, WEIGHT_MIN, Restored
+from capsa.client.gets.target_file import part_path
 from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, Buffer
 from capsa.errors import (

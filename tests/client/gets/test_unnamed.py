@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.gets import unnamed
-from capsa.client.gets.durability import OpenTarget, finish_all
-from capsa.client.gets.unnamed import UnnamedFile, may_be_unnamed
+from capsa.client.gets import target_file
+from capsa.client.gets.group_commit import finish_all
+from capsa.client.gets.target_file import OpenTarget, UnnamedFile, may_be_unnamed
 from capsa.errors import CapsaError, RefusedError
 
 NOON_NS = 1_700_000_000_123_456_789
@@ -96,7 +96,7 @@ def test_only_where_a_sync_without_a_name_lasts(
 ) -> None:
     device = os.fstat(folder).st_dev
     told = mounts.format(device=f"{os.major(device)}:{os.minor(device)}")
-    monkeypatch.setattr(Path, "read_text", lambda path, errors: told)
-    unnamed._is_safe.cache_clear()
+    monkeypatch.setattr(Path, "read_bytes", lambda path: told.encode())
+    target_file._is_safe.cache_clear()
     assert may_be_unnamed(folder) is safe
-    unnamed._is_safe.cache_clear()
+    target_file._is_safe.cache_clear()

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from capsa.client.puts.digests import SecondReading
-from capsa.client.puts.sealer import FileSealer, SealedFile, SealOptions, seal_small
+from capsa.client.puts.sealer import FileSealer, SealedFile, SealOptions, SecondReading, seal_small
 from capsa.client.puts.sources import FileSource
 from capsa.errors import ChangedError
 from tests.client.puts.sealing import sealed_blocks
@@ -37,7 +37,7 @@ def cut(path: Path) -> None:
 
 def seal(path: Path, meanwhile: Callable[[Path], None]) -> SealedFile:
     """Seal a file to which something happens each time that some of it was read."""
-    with FileSource(path) as source:
+    with closing(FileSource(path)) as source:
         sealer = FileSealer(source, MANNER)
         for _ in sealed_blocks(sealer):
             meanwhile(path)
@@ -54,7 +54,7 @@ def test_what_only_grew_is_stored_up_to_its_size_at_the_beginning(tmp_path: Path
     sealed = seal(path, append)
     assert (sealed.size, sealed.growing, sealed.fingerprint) == (size, True, None)
     (tmp_path / "then").write_bytes(noise(size))
-    with FileSource(tmp_path / "then") as source:
+    with closing(FileSource(tmp_path / "then")) as source:
         sealer = FileSealer(source, MANNER)
         list(sealed_blocks(sealer))
         still = sealer.finish()
@@ -72,7 +72,7 @@ def test_what_was_also_changed_has_changed(tmp_path: Path, change: Callable[[Pat
 def test_a_small_file_may_grow_too(tmp_path: Path) -> None:
     path = tmp_path / "app.log"
     path.write_bytes(b"a line\n")
-    with FileSource(path) as source:
+    with closing(FileSource(path)) as source:
         append(path)
         sealed = seal_small(source, 7, MANNER)
     assert (sealed.size, sealed.growing) == (7, True)
@@ -81,5 +81,5 @@ def test_a_small_file_may_grow_too(tmp_path: Path) -> None:
 def test_fewer_bytes_the_second_time_are_a_change(tmp_path: Path) -> None:
     path = tmp_path / "app.log"
     path.write_bytes(b"a line\n")
-    with FileSource(path) as source, pytest.raises(ChangedError):
+    with closing(FileSource(path)) as source, pytest.raises(ChangedError):
         SecondReading(source, 8, bytes(32)).step()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.client.puts.ignore import IGNORE_SIZE_MAX, NO_RULES, Rules
+from capsa.client.puts.exclusions import IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.errors import UsageError
 
 

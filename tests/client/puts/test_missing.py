@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.puts import mounts
-from capsa.client.puts.borders import Borders
-from capsa.client.puts.ignore import NO_RULES, Rules
+from capsa.client.files import mount_table
+from capsa.client.puts.exclusions import NO_RULES, Rules
 from capsa.client.puts.jobs import Job
-from capsa.client.puts.missing import LocalState, StoredFolder
+from capsa.client.puts.mirror import LocalState, StoredFolder
+from capsa.client.puts.mounts import Borders
 from capsa.client.puts.walk import folder_id, walk
 from capsa.core.files.filenames import spell_exactly
 
@@ -84,7 +84,7 @@ def test_nothing_is_missing_below_what_is_no_folder_or_not_entered(tree: Path) -
 
 def test_an_empty_mount_point_has_lost_nothing(tree: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     (mounted := tmp_path / "mountinfo").write_text("")
-    monkeypatch.setattr(mounts, "MOUNTS", mounted)
+    monkeypatch.setattr(mount_table, "MOUNTS", mounted)
 
     def mount(*lines: str) -> None:
         mounted.write_text("".join(f"1 1 0:1 {line}\n" for line in ("/ / rw - ext4 disk rw", *lines)))
@@ -111,7 +111,7 @@ def test_a_disk_that_goes_while_folders_are_compared_has_lost_nothing(
     tree: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     (mounted := tmp_path / "mountinfo").write_text(f"1 1 0:1 / {tree}/b rw - vfat stick rw\n")
-    monkeypatch.setattr(mounts, "MOUNTS", mounted)
+    monkeypatch.setattr(mount_table, "MOUNTS", mounted)
     known = places(tree)
     (tree / "a").unlink()
     folder = StoredFolder(str(tree), "t")

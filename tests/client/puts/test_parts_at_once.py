@@ -41,5 +41,5 @@ async def test_a_later_part_with_more_copies_does_not_hide_one_with_fewer() -> N
     async with Upload(link, signer, ClaimId(bytes(CLAIM_ID_SIZE)), copies=3, part_blocks=1) as upload:
         for data in (b"one", b"two", b"three"):
             upload.add([Block(block_id(data), memoryview(data))])
-        upload.last_item()
+        upload.take_item()
     assert upload.durable == 2

@@ -5,12 +5,12 @@ from __future__ import annotations
 import io
 import os
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from capsa.client.puts.fingerprints import Fingerprint
-from capsa.client.puts.sources import FileSource, FolderSource, LinkSource, Readable, StreamSource
+from capsa.client.puts.sources import FileSource, Fingerprint, FolderSource, LinkSource, Readable, StreamSource
 from capsa.core.files.pages import Kind
 from capsa.errors import CapsaError, ChangedError, NotFoundError, RefusedError, UsageError
 
@@ -42,7 +42,7 @@ def file(tmp_path: Path) -> Path:
 def test_a_file_tells_about_itself(file: Path) -> None:
     file.chmod(0o640)
     os.utime(file, ns=(1, 1_700_000_000_123_456_789))
-    with FileSource(file) as source:
+    with closing(FileSource(file)) as source:
         assert (source.size, source.mode) == (100, 0o640)
         assert source.mtime_ns == 1_700_000_000_123_456_789
 
@@ -52,7 +52,7 @@ def test_a_time_that_cannot_be_stored_becomes_the_nearest(file: Path, years: int
     time_ns = years * 31_556_952 * 10**9
     os.utime(file, ns=(time_ns, time_ns))
     kept = file.stat().st_mtime_ns  # a file system may have bounds of its own
-    with FileSource(file) as source:
+    with closing(FileSource(file)) as source:
         assert source.mtime_ns == min(max(kept, -(2**63)), 2**63 - 1)
 
 
@@ -111,7 +111,7 @@ def _cut(path: Path) -> None:
 
 @pytest.mark.parametrize("change", [_append_and_replace, _replace, _touch, _write_and_set_the_time_back, _cut])
 def test_a_file_that_changes_is_noticed(file: Path, change: Callable[[Path], None]) -> None:
-    with FileSource(file) as source:
+    with closing(FileSource(file)) as source:
         buffer = memoryview(bytearray(40))
         assert source.read_into(buffer) == 40
         change(file)
@@ -121,7 +121,7 @@ def test_a_file_that_changes_is_noticed(file: Path, change: Callable[[Path], Non
 
 
 def test_a_file_that_only_grows_ends_where_it_did_and_is_not_known_again(file: Path) -> None:
-    with FileSource(file) as source:
+    with closing(FileSource(file)) as source:
         buffer = memoryview(bytearray(60))
         assert source.read_into(buffer) == 60
         assert (source.growing, source.fingerprint) == (False, Fingerprint.of(file.stat()))
@@ -132,12 +132,12 @@ def test_a_file_that_only_grows_ends_where_it_did_and_is_not_known_again(file: P
 
 
 def test_what_has_more_bytes_than_it_says_has_changed() -> None:
-    with FileSource("/proc/self/status") as source, pytest.raises(ChangedError):
+    with closing(FileSource("/proc/self/status")) as source, pytest.raises(ChangedError):
         source.read_into(memoryview(bytearray(100)))
 
 
 def test_a_file_that_is_removed_meanwhile_is_an_error(file: Path) -> None:
-    with FileSource(file) as source:
+    with closing(FileSource(file)) as source:
         file.unlink()
         with pytest.raises(NotFoundError):
             source.read_into(memoryview(bytearray(200)))
@@ -205,9 +205,9 @@ def test_a_file_that_is_not_to_be_followed_may_not_be_a_link(tmp_path: Path) -> 
     file, link = tmp_path / "file", tmp_path / "link"
     file.write_bytes(b"x")
     link.symlink_to(file)
-    with FileSource(file, follow=False) as source:
+    with closing(FileSource(file, follow=False)) as source:
         assert source.fingerprint == Fingerprint.of(file.stat())
-    with FileSource(link) as source:
+    with closing(FileSource(link)) as source:
         assert source.size == 1
     with pytest.raises(RefusedError):
         FileSource(link, follow=False)

@@ -193,4 +193,4 @@ async def test_equal_chunks_of_a_batch_are_sent_and_counted_once() -> None:
     async with Upload(home, home, ClaimId(bytes(16)), copies=1, per_message=3) as upload:
         upload.add([zeros, ones, zeros])
     assert [message.ids for message in asked] == [(zeros.id, ones.id)] and upload.new_bytes == 110
-    assert upload.last_item().ids == (zeros.id, ones.id, zeros.id)
+    assert upload.take_item().ids == (zeros.id, ones.id, zeros.id)

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.puts.borders import Borders, made_up_devices
-from capsa.client.puts.fingerprints import Fingerprint
-from capsa.client.puts.ignore import NO_RULES, Rules
+from capsa.client.puts.exclusions import NO_RULES, Rules
 from capsa.client.puts.jobs import Job, Stored
+from capsa.client.puts.mounts import Borders, made_up_devices
+from capsa.client.puts.sources import Fingerprint
 from capsa.client.puts.walk import Found, Skipped, folder_id, walk
 from capsa.core.files.filenames import spell_exactly
 from capsa.core.files.names import folders_of

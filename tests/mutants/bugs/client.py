@@ -61,7 +61,7 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         "other bytes of the same size are taken for unchanged",
         {Invariant.READS_BACK},
         Edit(
-            "client/puts/digests.py",
+            "client/puts/changes.py",
             """
                 self.same = self._read == version.size and self._hasher.digest() == version.digest
 """,

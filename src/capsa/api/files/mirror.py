@@ -14,8 +14,7 @@ from capsa.api.files.put_run import UNSTORED_MAX
 from capsa.api.files.sources import PutSources, is_folder
 from capsa.client.catalog.removal import Removed
 from capsa.client.puts.file_writer import Files
-from capsa.client.puts.mirror import FolderMirror
-from capsa.client.puts.missing import StoredFolder
+from capsa.client.puts.mirror import FolderMirror, StoredFolder
 from capsa.client.puts.walk import shown
 from capsa.core.files.mirror import FEW, MirrorLimit
 from capsa.core.text.quantities import count_of

@@ -14,11 +14,10 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from capsa.client.files.disk_paths import part_of
-from capsa.client.puts.borders import Borders, made_up_devices
 from capsa.client.puts.exclusions import Exclusions
-from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job, Stored
-from capsa.client.puts.sources import FileSource, Readable, StreamSource
+from capsa.client.puts.mounts import Borders, made_up_devices
+from capsa.client.puts.sources import FileSource, Fingerprint, Readable, StreamSource
 from capsa.client.puts.walk import Found, folder_id, shown, walk
 from capsa.errors import CapsaError, RefusedError, UsageError
 

@@ -16,7 +16,6 @@ from msgspec.structs import replace
 
 from capsa.client.catalog.folders import folders_around
 from capsa.client.catalog.recorder import Recorder
-from capsa.client.catalog.versions import version_id
 from capsa.client.catalog.writer import Catalog, NewVersion
 from capsa.client.copies.counts import ask_copies
 from capsa.client.files.blocks import BlockInfo, blocks_of
@@ -27,18 +26,10 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.lookup import KeyStatus
 from capsa.core.claims import COPIES_MAX, PART_BLOCKS_MAX, ClaimItem
 from capsa.core.control.claims import TAKEN_BACK_MAX, TakeBack, TakenBack
-from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, format_block_id
-from capsa.errors import (
-    CapsaError,
-    ChangedError,
-    IntegrityError,
-    NotFoundError,
-    RefusedError,
-    UnreachableError,
-    leading,
-)
+from capsa.errors import CapsaError, ChangedError, IntegrityError, NotFoundError, RefusedError, UnreachableError
+from capsa.runtime import flat_task_group
 
 RESTORED_MAX: Final = 1000
 """Versions that are restored together: one head, one set of catalog pages."""
@@ -123,20 +114,13 @@ class BinRestorer:
         that holds the same bytes is unchanged. A repeat uses the blocks that are at home already.
         """
         stored = await self._try_to_restore(wanted, progress)
-        back = [one.key for one, outcome in zip(wanted, stored, strict=True) if outcome.error is None]
-        with suppress(ChangedError, NotFoundError):
-            await self._restore_folders(back)
+        await self._restore_folders(stored)
         return stored
 
     async def bring_back(self, wanted: Sequence[RestoreRequest], progress: Progress = ignore_progress) -> list[Stored]:
         """Store versions that are kept, as a snapshot's are, as the newest of their keys; otherwise as `restore`."""
-        claims = await self._journal.open_again([(one.key, one.version.claim) for one in wanted])
-        restoring = [self._restoring(one, claim) for one, claim in zip(wanted, claims, strict=True)]
-        for one in restoring:
-            one.further = True
-        stored = await self.finish(restoring, progress)
-        with suppress(ChangedError, NotFoundError):
-            await self._restore_folders([one.key for one in stored if one.error is None])
+        stored = await self._bring_back(wanted, progress, further=True)
+        await self._restore_folders(stored)
         return stored
 
     async def _try_to_restore(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
@@ -148,12 +132,14 @@ class BinRestorer:
             progress = ignore_progress
         return await self._restore(wanted, progress)
 
-    async def _restore_folders(self, keys: Sequence[str]) -> None:
+    async def _restore_folders(self, stored: Sequence[Stored]) -> None:
         """Restore the times and permissions of folders that were removed with their last files."""
-        views = await (await self._catalog.contents()).look_up_all(folders_around(keys))
-        gone = [view.removed_metadata[0] for view in views.values() if view.removed_metadata and not view.metadata]
-        for batch in batched(gone, RESTORED_MAX):
-            await self._bring_back([RestoreRequest(version, version.key) for version in batch], ignore_progress)
+        with suppress(ChangedError, NotFoundError):
+            folders = folders_around([one.key for one in stored if one.error is None])
+            views = await (await self._catalog.contents()).look_up_all(folders)
+            gone = [view.removed_metadata[0] for view in views.values() if view.removed_metadata and not view.metadata]
+            for batch in batched(gone, RESTORED_MAX):
+                await self._bring_back([RestoreRequest(version, version.key) for version in batch], ignore_progress)
 
     async def _restore(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
         key_statuses = await (await self._catalog.contents()).survey(one.key for one in wanted)
@@ -171,11 +157,15 @@ class BinRestorer:
             outcomes.update({stored.key: stored for stored in await self._bring_back(returning, progress)})
         return [outcomes[one.key] for one in wanted]
 
-    async def _bring_back(self, returning: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
-        claims = await self._journal.open_again([(one.key, one.version.claim) for one in returning])
-        return await self.finish(
-            [self._restoring(one, claim) for one, claim in zip(returning, claims, strict=True)], progress
-        )
+    async def _bring_back(
+        self, wanted: Sequence[RestoreRequest], progress: Progress, *, further: bool = False
+    ) -> list[Stored]:
+        claims = await self._journal.open_again([(one.key, one.version.claim) for one in wanted])
+        restoring = []
+        for one, claim in zip(wanted, claims, strict=True):
+            until = one.version.retain_until if one.version.retain_until > self._clock.now() else 0
+            restoring.append(PendingRestore(one.version, one.key, claim, until, further=further))
+        return await self.finish(restoring, progress)
 
     async def finish(self, restoring: Sequence[PendingRestore], progress: Progress = ignore_progress) -> list[Stored]:
         """Bring all blocks of versions home, claim and record them; return the outcomes, failures first.
@@ -193,21 +183,10 @@ class BinRestorer:
         failed = [Stored(one.key, error=one.error) for one in restoring if one.error is not None]
         return [*failed, *(await self._record(whole) if whole else ())]
 
-    def _restoring(self, one: RestoreRequest, claim: ClaimId) -> PendingRestore:
-        until = one.version.retain_until
-        return PendingRestore(one.version, one.key, claim, until if until > self._clock.now() else 0)
-
     async def _describe(self, version: VersionEntry) -> Stored:
         """Return the outcome for a key that has the same bytes already."""
         [now] = await ask_copies(self._link, [version], home=self._home)
-        return Stored(
-            *(version.key, version.cap, version.size, version.blocks, 0, True),
-            durable=now.durable,
-            wanted=now.wanted,
-            offline=now.offline,
-            away=now.away,
-            version=version_id(version),
-        )
+        return replace(Stored.kept(version, now), retain_until=0)
 
     # --- all blocks to the home
 
@@ -239,7 +218,7 @@ class BinRestorer:
 
         batch: list[BlockInfo] = []
         try:
-            async with asyncio.TaskGroup() as group, aclosing(blocks_of(one.version.cap, fetch, self._shape)) as infos:
+            async with flat_task_group() as group, aclosing(blocks_of(one.version.cap, fetch, self._shape)) as infos:
                 async for info in infos:
                     if info.stop:
                         batch.append(info)
@@ -252,12 +231,10 @@ class BinRestorer:
                 if batch:
                     await slots.acquire()
                     group.create_task(take(batch))
-        except BaseExceptionGroup as errors:
-            error = leading(errors)
-            if isinstance(error, IntegrityError):  # a malformed tree stays so, however often it is fetched
-                one.error = error
-            elif not isinstance(error, _IncompleteError):
-                raise error from None
+        except IntegrityError as error:  # a malformed tree stays so, however often it is fetched
+            one.error = error
+        except _IncompleteError:
+            pass
 
     async def _take_back(
         self, claim: ClaimId, infos: Sequence[BlockInfo], restoring: Sequence[PendingRestore]
@@ -300,7 +277,7 @@ class BinRestorer:
         added = await self._catalog.add([_as_new(one) for one in restoring])
         stored = []
         for one in restoring:
-            entered, version = added.entries[one.key], one.version
+            entered = added.entries[one.key]
             if isinstance(entered, RefusedError):
                 stored.append(Stored(one.key, error=RefusedError(entered.message, _AS)))
             elif isinstance(entered, CapsaError):
@@ -308,11 +285,9 @@ class BinRestorer:
             elif entered.claim != one.claim:  # another command stored the same bytes first
                 stored.append(await self._describe(entered))
             else:
-                wanted = Redundancy(version.copies).wanted
-                durable = min(one.durable, wanted if added.known_by is None else added.known_by)
-                sizes = (version.size, version.blocks, one.fetched)
-                told = Stored(one.key, entered.cap, *sizes, durable=durable, wanted=wanted)
-                stored.append(replace(told, version=version_id(entered)))
+                stored.append(
+                    replace(Stored.of(entered, one.durable, added.known_by, new_bytes=one.fetched), retain_until=0)
+                )
         return stored
 
 

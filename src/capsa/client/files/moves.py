@@ -23,7 +23,7 @@ from capsa.client.files.blocks import blocks_of
 from capsa.client.files.media import media_type_after
 from capsa.client.puts.jobs import Stored, check_put_key
 from capsa.client.puts.journal import Journal
-from capsa.client.puts.metadata import MetadataUpdater, RootReader, seal_like
+from capsa.client.puts.metadata import ROOTS_SIZE, MetadataUpdater, RootReader, seal_like
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import keep_small
 from capsa.core.batches import batched
@@ -55,8 +55,6 @@ from capsa.runtime import Entropy, Lane, Workers
 
 VERSIONS_MAX: Final = 1000
 """Versions that are recorded together; a key that has more takes several heads."""
-_ROOTS_SIZE: Final = 16 * 1024 * 1024
-"""Bytes of root pages in memory together."""
 _TRIES: Final = 3
 _NOT_NOW: Final = "Nothing can be moved now"
 
@@ -226,7 +224,7 @@ class Mover:
 
     async def _write_roots(self, route: Route, carried: Sequence[_Carried]) -> None:
         """Bring the new root pages home and, for a move, the earlier ones."""
-        for some in batched(carried, size_max=_ROOTS_SIZE, size=_root_size):
+        for some in batched(carried, size_max=ROOTS_SIZE, size=_root_size):
             await self._bring_home(route, [(one, BlockId(one.old.root)) for one in some])
             found = await self._roots.read([one.old for one in some])
             roots = [found.get(one.old.claim) or await self._roots.fetch(one.old) for one in some]
@@ -413,14 +411,10 @@ class Mover:
         for step in steps:
             versions = [by_claim[one.claim] for one in step.carried if not one.is_folder_metadata]
             if step.there is not None:
-                now = copies[step.target]
-                stored = replace(_stored(step.there, now.durable, now.wanted), unchanged=True, offline=now.offline)
-                outcomes.append(Moved(step.source, replace(stored, away=now.away)))
+                outcomes.append(Moved(step.source, Stored.kept(step.there, copies[step.target])))
             elif versions:
                 newest = versions[-1]
-                wanted = Redundancy(newest.new.copies).wanted
-                durable = min(newest.durable, wanted if known_by is None else known_by)
-                outcomes.append(Moved(step.source, _stored(newest.new, durable, wanted), len(versions)))
+                outcomes.append(Moved(step.source, Stored.of(newest.new, newest.durable, known_by), len(versions)))
         return outcomes
 
 
@@ -472,14 +466,4 @@ def _missing(route: Route, key: str, *, lost: bool) -> CapsaError:
     return UnreachableError(
         f"{key} cannot be {route.done} now: no node that answers has all of it.",
         "Run the command again when more nodes are running.",
-    )
-
-
-def _stored(version: VersionEntry, durable: int, wanted: int) -> Stored:
-    return Stored(
-        *(version.key, version.cap, version.size, version.blocks),
-        durable=durable,
-        wanted=wanted,
-        retain_until=version.retain_until,
-        version=version_id(version),
     )

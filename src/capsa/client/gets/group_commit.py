@@ -4,25 +4,24 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
-from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, TypeAlias
 
 from msgspec import Struct
 
 from capsa.client.files.disk_paths import name_of
-from capsa.client.gets.durability import SYNCS_AT_ONCE, OpenTarget, finish_all
-from capsa.client.gets.part_file import PartFile, part_name
+from capsa.client.gets.target_file import OpenTarget, PartFile, UnnamedFile, may_be_unnamed, part_name
 from capsa.client.gets.target_tree import TargetTree
-from capsa.client.gets.unnamed import UnnamedFile, may_be_unnamed
 from capsa.core.files.pages import Root
 from capsa.core.files.restore_paths import RestorePath
 from capsa.core.ids import BlockId
 from capsa.errors import CapsaError
 from capsa.runtime import Lane, Workers, wait_uncancelled
 
+_SYNCS_AT_ONCE: Final = 4
+"""Each is a thread, whose stack of 8 MiB counts where memory is limited; more were no faster."""
 _BATCH_MAX: Final = 64
 """Files that are synced together; each has two open descriptors."""
 
@@ -35,13 +34,6 @@ class SmallFile(Struct, frozen=True):
     root: Root
     block: BlockId
     overwrite: bool
-
-
-class WholePart(Struct, frozen=True):
-    """A complete part file, with its time and permissions."""
-
-    place: RestorePath
-    part: PartFile
 
 
 class LinkOrFolder(Struct, frozen=True):
@@ -59,13 +51,8 @@ class KeptFile(Struct, frozen=True):
     block: BlockId
 
 
-Item: TypeAlias = SmallFile | WholePart | LinkOrFolder | KeptFile
-
-
-@dataclass(slots=True)
-class _Waiting:
-    item: Item
-    done: asyncio.Future[bool] = field(repr=False)
+Item: TypeAlias = SmallFile | PartFile | LinkOrFolder | KeptFile
+"""A part file is complete, and has its time and permissions."""
 
 
 class FileCommitter:
@@ -75,17 +62,17 @@ class FileCommitter:
         self.tree = tree
         """To be used on the disk lane."""
         self._workers = workers
-        self._queue: asyncio.Queue[_Waiting] = asyncio.Queue()
+        self._queue: asyncio.Queue[tuple[Item, asyncio.Future[bool]]] = asyncio.Queue()
 
     async def commit(self, item: Item) -> bool:
         """Wait until an item has its name and is durable; return whether it is new. Raises if that fails."""
-        waiting = _Waiting(item, asyncio.get_running_loop().create_future())
-        self._queue.put_nowait(waiting)
-        return await waiting.done
+        done: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
+        self._queue.put_nowait((item, done))
+        return await done
 
     async def run(self) -> None:
         """Commit items until cancelled."""
-        with ThreadPoolExecutor(SYNCS_AT_ONCE) as threads:
+        with ThreadPoolExecutor(_SYNCS_AT_ONCE) as threads:
             while True:
                 await self._commit_next(threads)
 
@@ -94,17 +81,17 @@ class FileCommitter:
         while len(batch) < _BATCH_MAX and not self._queue.empty():
             batch.append(self._queue.get_nowait())
         # A cancelled caller closes its part file on the same lane, so jobs that were given before still find it open.
-        batch = [waiting for waiting in batch if not waiting.done.cancelled()]
-        items = [waiting.item for waiting in batch]
+        batch = [(item, done) for item, done in batch if not done.cancelled()]
+        items = [item for item, _ in batch]
         job = asyncio.ensure_future(self._workers.run(Lane.DISK, commit_all, self.tree, items, threads))
         await wait_uncancelled(job)
-        for waiting, outcome in zip(batch, job.result(), strict=True):
-            if waiting.done.cancelled():
+        for (_, done), outcome in zip(batch, job.result(), strict=True):
+            if done.cancelled():
                 continue
             if isinstance(outcome, CapsaError):
-                waiting.done.set_exception(outcome)
+                done.set_exception(outcome)
             else:
-                waiting.done.set_result(outcome)
+                done.set_result(outcome)
 
 
 def commit_all(tree: TargetTree, items: Sequence[Item], threads: Executor) -> list[bool | CapsaError]:
@@ -127,13 +114,44 @@ def commit_all(tree: TargetTree, items: Sequence[Item], threads: Executor) -> li
     return outcomes
 
 
+def finish_all(files: Sequence[OpenTarget], threads: Executor) -> list[CapsaError | None]:
+    """Make files with their times durable under their names, and close them; return None or the error for each.
+
+    Many cost little more than one: the bytes of all are synced at once, and each folder once.
+    """
+    for file in files:
+        file.start_writing()
+    # In parallel: each sync flushes the disk's cache, and one flush serves all that wait for it.
+    outcomes = list(threads.map(_failure, [file.sync for file in files]))
+    folders: dict[tuple[int, int], CapsaError | None] = {}
+    for index, file in enumerate(files):
+        if outcomes[index] is None:
+            outcomes[index] = _failure(file.take_name)
+    for index, file in enumerate(files):
+        if outcomes[index] is None:
+            folder = file.folder_identity
+            if folder not in folders:
+                folders[folder] = _failure(file.sync_folder)
+            outcomes[index] = folders[folder]
+            file.close()
+    return outcomes
+
+
+def _failure(step: Callable[[], None]) -> CapsaError | None:
+    try:
+        step()
+    except CapsaError as error:
+        return error
+    return None
+
+
 def _prepare(tree: TargetTree, item: Item, index: int, files: dict[int, OpenTarget]) -> bool:
     match item:
         case SmallFile():
             files[index] = _write(tree, item)
             return True
-        case WholePart():
-            files[index] = item.part
+        case PartFile():
+            files[index] = item
             return True
         case LinkOrFolder(place, root, overwrite):
             if root.link_target:

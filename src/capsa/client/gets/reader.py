@@ -13,7 +13,7 @@ from typing import Protocol
 from blake3 import blake3
 
 from capsa.client.gets.blocks import BlockSource, PageCache
-from capsa.client.gets.part_file import PartFile
+from capsa.client.gets.target_file import PartFile
 from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.core.encryption import padme, unseal
 from capsa.core.files.caps import Cap

@@ -18,12 +18,11 @@ from msgspec import Struct
 
 from capsa.client.catalog.contents import Contents
 from capsa.client.gets.blocks import PATIENCE_SECONDS, LastingBlocks, ManyBlocks, NothingComesError, PatientBlocks
-from capsa.client.gets.existing import Existence, ExistingFile, Look, look
-from capsa.client.gets.group_commit import FileCommitter, KeptFile, LinkOrFolder, SmallFile, WholePart
-from capsa.client.gets.part_file import PartFile
+from capsa.client.gets.group_commit import FileCommitter, KeptFile, LinkOrFolder, SmallFile
 from capsa.client.gets.reader import FileReader, open_part
-from capsa.client.gets.target_tree import TargetTree, on_disk
-from capsa.client.puts.jobs import Progress
+from capsa.client.gets.target_file import PartFile
+from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, look, on_disk
+from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import SEPARATOR
@@ -35,9 +34,9 @@ from capsa.errors import (
     LostConnectionError,
     NoSpaceError,
     NotFoundError,
-    leading,
 )
-from capsa.runtime import Lane, Workers, wait_uncancelled
+from capsa.net.rpc import RequestLimiter
+from capsa.runtime import Lane, Workers, flat_task_group, wait_uncancelled
 
 BUDGET: Final = 32 * 1024 * 1024
 """Bytes that all files under way may weigh together."""
@@ -66,7 +65,7 @@ class Order:
     target: Path
     overwrite: bool
     report: Callable[[Restored], None] = field(repr=False)
-    progress: Progress = field(repr=False, default=lambda size: None)
+    progress: Progress = field(repr=False, default=ignore_progress)
     all_links: bool = False
     """Whether links are made whatever their targets are."""
 
@@ -126,13 +125,11 @@ class Restorer:
         """
         tree, seen = TargetTree(order.target), TargetTree(order.target)
         try:
-            async with asyncio.TaskGroup() as group:
+            async with flat_task_group() as group:
                 committer = FileCommitter(tree, self._workers)
                 serving = group.create_task(committer.run())
                 await _Run(self._reader, self._blocks, committer, seen, self._workers, order).restore(versions)
                 serving.cancel()
-        except BaseExceptionGroup as errors:
-            raise leading(errors) from None
         finally:
             try:
                 await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.DISK, tree.close)))
@@ -162,7 +159,7 @@ class _Run:
         self._seen = seen
         self._workers = workers
         self._order = order
-        self._room = _Room(BUDGET)
+        self._limiter = RequestLimiter(BUDGET // WEIGHT_MIN, BUDGET)
 
     async def restore(self, versions: Callable[[], AsyncIterator[VersionEntry]]) -> None:
         kinds = {Kind.FILE}
@@ -238,7 +235,7 @@ class _Run:
             else:
                 place, there = found
                 weight = min(max(version.size, WEIGHT_MIN), WEIGHT_MAX)
-                await self._room.take(weight)
+                await self._limiter.enter(weight)
                 files.create_task(self._restore(version, place, there, weight, roots.get(version.cap.root)))
 
     def _look_all(self, versions: Sequence[VersionEntry]) -> list[tuple[RestorePath, Look] | CapsaError]:
@@ -269,7 +266,7 @@ class _Run:
         else:
             self._order.report(Restored(version, path, not new, loop.time() - began))
         finally:
-            self._room.give(weight)
+            self._limiter.leave(weight)
 
     async def _bring(
         self, version: VersionEntry, place: RestorePath, path: Path, there: Look, block: memoryview | None
@@ -296,16 +293,16 @@ class _Run:
         try:
             await self._reader.fill(part, root, progress=self._order.progress)
             await self._workers.run(Lane.DISK, part.dress, mtime_ns=root.mtime_ns, mode=root.mode)
-            return await self._committer.commit(WholePart(place, part))
+            return await self._committer.commit(part)
         finally:
             # On the lane of the committer, which may be using it.
             await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.DISK, part.close)))
 
     async def _compare(self, existing: ExistingFile) -> Existence:
         try:
-            while (presence := await self._workers.run(Lane.SEAL, existing.compare)) is None:
+            while (existence := await self._workers.run(Lane.SEAL, existing.compare)) is None:
                 pass
-            return presence
+            return existence
         finally:
             await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.SEAL, existing.close)))
 
@@ -313,25 +310,6 @@ class _Run:
         tree = self._committer.tree
         folder = tree.open(place.folders, make=True)
         return PartFile(tree.path_of(place), version.cap.root, overwrite=overwrite, folder=folder)
-
-
-class _Room:
-    """Limits what is under way. One caller at a time waits for room, and gets it even if it exceeds the limit alone."""
-
-    def __init__(self, size: int) -> None:
-        self._left = size
-        self._size = size
-        self._given = asyncio.Event()
-
-    async def take(self, weight: int) -> None:
-        while self._left < min(weight, self._size):
-            self._given.clear()
-            await self._given.wait()
-        self._left -= weight
-
-    def give(self, weight: int) -> None:
-        self._left += weight
-        self._given.set()
 
 
 def _check_root(root: Root, version: VersionEntry) -> None:

@@ -1,4 +1,4 @@
-"""Open and create files below the target folder of a restore, without following any symbolic link.
+"""The folder that a restore writes to: compare, open and create files in it, without following any symbolic link.
 
 Synchronous and for one lane: descriptors from `open` are valid until it is called again.
 """
@@ -11,10 +11,14 @@ import os
 import stat
 import unicodedata
 from collections import OrderedDict
+from enum import Enum, auto
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeAlias
+
+from blake3 import blake3
 
 from capsa.client.files.disk_paths import hint_on_name, name_of
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.pages import MODE_MAX
 from capsa.core.files.restore_paths import RestorePath
 from capsa.errors import CapsaError, NotFoundError, RefusedError, from_os_error
@@ -27,6 +31,9 @@ _FOLDER: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
 _UNFINISHED: Final = 0o1700
 """The mode of a folder that is being restored; the sticky bit distinguishes it from a private folder."""
 _OTHER_PLACE: Final = "Use --force to replace it, or -o for another place."
+_AT_ONCE_SIZE: Final = 1024 * 1024
+_SLICE_SIZE: Final = 64 * 1024 * 1024
+_READ_SIZE: Final = 1024 * 1024
 
 
 def on_disk(place: RestorePath) -> RestorePath:
@@ -96,15 +103,13 @@ class TargetTree:
         folder = self.open(place.folders, make=True)
         found = self.find(place)
         try:
-            if found is not None and stat.S_ISLNK(found.st_mode):
-                if os.readlink(place.name, dir_fd=folder) == target:
+            if found is not None:
+                is_link = stat.S_ISLNK(found.st_mode)
+                if is_link and os.readlink(place.name, dir_fd=folder) == target:
                     self.touch(place)
                     return False
-            elif found is not None and not (overwrite and stat.S_ISREG(found.st_mode)):
-                raise taken(self.path_of(place))
-            if found is not None and not overwrite:
-                raise taken(self.path_of(place))
-            if found is not None:
+                if not (overwrite and (is_link or stat.S_ISREG(found.st_mode))):
+                    raise _taken(self.path_of(place))
                 os.unlink(place.name, dir_fd=folder)
             os.symlink(target, place.name, dir_fd=folder)
             with contextlib.suppress(OSError):  # not every file system keeps a link's time
@@ -191,11 +196,9 @@ class TargetTree:
             if make:
                 self._make_root()
             return os.open(self.root, _FOLDER)
-        except (FileNotFoundError, NotADirectoryError) as error:
-            if make or isinstance(error, NotADirectoryError):
-                raise RefusedError(f"{self.root} is not a folder.", "Choose another place with -o.") from None
-            raise NotFoundError(f"There is no folder {self.root}.") from None
-        except FileExistsError:
+        except (FileNotFoundError, NotADirectoryError, FileExistsError) as error:
+            if isinstance(error, FileNotFoundError) and not make:
+                raise NotFoundError(f"There is no folder {self.root}.") from None
             raise RefusedError(f"{self.root} is not a folder.", "Choose another place with -o.") from None
         except OSError as error:
             raise _cannot(error, self.root) from error
@@ -242,7 +245,92 @@ class TargetTree:
             self._unsynced[folders] = os.dup(descriptor)
 
 
-def taken(path: Path) -> RefusedError:
+class Existence(Enum):
+    """What exists at a place."""
+
+    NOTHING = auto()
+    OTHER = auto()
+    """Another file, which may be replaced."""
+    SAME = auto()
+
+
+class ExistingFile:
+    """Compares a file of the right length with the stored version, slice by slice."""
+
+    def __init__(self, tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwrite: bool) -> None:
+        self._tree = tree
+        self._place = place
+        self._path = tree.path_of(place)
+        self._version = version
+        self._overwrite = overwrite
+        self._descriptor = -1
+        self._hasher = blake3()
+        self._buffer = memoryview(bytearray(min(_READ_SIZE, version.size + 1)))
+
+    def compare(self) -> Existence | None:
+        """Read the next slice; return the result at the end, else None. An equal file gets the stored time.
+
+        Raises `RefusedError` if the file differs and may not be replaced.
+        """
+        if self._descriptor < 0:
+            self._descriptor = self._tree.open_file(self._place)
+        left = _SLICE_SIZE
+        try:
+            while left > 0:
+                count = os.readv(self._descriptor, [self._buffer])
+                if count == 0:
+                    return self._judge()
+                self._hasher.update(self._buffer[:count])
+                left -= count
+        except OSError as error:
+            raise from_os_error(error, f"{self._path} cannot be read") from error
+        return None
+
+    def close(self) -> None:
+        """Close the file; a repeat does nothing."""
+        if self._descriptor >= 0:
+            os.close(self._descriptor)
+            self._descriptor = -1
+
+    def _judge(self) -> Existence:
+        if self._hasher.digest() != self._version.digest:
+            return _other(self._path, overwrite=self._overwrite)
+        if os.fstat(self._descriptor).st_mtime_ns != self._version.mtime_ns:
+            with contextlib.suppress(PermissionError):  # it belongs to another user
+                os.utime(self._descriptor, ns=(self._version.mtime_ns, self._version.mtime_ns))
+        return Existence.SAME
+
+
+Look: TypeAlias = Existence | ExistingFile
+
+
+def look(tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwrite: bool) -> Look:
+    """Find out what exists at a place. A long file is returned for the caller to compare and close.
+
+    Raises `RefusedError` if something else is there and may not be replaced.
+    """
+    found = tree.find(place)
+    if found is None:
+        return Existence.NOTHING
+    if not stat.S_ISREG(found.st_mode) or found.st_size != version.size:
+        return _other(tree.path_of(place), overwrite=overwrite)
+    existing = ExistingFile(tree, place, version, overwrite=overwrite)
+    if version.size > _AT_ONCE_SIZE:
+        return existing
+    try:
+        existence = existing.compare()
+    finally:
+        existing.close()
+    return existing if existence is None else existence
+
+
+def _other(path: Path, *, overwrite: bool) -> Existence:
+    if not overwrite:
+        raise _taken(path)
+    return Existence.OTHER
+
+
+def _taken(path: Path) -> RefusedError:
     """Return the error for a place that something else occupies."""
     return RefusedError(f"{path} exists already, and differs from the stored file.", _OTHER_PLACE)
 
@@ -268,5 +356,5 @@ def _check_spelling(folder: int, name: str, found: os.stat_result, path: Path) -
 
 def _cannot(error: OSError, path: Path) -> CapsaError:
     if error.errno == errno.EEXIST:
-        return taken(path)
+        return _taken(path)
     return from_os_error(error, f"{path} cannot be written", hint_on_name(error))

@@ -6,19 +6,20 @@ Files with remembered fingerprints are not opened. Of the others, only those are
 from __future__ import annotations
 
 from collections.abc import Container, Mapping, Sequence
+from contextlib import closing
 from enum import StrEnum
 from shlex import quote
 from typing import Final, TypeAlias
 
+from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.catalog.writer import Catalog, ClashError
-from capsa.client.puts.digests import STEP_SIZE, Comparison
-from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job, check_put_key
 from capsa.client.puts.journal import Journal, SeenFile
 from capsa.client.puts.metadata import RootReader
+from capsa.client.puts.sources import READ_SIZE, STEP_SIZE, Fingerprint
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.lookup import KeyStatus
@@ -161,7 +162,7 @@ class ChangeDetector:
             if isinstance(outcome, CapsaError):
                 statuses.append(FileStatus(job, error=outcome))
                 continue
-            fingerprint = outcome.fingerprint
+            fingerprint = outcome.source.fingerprint
             seen = (
                 None
                 if fingerprint is None or fingerprint.is_racy(now_ns)
@@ -184,29 +185,59 @@ class ChangeDetector:
         proven = []
         for status in statuses:
             copies = found.get(status.version.claim) if status.version else None
-            if status.what is What.UNCHANGED and status.version and status.version.claim in released:
-                proven.append(replace(status, what=What.LOST, seen=None))
-            elif copies is None or status.what is not What.UNCHANGED:
+            if status.what is not What.UNCHANGED or status.version is None:
                 proven.append(status)
-            elif copies.present:
-                proven.append(replace(status, seen=None) if copies.under_replicated else status)
-            else:
+            elif status.version.claim in released or (copies is not None and not copies.present):
                 proven.append(replace(status, what=What.LOST, seen=None))
+            else:
+                proven.append(replace(status, seen=None) if copies is not None and copies.under_replicated else status)
         return proven
 
-    async def _outcomes(self, pairs: Sequence[_Pair]) -> list[Comparison | CapsaError]:
+    async def _outcomes(self, pairs: Sequence[_Pair]) -> list[_Comparison | CapsaError]:
         if len(pairs) > 1:
             return await self._workers.run(Lane.SEAL, _compare_all, pairs)
         try:
-            comparison = await self._workers.run(Lane.SEAL, Comparison, *pairs[0])
-            try:
+            comparison = await self._workers.run(Lane.SEAL, _Comparison, *pairs[0])
+            with closing(comparison.source):
                 while await self._workers.run(Lane.SEAL, comparison.step):
                     pass
-            finally:
-                comparison.close()
         except CapsaError as error:
             return [error]
         return [comparison]
+
+
+class _Comparison:
+    """Compares one job's source with a version. Runs on a lane; raises as opening and reading do.
+
+    Call `step` until it returns false; then `same` has the result. Always close the `source`.
+    """
+
+    def __init__(self, job: Job, version: VersionEntry) -> None:
+        self.same = False
+        self.source = job.open()
+        self._version = version
+        self._hasher = blake3()
+        self._read = 0
+
+    def step(self) -> bool:
+        """Read on; return whether there is more."""
+        source, version = self.source, self._version
+        if source.kind is not version.kind or (source.size is not None and source.size != version.size):
+            return False
+        if source.kind is not Kind.FILE:
+            self.same = source.digest_without_content() == version.digest
+            return False
+        buffer = memoryview(bytearray(min(version.size + 1, READ_SIZE)))
+        left = STEP_SIZE
+        while left > 0:
+            count = source.read_into(buffer)
+            self._hasher.update(buffer[:count])
+            self._read += count
+            left -= count
+            if count < len(buffer) or self._read > version.size:
+                self.same = self._read == version.size and self._hasher.digest() == version.digest
+                return False
+        return True
 
 
 def _with_metadata(status: FileStatus, roots: Mapping[bytes, Root]) -> FileStatus:
@@ -239,16 +270,14 @@ def _kind_of(job: Job) -> Kind:
     return source.kind
 
 
-def _compare_all(pairs: Sequence[_Pair]) -> list[Comparison | CapsaError]:
-    outcomes: list[Comparison | CapsaError] = []
+def _compare_all(pairs: Sequence[_Pair]) -> list[_Comparison | CapsaError]:
+    outcomes: list[_Comparison | CapsaError] = []
     for job, version in pairs:
         try:
-            comparison = Comparison(job, version)
-            try:
+            comparison = _Comparison(job, version)
+            with closing(comparison.source):
                 while comparison.step():
                     pass
-            finally:
-                comparison.close()
         except CapsaError as error:
             outcomes.append(error)
         else:

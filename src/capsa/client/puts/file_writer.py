@@ -17,7 +17,6 @@ from capsa.client.bin.restorer import BinRestorer
 from capsa.client.catalog.current import Owner
 from capsa.client.catalog.recorder import Recorder
 from capsa.client.catalog.removal import Remover
-from capsa.client.catalog.versions import version_id
 from capsa.client.catalog.writer import Catalog, NewVersion, exists_already
 from capsa.client.copies.counts import ask_copies
 from capsa.client.files.moves import Mover
@@ -29,7 +28,6 @@ from capsa.client.puts.metadata import MetadataChange, MetadataUpdater, RootRead
 from capsa.client.puts.sender import Draft, Sender
 from capsa.client.puts.upload import Signer
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.pages import DEFAULT_SHAPE, MTIME_MAX_NS, MTIME_MIN_NS, Kind, Shape
 from capsa.errors import CapsaError, ChangedError, NoSpaceError
 from capsa.runtime import Clock, Entropy, Workers, flat_task_group
@@ -76,7 +74,10 @@ class Files:
         roots = RootReader(link, workers=workers, shape=shape)
         self._detector = ChangeDetector(self.catalog, self.journal, roots, workers=workers, clock=clock)
         self._metadata = MetadataUpdater(
-            *(link, self.journal, roots, self.restorer),
+            link,
+            self.journal,
+            roots,
+            self.restorer,
             convergence=owner.keys.convergence,
             workers=workers,
             clock=clock,
@@ -176,28 +177,12 @@ class Files:
             finding = group.create_task(batches.next())
         return describing.result(), _Begun(detecting.result()), finding.result()
 
-    async def describe(self, version: VersionEntry) -> Stored:
-        """Return the outcome for a stored version, with its copies as last known to the home's node."""
-        [stored] = await self._describe([version])
-        return stored
-
     async def _describe(self, versions: Sequence[VersionEntry]) -> list[Stored]:
-        outcomes = []
-        for asked in await ask_copies(self._link, versions, home=self._owner.device):
-            version = asked.version
-            now = self.catalog.under_replicated.pop(version.claim, asked)
-            outcomes.append(
-                Stored(
-                    *(version.key, version.cap, version.size, version.blocks, 0, True),
-                    durable=now.durable,
-                    wanted=now.wanted,
-                    retain_until=version.retain_until,
-                    offline=now.offline,
-                    away=now.away,
-                    version=version_id(version),
-                )
-            )
-        return outcomes
+        """Return the outcomes for stored versions, with their copies as last known."""
+        return [
+            Stored.kept(one.version, self.catalog.under_replicated.pop(one.version.claim, one))
+            for one in await ask_copies(self._link, versions, home=self._owner.device)
+        ]
 
     # --- sending and recording
 
@@ -215,9 +200,9 @@ class Files:
             and not _is_kept(status, wanted)
             and not _has_new_metadata(status, options)
         ]
-        return await self._with_keeping(sent, options)
+        return await self._with_policies(sent, options)
 
-    async def _with_keeping(
+    async def _with_policies(
         self, statuses: Sequence[FileStatus], options: PutOptions
     ) -> list[tuple[Job, StoragePolicy]]:
         """Return how to keep each file. One that follows a private version is private, unless the options say no."""
@@ -243,7 +228,7 @@ class Files:
         stored = await self._metadata.store(changes) if changes else {}
         for one in stored.values():
             progress(one.size)
-        left = await self._with_keeping([status for status in changed if status.job.key not in stored], options)
+        left = await self._with_policies([status for status in changed if status.job.key not in stored], options)
         if not left:
             return list(stored.values())
         options = replace(options, new_metadata=True)
@@ -332,8 +317,8 @@ class Files:
             NewVersion(
                 draft.entry,
                 min(draft.durable, count),
-                further=options.new_version or draft.keeping.beside == draft.file.digest,
-                new_metadata=options.new_metadata or draft.keeping.beside == draft.file.digest,
+                further=options.new_version or draft.policy.beside == draft.file.digest,
+                new_metadata=options.new_metadata or draft.policy.beside == draft.file.digest,
             )
             for draft, count in zip(drafts, durable, strict=True)
         ]
@@ -356,16 +341,9 @@ class Files:
         if isinstance(entered, CapsaError):
             return Stored(draft.key, error=entered)
         if entered.claim != draft.item.claim:  # another put of the same bytes was first
-            return await self.describe(entered)
-        return Stored(
-            *(draft.key, entered.cap, entered.size, draft.blocks, draft.new_bytes, False),
-            durable=durable if known_by is None else min(durable, known_by),
-            wanted=Redundancy(entered.copies).wanted,
-            retain_until=entered.retain_until,
-            redated=entered.mtime_ns in (MTIME_MIN_NS, MTIME_MAX_NS),
-            growing=draft.file.growing,
-            version=version_id(entered),
-        )
+            return (await self._describe([entered]))[0]
+        stored = Stored.of(entered, durable, known_by, new_bytes=draft.new_bytes)
+        return replace(stored, redated=entered.mtime_ns in (MTIME_MIN_NS, MTIME_MAX_NS), growing=draft.file.growing)
 
 
 def _are_repeatable(jobs: Sequence[tuple[Job, StoragePolicy]]) -> bool:

@@ -10,9 +10,12 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.puts.fingerprints import Fingerprint
-from capsa.client.puts.sources import Source
+from capsa.client.catalog.versions import version_id
+from capsa.client.copies.counts import VersionCopies
+from capsa.client.puts.sources import Fingerprint, Source
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.status import AwayLine
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.caps import Cap
 from capsa.core.files.filenames import unspell
 from capsa.core.files.names import check_new_key, last_part
@@ -39,7 +42,7 @@ class Job(Struct, frozen=True):
     `repeatable`: opened again, it gives the same bytes, so that an interrupted put can continue. `fingerprint` is the
     file's when it was listed: if it is remembered for the version under the key, the file is not opened.
     `folder_metadata`: it is a folder that has files, and only its time and permissions are stored. `place` is where it
-    was found in a folder that is put (`Place.text_of`).
+    was found in a folder that is put (`FolderPlace.text_of`).
     """
 
     key: str
@@ -110,6 +113,28 @@ class Stored(Struct, frozen=True):
     growing: bool = False
     metadata_changed: bool = False
     version: str = ""
+
+    @classmethod
+    def of(cls, version: VersionEntry, durable: int, known_by: int | None = None, *, new_bytes: int = 0) -> Stored:
+        """Return the outcome for a new version; no more copies count than nodes that its head is `known_by`."""
+        wanted = Redundancy(version.copies).wanted
+        return cls(
+            version.key,
+            version.cap,
+            version.size,
+            version.blocks,
+            new_bytes,
+            durable=min(durable, wanted if known_by is None else known_by),
+            wanted=wanted,
+            retain_until=version.retain_until,
+            version=version_id(version),
+        )
+
+    @classmethod
+    def kept(cls, version: VersionEntry, copies: VersionCopies) -> Stored:
+        """Return the outcome for a key that has the same bytes already."""
+        stored = cls.of(version, copies.durable)
+        return replace(stored, unchanged=True, wanted=copies.wanted, offline=copies.offline, away=copies.away)
 
 
 class Preview(Struct, frozen=True):

@@ -5,16 +5,16 @@ Anyone who can read the disk of a locked home can read it, so its content is has
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, TypeAlias, TypeVar
 
 from blake3 import blake3
 from msgspec import Struct
 
 from capsa.client.link import HomeLink
-from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job
+from capsa.client.puts.sources import Fingerprint
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.commands import Done, ForgetFiles, ForgetPuts, OpenPuts, PutsOpened, Recall, Recalled, Remember
@@ -60,6 +60,11 @@ class Origin(Struct, frozen=True, gc=False):
     key: str
     version: str
     place: str
+
+
+_Fact = TypeVar("_Fact", SeenFile, VersionEntry, Origin)
+_Line: TypeAlias = tuple[bytes, bytes]
+"""The name of a fact about a file, and the fact; both are hashed."""
 
 
 class Journal:
@@ -118,83 +123,61 @@ class Journal:
             hasher.update(length_prefixed(b"", _PRIVATE))  # no key has a zero byte
         return hasher.digest()
 
-    # --- what files looked like
+    # --- what is remembered of files: their fingerprints, whether they are private, and where they came from
 
     async def recall(self, files: Sequence[SeenFile]) -> set[str]:
         """Return the keys of those files whose fingerprints are remembered for that version."""
-        if not files:
-            return set()
-        recalled = await self._link.ask(Recall(*self._lines(files)), Recalled)
-        return {files[index].key for index in recalled.indexes if index < len(files)}
+        return await self._recall(files, self._seen_line)
 
     async def remember(self, files: Sequence[SeenFile]) -> None:
         """Remember fingerprints, in place of earlier ones of these keys."""
-        if files:
-            await self._link.ask(Remember(*self._lines(files)), Done)
-
-    async def forget(self, keys: Sequence[str]) -> None:
-        """Forget all that is remembered of the files of these keys."""
-        names = [self._file_name(key, mark) for key in keys for mark in (b"", _ORIGIN_MARK, _PRIVATE_MARK)]
-        for some in batched(names, LIST_MAX):
-            await self._link.ask(ForgetFiles(tuple(some)), Done)
-
-    def _file_name(self, key: str, mark: bytes = b"") -> bytes:
-        return blake3(key.encode() + mark, key=self._fingerprint_key).digest()
-
-    # --- which versions are private
+        await self._remember(files, self._seen_line)
 
     async def recall_private(self, versions: Sequence[VersionEntry]) -> set[str]:
         """Return the keys of those versions that are remembered as private."""
-        if not versions:
-            return set()
-        recalled = await self._link.ask(Recall(*self._private_lines(versions)), Recalled)
-        return {versions[index].key for index in recalled.indexes if index < len(versions)}
+        return await self._recall(versions, self._private_line)
 
     async def remember_private(self, versions: Sequence[VersionEntry]) -> None:
         """Remember that these versions are private, in place of earlier ones of their keys."""
-        if versions:
-            await self._link.ask(Remember(*self._private_lines(versions)), Done)
-
-    def _private_lines(self, versions: Sequence[VersionEntry]) -> tuple[tuple[bytes, ...], tuple[bytes, ...]]:
-        names = tuple(self._file_name(one.key, _PRIVATE_MARK) for one in versions)
-        lines = (name + one.claim for name, one in zip(names, versions, strict=True))
-        return names, tuple(blake3(line, key=self._fingerprint_key).digest() for line in lines)
-
-    # --- where files came from
+        await self._remember(versions, self._private_line)
 
     async def came_from(self, origins: Sequence[Origin]) -> set[str]:
         """Return the keys of those whose versions this home last found at these very places."""
-        if not origins:
-            return set()
-        recalled = await self._link.ask(Recall(*self._origin_lines(origins)), Recalled)
-        return {origins[index].key for index in recalled.indexes if index < len(origins)}
+        return await self._recall(origins, self._origin_line)
 
     async def note_origins(self, origins: Sequence[Origin]) -> None:
         """Remember where files were found, in place of what was known of these keys."""
-        if origins:
-            await self._link.ask(Remember(*self._origin_lines(origins)), Done)
+        await self._remember(origins, self._origin_line)
 
-    def _origin_lines(self, origins: Iterable[Origin]) -> tuple[tuple[bytes, ...], tuple[bytes, ...]]:
-        names, lines = [], []
-        for origin in origins:
-            name = self._file_name(origin.key, _ORIGIN_MARK)
-            found = f"{origin.version}\0{origin.place}".encode("utf-8", "surrogateescape")
-            names.append(name)
-            lines.append(blake3(name + found, key=self._fingerprint_key).digest())
-        return tuple(names), tuple(lines)
+    async def forget(self, keys: Sequence[str]) -> None:
+        """Forget all that is remembered of the files of these keys."""
+        names = [self._hash(key.encode() + mark) for key in keys for mark in (b"", _ORIGIN_MARK, _PRIVATE_MARK)]
+        for some in batched(names, LIST_MAX):
+            await self._link.ask(ForgetFiles(tuple(some)), Done)
 
-    def _lines(self, files: Iterable[SeenFile]) -> tuple[tuple[bytes, ...], tuple[bytes, ...]]:
-        names, fingerprints = [], []
-        for seen in files:
-            name, fingerprint = seen.key.encode(), seen.fingerprint
-            packed = (
-                fingerprint.size.to_bytes(16, "big", signed=True)
-                + fingerprint.mtime_ns.to_bytes(16, "big", signed=True)
-                + fingerprint.inode.to_bytes(16, "big", signed=True)
-                + fingerprint.device.to_bytes(16, "big", signed=True)
-                + fingerprint.ctime_ns.to_bytes(16, "big", signed=True)
-                + bytes((seen.other_mode,))
-            )
-            names.append(self._file_name(seen.key))
-            fingerprints.append(blake3(packed + seen.claim + name, key=self._fingerprint_key).digest())
-        return tuple(names), tuple(fingerprints)
+    async def _recall(self, facts: Sequence[_Fact], line_of: Callable[[_Fact], _Line]) -> set[str]:
+        if not facts:
+            return set()
+        recalled = await self._link.ask(Recall(*zip(*map(line_of, facts), strict=True)), Recalled)
+        return {facts[index].key for index in recalled.indexes if index < len(facts)}
+
+    async def _remember(self, facts: Sequence[_Fact], line_of: Callable[[_Fact], _Line]) -> None:
+        if facts:
+            await self._link.ask(Remember(*zip(*map(line_of, facts), strict=True)), Done)
+
+    def _seen_line(self, seen: SeenFile) -> _Line:
+        key, found = seen.key.encode(), seen.fingerprint
+        numbers = (found.size, found.mtime_ns, found.inode, found.device, found.ctime_ns)
+        packed = b"".join([number.to_bytes(16, "big", signed=True) for number in numbers])
+        return self._hash(key), self._hash(packed + bytes((seen.other_mode,)) + seen.claim + key)
+
+    def _private_line(self, version: VersionEntry) -> _Line:
+        name = self._hash(version.key.encode() + _PRIVATE_MARK)
+        return name, self._hash(name + version.claim)
+
+    def _origin_line(self, origin: Origin) -> _Line:
+        name = self._hash(origin.key.encode() + _ORIGIN_MARK)
+        return name, self._hash(name + f"{origin.version}\0{origin.place}".encode("utf-8", "surrogateescape"))
+
+    def _hash(self, data: bytes) -> bytes:
+        return blake3(data, key=self._fingerprint_key).digest()

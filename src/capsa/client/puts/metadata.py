@@ -12,24 +12,16 @@ from msgspec.structs import replace
 
 from capsa.client.bin.restorer import BinRestorer, PendingRestore
 from capsa.client.link import HomeLink
-from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import StoragePolicy, Stored
 from capsa.client.puts.journal import Journal, SeenFile
 from capsa.client.puts.sealer import Block
+from capsa.client.puts.sources import Fingerprint
 from capsa.client.puts.upload import keep_small
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.encryption import unseal
 from capsa.core.files.caps import Cap
-from capsa.core.files.pages import (
-    INLINE_SIZE_MAX,
-    MODE_MAX,
-    MTIME_MAX_NS,
-    MTIME_MIN_NS,
-    Root,
-    Shape,
-    parse_root,
-)
+from capsa.core.files.pages import INLINE_SIZE_MAX, MODE_MAX, MTIME_MAX_NS, MTIME_MIN_NS, Root, Shape, parse_root
 from capsa.core.files.private import SECRET_SIZE
 from capsa.core.files.tree import SealedPage, seal_page
 from capsa.core.ids import BlockId
@@ -38,6 +30,8 @@ from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, FormatError, IntegrityError
 from capsa.runtime import Clock, Entropy, Lane, Workers
 
+ROOTS_SIZE: Final = 16 * 1024 * 1024
+"""Bytes of root pages in memory together; each is there twice."""
 _SEARCHED_AT_ONCE: Final = 32
 
 
@@ -99,16 +93,12 @@ class RootReader:
         return roots
 
 
-_ROOTS_SIZE: Final = 16 * 1024 * 1024
-"""Bytes of root pages in memory together; each is there twice."""
-
-
 class MetadataChange(Struct, frozen=True):
     """A stored version, the file's new fingerprint, and how to keep the new version."""
 
     version: VersionEntry
     fingerprint: Fingerprint
-    keeping: StoragePolicy
+    policy: StoragePolicy
 
 
 class MetadataUpdater:
@@ -139,7 +129,7 @@ class MetadataUpdater:
         """Add the new versions; return the outcomes by key, except for those with a missing block."""
         stored: dict[str, Stored] = {}
         # The root pages of a batch, which hold small files whole, are to fit into a little memory.
-        for some in batched(changes, size_max=_ROOTS_SIZE, size=lambda one: min(one.version.size, INLINE_SIZE_MAX)):
+        for some in batched(changes, size_max=ROOTS_SIZE, size=lambda one: min(one.version.size, INLINE_SIZE_MAX)):
             stored |= await self._store(some)
         return stored
 
@@ -151,7 +141,7 @@ class MetadataUpdater:
         known = await self._journal.recall_private(versions)
         left = [one for one in versions if one.key not in known]
         found: set[str] = set()
-        for some in batched(left, size_max=_ROOTS_SIZE, size=lambda one: min(one.size, INLINE_SIZE_MAX)):
+        for some in batched(left, size_max=ROOTS_SIZE, size=lambda one: min(one.size, INLINE_SIZE_MAX)):
             found |= await self._workers.run(Lane.SEAL, self._private_of, some, await self._roots.search(some))
         await self._journal.remember_private([one for one in left if one.key in found])
         return known | found
@@ -168,10 +158,10 @@ class MetadataUpdater:
             return {}
         claims = await self._journal.open_again([(one.version.key, one.version.claim) for one in known])
         pages = await self._workers.run(Lane.SEAL, self._seal, known, roots)
-        copies = max(one.keeping.copies for one in known)
+        copies = max(one.policy.copies for one in known)
         await keep_small(self._link, claims[0], copies, [Block(page.id, memoryview(page.block)) for page in pages])
         restoring = [
-            PendingRestore(_dressed(one, page), one.version.key, claim, one.keeping.retain_until, new_metadata=True)
+            PendingRestore(_dressed(one, page), one.version.key, claim, one.policy.retain_until, new_metadata=True)
             for one, page, claim in zip(known, pages, claims, strict=True)
         ]
         stored = {one.key: one for one in await self._restorer.finish(restoring) if one.error is None}
@@ -204,12 +194,12 @@ def seal_like(convergence: bytes, entropy: Entropy, root: Root, before: Root, ca
 
 
 def _dressed(change: MetadataChange, page: SealedPage) -> VersionEntry:
-    keeping = change.keeping
+    policy = change.policy
     return replace(
         change.version,
         root=page.id,
         root_key=page.key,
         mtime_ns=change.fingerprint.mtime_ns,
-        copies=keeping.copies,
-        retain_until=keeping.retain_until,
+        copies=policy.copies,
+        retain_until=policy.retain_until,
     )

@@ -5,22 +5,139 @@ Nothing of other devices, of other folders or of single puts is found, nor what 
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Collection, Sequence
+import os
+import stat
+from collections.abc import AsyncIterator, Collection, Iterable, Sequence
+from contextlib import suppress
+from enum import Enum
 
 from msgspec import Struct
 
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.removal import Removed
 from capsa.client.catalog.versions import version_id
+from capsa.client.puts.exclusions import NO_RULES, Rules
 from capsa.client.puts.file_writer import Files
 from capsa.client.puts.journal import Origin
-from capsa.client.puts.missing import LocalState, StoredFolder
+from capsa.client.puts.mounts import NO_BORDERS, Borders, FolderPlace, Mounts
+from capsa.client.puts.walk import by_part, open_folder
 from capsa.core.catalog.view import KeyView
+from capsa.core.files.filenames import plain
+from capsa.core.files.names import SEPARATOR
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.text.times import rfc3339
-from capsa.errors import RefusedError
+from capsa.errors import CapsaError, RefusedError
 from capsa.runtime import Lane
+
+
+class LocalState(Enum):
+    """What is at home in the place of a stored file."""
+
+    THERE = "there"
+    UNKNOWN = "unknown"
+    """Nothing that a put would store, but that proves nothing: it may be excluded, or its folder unreadable."""
+
+
+class _Level(Struct):
+    """An open folder: its names by parts of keys; None if it cannot be looked into."""
+
+    key: str
+    path: str
+    place: FolderPlace
+    rules: Rules
+    names: dict[str, str] | None = None
+
+
+class StoredFolder:
+    """A folder at home, compared with the keys that begin with its `prefix`.
+
+    What is excluded, skipped or unreadable now is not missing, nor is anything below it. Ask for keys in their order:
+    it holds one listing for each level. Synchronous; it runs on a lane.
+    """
+
+    def __init__(self, folder: str, prefix: str, rules: Rules = NO_RULES, *, borders: Borders = NO_BORDERS) -> None:
+        """Begin with a `folder` as `walk` does, with the same rules and borders."""
+        self.folder = folder
+        self.prefix = f"{prefix}{SEPARATOR}" if prefix else ""
+        self._borders = borders
+        self._key = prefix
+        self._rules = rules
+        self.begin()
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether nothing at all is in the folder, as in a mount point without its disk; also if it is unreadable."""
+        try:
+            with os.scandir(self.folder) as found:
+                return next(found, None) is None
+        except OSError:
+            return True
+
+    def begin(self) -> None:
+        """Begin with the first key again, and look at all mounts and folders anew."""
+        self._mounts = Mounts(self.folder)
+        self._levels: list[_Level] = []
+
+    def look_up_all(self, keys: Iterable[str]) -> dict[str, LocalState | str]:
+        """Return the state of each key; that of a missing file is the place where it must have been (`Job.place`).
+
+        If a disk in the folder came or went since `begin`, nothing is known of any.
+        """
+        found = {key: self._look_up(key) for key in keys}
+        return dict.fromkeys(found, LocalState.UNKNOWN) if self._mounts.have_changed() else found
+
+    def _look_up(self, key: str) -> LocalState | str:
+        if not self._levels:
+            top = _Level(self._key, self.folder, self._mounts.top, self._rules)
+            self._levels = [self._listed(top, follow=True)]
+        while len(self._levels) > 1 and not key.startswith(f"{self._levels[-1].key}{SEPARATOR}"):
+            self._levels.pop()
+        while True:
+            here = self._levels[-1]
+            if here.names is None:
+                return LocalState.UNKNOWN
+            rest = key[len(here.key) + 1 :] if here.key else key
+            part, _, below = rest.partition(SEPARATOR)
+            if part not in here.names:
+                return LocalState.UNKNOWN if self._is_excluded(here, rest) else here.place.text_of(rest)
+            if not below:
+                return LocalState.THERE
+            self._levels.append(self._entered(here, part))
+
+    def _is_excluded(self, here: _Level, rest: str) -> bool:
+        """Whether the rules exclude a missing file, or a folder on the way to it."""
+        if not here.rules.levels:
+            return False
+        path = plain(f"{here.key}{SEPARATOR}"[len(self.prefix) :] + rest) if here.key else plain(rest)
+        start = len(path) - len(plain(rest))
+        ends = [end for end in range(start, len(path)) if path[end] == SEPARATOR]
+        return any(here.rules.exclude(path[:end], is_folder=True) for end in ends) or here.rules.exclude(
+            path, is_folder=False
+        )
+
+    def _entered(self, above: _Level, part: str) -> _Level:
+        """Go into a folder; what is none, or lies outside the borders, is as closed as one that cannot be read."""
+        assert above.names is not None
+        path = os.path.join(above.path, above.names[part])  # noqa: PTH118 - bytes that are no text stay as they are
+        key = f"{above.key}{SEPARATOR}{part}" if above.key else part
+        here = _Level(key, path, above.place, above.rules)
+        try:
+            found = os.lstat(path)
+        except OSError:
+            return here
+        if not stat.S_ISDIR(found.st_mode) or self._borders.reason(found) is not None:
+            return here
+        if above.rules.levels and above.rules.exclude(plain(key[len(self.prefix) :]), is_folder=True):
+            return here
+        here.place = self._mounts.place(above.place, part, path, found.st_dev)
+        return self._listed(here)
+
+    def _listed(self, here: _Level, *, follow: bool = False) -> _Level:
+        within = plain(here.key[len(self.prefix) :])
+        with suppress(CapsaError), open_folder(here.path, here.rules, within, follow=follow) as (entries, rules, _):
+            here.names, here.rules = by_part(entries), rules
+        return here
 
 
 class KeyShare(Struct, frozen=True):

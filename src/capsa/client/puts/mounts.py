@@ -1,23 +1,60 @@
-"""Tell where a file lies by names that last: of its file system, and of its path.
+"""The file systems in a folder that is put: which are not entered, and what each is called.
 
-Device numbers may change with each start of a computer, and one stick may get the number of another.
+The names last: device numbers may change with each start of a computer, and one stick may get the number of another.
 """
 
 from __future__ import annotations
 
 import os
-import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeAlias
 
 from msgspec import Struct
 
 from capsa.client.files.disk_paths import part_of
+from capsa.client.files.mount_table import read_mounts, unescape
 
-MOUNTS: Final = Path("/proc/self/mountinfo")
 _VOLUMES: Final = Path("/dev/disk/by-uuid")
-_OCTAL: Final = re.compile(r"\\([0-7]{3})")
+FolderId: TypeAlias = tuple[int, int]
+"""Device and inode number of a folder."""
+
+_MADE_UP: Final = frozenset(
+    (
+        *("binder", "binfmt_misc", "bpf", "cgroup", "cgroup2", "configfs", "cpuset", "debugfs", "devpts", "devtmpfs"),
+        *("efivarfs", "fusectl", "mqueue", "nfsd", "nsfs", "proc", "pstore", "resctrl", "rpc_pipefs", "securityfs"),
+        *("selinuxfs", "smackfs", "sysfs", "tracefs"),
+    )
+)
+"""File systems whose files Linux generates as they are read: statfs(2), proc(5), sysfs(5)."""
+
+
+class Borders(Struct, frozen=True):
+    """The folders of a tree that are not entered.
+
+    `homes` grow while they are read. `made_up` are device numbers of the kernel's file systems; `device` is the only
+    one that is entered, unless it is None.
+    """
+
+    homes: Collection[FolderId] = frozenset()
+    made_up: Collection[int] = frozenset()
+    device: int | None = None
+
+    def reason(self, folder: os.stat_result) -> str | None:
+        """Return why a folder is not entered: it is a `home`, the `kernel`'s, or a `mount`; None if it is."""
+        if (folder.st_dev, folder.st_ino) in self.homes:
+            return "home"
+        if folder.st_dev in self.made_up:
+            return "kernel"
+        return "mount" if self.device not in (None, folder.st_dev) else None
+
+
+NO_BORDERS: Final = Borders()
+
+
+def made_up_devices() -> frozenset[int]:
+    """Return the device numbers of the mounted file systems that the kernel makes up; none where it does not tell."""
+    return frozenset(mount.device for mount in read_mounts() if mount.kind in _MADE_UP)
 
 
 class FolderPlace(Struct, frozen=True, gc=False):
@@ -34,9 +71,8 @@ class FolderPlace(Struct, frozen=True, gc=False):
 class Mounts:
     """The file systems in a folder: `top` is its own place, and others may be mounted below it."""
 
-    def __init__(self, folder: str, mounted: Mapping[str, str] | None = None) -> None:
-        """Look at what is `mounted`: the names of file systems by their mount points, by default as Linux tells it."""
-        mounted = file_systems() if mounted is None else mounted
+    def __init__(self, folder: str) -> None:
+        mounted = _file_systems()
         self._folder = folder
         real = os.path.realpath(folder)
         self._start, self._real = len(folder.rstrip(os.sep)), real.rstrip(os.sep)
@@ -61,28 +97,16 @@ class Mounts:
         return FolderPlace(system, f"{above.path}/{part}")
 
 
-def file_systems() -> dict[str, str]:
+def _file_systems() -> dict[str, str]:
     """Return the names of all mounted file systems by their mount points; nothing where the system does not tell."""
-    try:
-        lines = MOUNTS.read_text("utf-8", "surrogateescape").splitlines()
-    except OSError:  # no Linux, or one without /proc
-        return {}
-    return dict(_parsed(lines, _volumes()))
-
-
-def _parsed(lines: Iterable[str], volumes: Mapping[int, str]) -> Iterator[tuple[str, str]]:
-    """Parse proc_pid_mountinfo(5): `ID PARENT MAJOR:MINOR ROOT POINT OPTIONS … - TYPE SOURCE OPTIONS`."""
-    for line in lines:
-        head, _, tail = line.partition(" - ")
-        root, point = head.split(" ")[3:5]
-        kind, source = tail.split(" ")[:2]
-        yield _unescaped(point), f"{kind} {volumes.get(_device(source), source)} {root}"
+    volumes = _volumes()
+    return {one.point: f"{one.kind} {volumes.get(_device(one.source), one.source)} {one.root}" for one in read_mounts()}
 
 
 def _device(source: str) -> int:
     """Return the number of a disk that is mounted; 0 if it is none."""
     try:
-        return Path(_unescaped(source)).stat().st_rdev if source.startswith("/dev/") else 0
+        return Path(unescape(source)).stat().st_rdev if source.startswith("/dev/") else 0
     except OSError:
         return 0
 
@@ -105,8 +129,3 @@ def _volumes() -> dict[int, str]:
 
 def _numbered(device: int) -> str:
     return f"device {device}"
-
-
-def _unescaped(text: str) -> str:
-    """Return a path as it is: spaces and the like are written in octal."""
-    return _OCTAL.sub(lambda found: chr(int(found[1], 8)), text) if "\\" in text else text

@@ -10,9 +10,7 @@ from blake3 import blake3
 from msgspec import Struct
 
 from capsa.client.files.media import HEAD_SIZE, media_type_of
-from capsa.client.puts.digests import SecondReading, digest_without_content
-from capsa.client.puts.fingerprints import Fingerprint
-from capsa.client.puts.sources import Source
+from capsa.client.puts.sources import READ_SIZE, STEP_SIZE, Fingerprint, Source
 from capsa.core.encryption import padme, seal_into, sealed_size
 from capsa.core.files.caps import Cap
 from capsa.core.files.pages import (
@@ -99,7 +97,7 @@ class SealOptions:
     def sealed(self, root: Root, pages: list[SealedPage], source: Source) -> SealedFile:
         """Encrypt the root page, and return the file."""
         page = seal_page(self.secret, root)
-        digest = root.digest if root.kind is Kind.FILE else digest_without_content(source)
+        digest = root.digest if root.kind is Kind.FILE else source.digest_without_content()
         fingerprint = source.fingerprint
         trusted = None if fingerprint is None or fingerprint.is_racy(self.now_ns) else fingerprint
         return SealedFile(
@@ -113,6 +111,40 @@ class SealOptions:
             fingerprint=trusted,
             growing=source.growing,
         )
+
+
+class SecondReading:
+    """Reads the first `size` bytes of a source again, and compares them with the digest of the first reading.
+
+    A file that grew may have changed in other ways, too. Bytes that are the same in both readings were all there at the
+    moment between them, whatever is written meanwhile: so the file is stored as it was at that moment. Only files that
+    grow are read twice.
+
+    Call `step` until it returns false. Raises `ChangedError` if the bytes differ. Runs on a lane.
+    """
+
+    def __init__(self, source: Source, size: int, digest: bytes) -> None:
+        self._source = source
+        self._size = size
+        self._digest = digest
+        self._hasher = blake3()
+        self._read = 0
+        self._buffer = memoryview(bytearray(min(size, READ_SIZE)))
+
+    def step(self) -> bool:
+        """Read on; return whether there is more."""
+        stop = min(self._size, self._read + STEP_SIZE)
+        while self._read < stop:
+            count = self._source.read_again(self._buffer[: stop - self._read], self._read)
+            if not count:
+                break
+            self._hasher.update(self._buffer[:count])
+            self._read += count
+        if self._read == stop < self._size:
+            return True
+        if self._hasher.digest() != self._digest:
+            raise ChangedError("It changed while it was read.", "Try again when no program writes to it.")
+        return False
 
 
 def seal_small(source: Source, size: int, options: SealOptions) -> SealedFile:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import closing
 from functools import partial
 from typing import Final, ParamSpec, TypeAlias, TypeGuard, TypeVar
 
@@ -25,8 +26,8 @@ from capsa.core.encryption import sealed_size
 from capsa.core.files.names import last_part
 from capsa.core.files.pages import Shape
 from capsa.core.meters import RecentRate
-from capsa.errors import CapsaError, NoSpaceError, leading
-from capsa.runtime import Clock, Lane, Workers
+from capsa.errors import CapsaError, NoSpaceError
+from capsa.runtime import Clock, Lane, Workers, flat_task_group
 
 FILES_TOGETHER: Final = 256
 """Files that are opened and, if small, encrypted in one job."""
@@ -47,7 +48,7 @@ class Draft(Struct, frozen=True):
     """
 
     key: str
-    keeping: StoragePolicy
+    policy: StoragePolicy
     file: SealedFile
     item: ClaimItem
     blocks: int
@@ -71,8 +72,8 @@ class Draft(Struct, frozen=True):
             claim=self.item.claim,
             digest=self.file.digest,
             blocks=self.blocks,
-            copies=self.keeping.copies,
-            retain_until=self.keeping.retain_until,
+            copies=self.policy.copies,
+            retain_until=self.policy.retain_until,
         )
 
 
@@ -80,7 +81,7 @@ class _Task(Struct, frozen=True):
     """One file to send."""
 
     opening: OpenPut
-    keeping: StoragePolicy
+    policy: StoragePolicy
 
 
 class _Opened(Struct, frozen=True):
@@ -122,7 +123,7 @@ class Sender:
         are encrypted. If the home has no room, all of them are given up.
         """
         openings = await self._open(jobs)
-        tasks = [_Task(opening, keeping) for opening, (_, keeping) in zip(openings, jobs, strict=True)]
+        tasks = [_Task(opening, policy) for opening, (_, policy) in zip(openings, jobs, strict=True)]
         outcomes: dict[str, Draft | Stored] = {}
         slots = asyncio.Semaphore(SENT_AT_ONCE)
 
@@ -134,22 +135,20 @@ class Sender:
                 slots.release()
 
         try:
-            async with asyncio.TaskGroup() as group:
+            async with flat_task_group() as group:
                 for batch in in_batches([job.size for job, _ in jobs], self._shape.inline_max):
                     some = tasks[batch]
                     await slots.acquire()
                     group.create_task(send(some, await self._workers.run(Lane.SEAL, self._seal_small, some)))
-        except BaseExceptionGroup as errors:
-            error = leading(errors)
-            if isinstance(error, NoSpaceError):
-                await self._signer.give_up([opening.claim for opening in openings])
-            raise error from None
+        except NoSpaceError:
+            await self._signer.give_up([opening.claim for opening in openings])
+            raise
         return [outcomes[job.key] for job, _ in jobs]
 
     async def _open(self, jobs: Sequence[tuple[Job, StoragePolicy]]) -> list[OpenPut]:
         opened: dict[str, OpenPut] = {}
         for private in (False, True):
-            if some := [job for job, keeping in jobs if keeping.private is private]:
+            if some := [job for job, policy in jobs if policy.private is private]:
                 opened |= {one.job.key: one for one in await self._journal.open(some, private=private)}
         return [opened[job.key] for job, _ in jobs]
 
@@ -181,10 +180,8 @@ class Sender:
                 if source.size is None or source.size > self._shape.inline_max:
                     found.append(_Opened(source, seal_options))
                     continue
-                try:
+                with closing(source):
                     found.append(seal_small(source, source.size, seal_options))
-                finally:
-                    source.close()
             except CapsaError as error:
                 found.append(error)
         return found
@@ -193,16 +190,16 @@ class Sender:
         if not small:
             return []
         roots = [Block(page.id, memoryview(page.block)) for _, file in small for page in file.pages]
-        copies = max(task.keeping.copies for task, _ in small)
+        copies = max(task.policy.copies for task, _ in small)
         new = await keep_small(self._link, small[0][0].opening.claim, copies, roots, spread=options.wait)
         drafts = []
         for (task, file), root in zip(small, roots, strict=True):
-            size, keeping = len(root.data), task.keeping
-            item = ClaimItem(task.opening.claim, keeping.copies, keeping.retain_until, (root.id,), (size,))
+            size, policy = len(root.data), task.policy
+            item = ClaimItem(task.opening.claim, policy.copies, policy.retain_until, (root.id,), (size,))
             new_bytes = size if root.id in new else 0
             sent = replace(file, pages=())
             drafts.append(
-                Draft(task.opening.job.key, keeping, sent, item, 1, new_bytes, Redundancy(keeping.copies).wanted)
+                Draft(task.opening.job.key, policy, sent, item, 1, new_bytes, Redundancy(policy.copies).wanted)
             )
         return drafts
 
@@ -218,9 +215,11 @@ class Sender:
         sealer = FileSealer(opened.source, opened.seal_options)
         try:
             async with Upload(
-                *(self._link, self._signer, task.opening.claim),
-                copies=task.keeping.copies,
-                retain_until=task.keeping.retain_until,
+                self._link,
+                self._signer,
+                task.opening.claim,
+                copies=task.policy.copies,
+                retain_until=task.policy.retain_until,
                 wait=options.wait,
                 ask_first=task.opening.job.repeatable,
                 per_message=self._per_message,
@@ -230,14 +229,12 @@ class Sender:
                     pass
                 file = await self._sealing(sealer.finish)
                 upload.add_pages(file.pages)
-                item = upload.last_item()
+                item = upload.take_item()
         finally:
             opened.source.close()
         self._per_message = upload.per_message
-        return Draft(
-            *(task.opening.job.key, task.keeping, replace(file, pages=()), item),
-            *(upload.blocks, upload.new_bytes, upload.durable, upload.parts),
-        )
+        key, sent = task.opening.job.key, replace(file, pages=())
+        return Draft(key, task.policy, sent, item, upload.blocks, upload.new_bytes, upload.durable, upload.parts)
 
     async def _send_chunks(self, sealer: FileSealer, upload: Upload, progress: Progress, *, stream: bool) -> None:
         """Encrypt and send each batch of chunks while the next one is read, so that two cores share the work.

@@ -1,4 +1,4 @@
-"""The sources of a put: files, links, folders and streams. Synchronous; they are read on a lane."""
+"""The sources of a put (files, links, folders, streams), and their fingerprints. Synchronous; read on a lane."""
 
 from __future__ import annotations
 
@@ -8,54 +8,85 @@ import stat
 from collections.abc import Callable
 from io import FileIO
 from pathlib import Path
-from types import TracebackType
-from typing import Final, Protocol, Self
+from typing import Final, Protocol
 
-from capsa.client.puts.fingerprints import Fingerprint, permissions_of
+from blake3 import blake3
+from msgspec import Struct
+
 from capsa.core.files.filenames import spell_target
 from capsa.core.files.pages import LINK_TARGET_SIZE_MAX, Kind, nearest_mtime
 from capsa.errors import ChangedError, RefusedError, UsageError, from_os_error
 
-STREAM_MODE: Final = 0o644
+STEP_SIZE: Final = 16 * 1024 * 1024
+"""Bytes that are read for a digest in one job; a command can be interrupted between two jobs."""
+READ_SIZE: Final = 1024 * 1024
+_SECOND_NS: Final = 1_000_000_000
+RACY_NS: Final = 60 * _SECOND_NS
+"""How long a file may go on changing without new times.
+
+Writes to mapped memory set the times once, then not again until the kernel has written the page to the disk: after 35 s
+at the latest, unless somebody set it otherwise. Times that tick by whole seconds are covered as well.
+"""
+_COARSE_NS: Final = 2 * _SECOND_NS
+"""The precision of times on file systems with whole seconds (FAT: even ones)."""
 
 
-class Source(Protocol):
+class Fingerprint(Struct, frozen=True, gc=False):
+    """The metadata by which an unchanged file is recognised: bytes, nanoseconds since 1970, inode number.
+
+    An inode number is unique only within a file system, hence the device number: on two sticks, files of one name may
+    have the same. Programs can set `mtime_ns` back, but not the change time (`ctime_ns`). `mode` has the permission
+    bits.
+    """
+
+    size: int
+    mtime_ns: int
+    inode: int
+    device: int
+    ctime_ns: int = 0
+    mode: int = 0
+
+    @classmethod
+    def of(cls, found: os.stat_result) -> Fingerprint:
+        """Return the fingerprint of what `stat` found, with the permission bits that are to be stored.
+
+        In a sticky folder, such as /tmp, many may write, but users can remove only their own files. That bit is not
+        stored; without it, the folder would be restored more open than it was, so only its owner may write there then.
+        """
+        mode = stat.S_IMODE(found.st_mode)
+        if mode & stat.S_ISVTX and stat.S_ISDIR(found.st_mode):
+            mode &= ~(stat.S_IWGRP | stat.S_IWOTH)
+        return cls(found.st_size, nearest_mtime(found.st_mtime_ns), found.st_ino, found.st_dev, found.st_ctime_ns, mode)
+
+    def is_racy(self, before_ns: int) -> bool:
+        """Whether the file may change, or have changed since it was opened, without a new fingerprint.
+
+        `before_ns`, in nanoseconds since 1970, is a moment before it was opened. The next put then reads the file
+        again, as it does every file from the future.
+        """
+        return max(self.mtime_ns, self.ctime_ns) >= before_ns - RACY_NS
+
+    def has_mtime(self, mtime_ns: int) -> bool:
+        """Whether the file was modified at that time, within the precision of its file system."""
+        coarse = self.mtime_ns % _SECOND_NS == self.ctime_ns % _SECOND_NS == 0  # programs cannot set the change time
+        return abs(self.mtime_ns - mtime_ns) < (_COARSE_NS if coarse else 1)
+
+
+class Source:
     """Something to put: bytes, read once from the beginning to the end; a link; or an empty folder."""
 
-    @property
-    def kind(self) -> Kind:
-        """Return the kind; links and folders have no bytes."""
-        ...
-
-    @property
-    def link_target(self) -> str:
-        """Return a link's target as it is written there; else nothing."""
-        ...
-
-    @property
-    def fingerprint(self) -> Fingerprint | None:
-        """Return the fingerprint at opening; None if there is none by which a later reading could be recognised."""
-        ...
-
-    @property
-    def size(self) -> int | None:
-        """Return the number of bytes to come, if known."""
-        ...
-
-    @property
-    def mtime_ns(self) -> int | None:
-        """Return the nearest time of modification that can be stored, in nanoseconds since 1970, if known."""
-        ...
-
-    @property
-    def mode(self) -> int:
-        """Return its permission bits."""
-        ...
-
-    @property
-    def growing(self) -> bool:
-        """Whether more than `size` bytes were there at the end: then a second reading must give the same."""
-        ...
+    kind = Kind.FILE
+    link_target = ""
+    """As it is written in the link."""
+    size: int | None = 0
+    """The number of bytes to come, if known."""
+    mtime_ns: int | None = None
+    """The nearest time of modification that can be stored, in nanoseconds since 1970, if known."""
+    mode = 0o644
+    fingerprint: Fingerprint | None = None
+    """As it was opened; None if there is none by which a later reading could be recognised."""
+    growing = False
+    """Whether more than `size` bytes were there at the end: then a second reading must give the same."""
 
     def read_into(self, buffer: memoryview) -> int:
         """Fill the buffer, and return how many bytes came: fewer than its length only at the end.
@@ -63,15 +94,23 @@ class Source(Protocol):
         Read to the end: only then is it known whether the file changed or grew. Raises `ChangedError` if it changed in
         any other way than by growing, another `CapsaError` if it cannot be read.
         """
-        ...
+        return 0
 
     def read_again(self, buffer: memoryview, offset: int) -> int:
         """Read a growing file again from `offset`; return how many bytes came, 0 at the end. Raises as `read_into`."""
-        ...
+        return 0
 
     def close(self) -> None:
         """Close it; a repeat does nothing."""
-        ...
+
+    def digest_without_content(self) -> bytes:
+        """Return the digest that a catalog has for a link (that of its target) or a folder."""
+        return blake3(self.link_target.encode()).digest()
+
+    def _describe(self, found: os.stat_result) -> None:
+        """Take fingerprint, time and permission bits from the disk."""
+        self.fingerprint = Fingerprint.of(found)
+        self.mtime_ns, self.mode = self.fingerprint.mtime_ns, self.fingerprint.mode
 
 
 class Readable(Protocol):
@@ -80,20 +119,16 @@ class Readable(Protocol):
     def read(self, size: int, /) -> bytes | None: ...
 
 
-class FileSource:
+class FileSource(Source):
     """A regular file. Raises `NotFoundError`, `RefusedError` or `UsageError` (for a folder) when made.
 
     Without `follow`, a link is refused, even if it appeared after the file was listed.
     """
 
-    kind = Kind.FILE
-    link_target = ""
-
     def __init__(self, path: str | Path, *, follow: bool = True) -> None:
         self._path = path
         self._follow = follow
         self._read = 0
-        self.growing = False
         try:
             # Without O_NONBLOCK, opening a FIFO would wait for a writer.
             flags = os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC
@@ -108,12 +143,7 @@ class FileSource:
             raise RefusedError(f"{path} is not a regular file.", "To store what it outputs, use stdin: put - --as KEY.")
         self._file = FileIO(descriptor)
         self.size = self._before.st_size
-        self.mtime_ns = nearest_mtime(self._before.st_mtime_ns)
-        self.mode = permissions_of(self._before)
-
-    @property
-    def fingerprint(self) -> Fingerprint | None:
-        return None if self.growing else Fingerprint.of(self._before)
+        self._describe(self._before)
 
     def read_into(self, buffer: memoryview) -> int:
         try:
@@ -141,45 +171,16 @@ class FileSource:
         there = os.stat(self._path, follow_symlinks=self._follow)  # noqa: PTH116 - a `Path` for each file takes longer
         whole = self._read == before.st_size and (there.st_dev, there.st_ino) == (before.st_dev, before.st_ino)
         self.growing = whole and after.st_size > before.st_size
-        same = whole and not more and _looks(after) == _looks(before)
-        if not (same or self.growing):
+        if self.growing:
+            self.fingerprint = None
+        elif not whole or more or _looks(after) != _looks(before):
             raise ChangedError(f"{self._path} changed while it was read.", "Try again when no program writes to it.")
 
     def close(self) -> None:
         self._file.close()
 
-    def __enter__(self) -> Self:
-        return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self.close()
-
-
-class _Bare:
-    """A source without content: a link or an empty folder, as `found`."""
-
-    link_target = ""
-    size = 0
-    growing = False
-
-    def __init__(self, found: os.stat_result) -> None:
-        self.fingerprint = Fingerprint.of(found)
-        self.mtime_ns = self.fingerprint.mtime_ns
-        self.mode = self.fingerprint.mode
-
-    def read_into(self, buffer: memoryview) -> int:
-        return 0
-
-    def read_again(self, buffer: memoryview, offset: int) -> int:
-        return 0
-
-    def close(self) -> None:
-        """Do nothing: no file is open."""
-
-
-class LinkSource(_Bare):
+class LinkSource(Source):
     """A symbolic link, which is not followed.
 
     Raises `NotFoundError` or `RefusedError` when made, `ChangedError` if it is not a link, `UsageError` if its target,
@@ -196,13 +197,13 @@ class LinkSource(_Bare):
             raise from_os_error(error, f"{path} cannot be read") from error
         if target is None:
             raise ChangedError(f"{path} is no longer a link.", "Try again when no program writes to it.")
-        super().__init__(found)
+        self._describe(found)
         self.link_target = spell_target(target)
         if len(self.link_target.encode()) > LINK_TARGET_SIZE_MAX:
             raise UsageError(f"The target of the link {path} is too long to be stored.", "Use a shorter one.")
 
 
-class FolderSource(_Bare):
+class FolderSource(Source):
     """A folder without its files.
 
     Raises `NotFoundError` or `RefusedError` when made, `ChangedError` if it is not a folder.
@@ -217,17 +218,11 @@ class FolderSource(_Bare):
             raise from_os_error(error, f"{path} cannot be read") from error
         if not stat.S_ISDIR(found.st_mode):
             raise ChangedError(f"{path} is no longer a folder.", "Try again when no program writes to it.")
-        super().__init__(found)
+        self._describe(found)
 
 
-class StreamSource:
+class StreamSource(Source):
     """Any binary stream, such as standard input; its `size` and the time when it was modified may be unknown."""
-
-    kind = Kind.FILE
-    link_target = ""
-    fingerprint = None
-    growing = False
-    mode = STREAM_MODE
 
     def __init__(
         self,
@@ -241,7 +236,7 @@ class StreamSource:
         self._stream = stream
         self.size = size
         self.mtime_ns = None if mtime_ns is None else nearest_mtime(mtime_ns)
-        self.close = close
+        self._close = close
 
     def read_into(self, buffer: memoryview) -> int:
         try:
@@ -249,8 +244,8 @@ class StreamSource:
         except OSError as error:
             raise from_os_error(error, "The input cannot be read") from error
 
-    def read_again(self, buffer: memoryview, offset: int) -> int:
-        return 0
+    def close(self) -> None:
+        self._close()
 
 
 def _looks(found: os.stat_result) -> tuple[int, int, int]:

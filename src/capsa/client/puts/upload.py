@@ -171,7 +171,7 @@ class Upload:
         sending.add_done_callback(lambda task: ended(not task.cancelled() and task.exception() is None))
         for block in blocks:
             if len(self._ids) == self._part_blocks:
-                self._tasks.create_task(self._claim_part(self._take_item(), self._under_way))
+                self._tasks.create_task(self._claim_part(self.take_item(), self._under_way))
                 self._under_way = []
             self.blocks += 1
             self._ids.append(block.id)
@@ -183,11 +183,8 @@ class Upload:
         for page in pages:
             self.add([Block(page.id, memoryview(page.block))])
 
-    def last_item(self) -> ClaimItem:
-        """Return the blocks that no part claims yet, to be claimed with those of others after the context."""
-        return self._take_item()
-
-    def _take_item(self) -> ClaimItem:
+    def take_item(self) -> ClaimItem:
+        """Return the blocks that no part claims yet; after the context, they are claimed with those of others."""
         item = ClaimItem(self._claim, self._copies, self._retain_until, tuple(self._ids), tuple(self._sizes))
         self._ids, self._sizes = [], []
         return item

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
@@ -15,12 +16,10 @@ from typing import Final, NamedTuple, TypeAlias
 from msgspec import Struct
 
 from capsa.client.files.disk_paths import name_of, part_of
-from capsa.client.puts.borders import Borders, FolderId
-from capsa.client.puts.fingerprints import Fingerprint
-from capsa.client.puts.ignore import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
+from capsa.client.puts.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.puts.jobs import Job, Stored, check_put_key
-from capsa.client.puts.mounts import FolderPlace, Mounts
-from capsa.client.puts.sources import FileSource, FolderSource, LinkSource
+from capsa.client.puts.mounts import NO_BORDERS, Borders, FolderId, FolderPlace, Mounts
+from capsa.client.puts.sources import FileSource, Fingerprint, FolderSource, LinkSource
 from capsa.core.files.filenames import plain, spell_exactly
 from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR
 from capsa.core.files.pages import NAME_SIZE_MAX
@@ -35,7 +34,6 @@ _SPECIAL: Final = {
 }
 _LISTING: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
 _READING: Final = os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC
-_NO_BORDERS: Final = Borders()
 
 
 class Skipped(Struct, frozen=True):
@@ -60,11 +58,6 @@ class _DirEntry(NamedTuple):
     """The name on the disk."""
     mode: int
     fingerprint: Fingerprint
-
-    def spelled_exactly(self) -> _DirEntry:
-        """Return the entry with another part of the key, since another entry has the same."""
-        slash = SEPARATOR if self.order.endswith(SEPARATOR) else ""
-        return self._replace(order=spell_exactly(os.fsencode(self.name)) + slash)
 
 
 class _Folder(Struct):
@@ -93,7 +86,7 @@ def folder_id(path: Path) -> FolderId | None:
     return (found.st_dev, found.st_ino)
 
 
-def walk(folder: str, prefix: str, rules: Rules = NO_RULES, *, borders: Borders = _NO_BORDERS) -> Iterator[Found]:
+def walk(folder: str, prefix: str, rules: Rules = NO_RULES, *, borders: Borders = NO_BORDERS) -> Iterator[Found]:
     """Yield everything in a folder, under keys that begin with `prefix` (empty: with nothing), folder by folder.
 
     Jobs come in the order of their keys, except that an empty folder comes where its files would. `folder` itself may
@@ -137,45 +130,28 @@ class _Walk:
     ) -> Iterator[Found]:
         """Go into a folder; yield what to report of it before its files. Without a `place`, it is the top."""
         here = _Folder(path, key, rules, place or self._mounts.top, iter(()))
-        told: list[Skipped | Stored] = []
+        reported: list[Skipped | Stored] = []
         try:
-            entries = self._listed(here, told, follow=place is None)
+            entries = self._listed(here, reported, follow=place is None)
         except CapsaError as error:
             yield Stored(key or shown(path), error=error)
             return
-        yield from told
+        yield from reported
         if entries:
             here.rest = iter(entries)
             self._open.append(here)
-        if key and (entries or not any(isinstance(line, Stored) for line in told)):
-            yield Job(
-                *(key, partial(_open_folder, path)),
-                size=0,
-                fingerprint=here.fingerprint,
-                folder_metadata=bool(entries),
-                place=found_at,
-            )
+        if key and (entries or not any(isinstance(line, Stored) for line in reported)):
+            opener = partial(FolderSource, Path(path))
+            yield Job(key, opener, 0, fingerprint=here.fingerprint, folder_metadata=bool(entries), place=found_at)
 
-    def _listed(self, here: _Folder, told: list[Skipped | Stored], *, follow: bool) -> list[_DirEntry]:
+    def _listed(self, here: _Folder, reported: list[Skipped | Stored], *, follow: bool) -> list[_DirEntry]:
         """Return the entries to store of a folder, in order; raise `CapsaError` if it cannot be listed."""
-        try:
-            descriptor = os.open(here.path, _LISTING if follow else _LISTING | os.O_NOFOLLOW)
-        except OSError as error:
-            raise from_os_error(error, f"{shown(here.path)} cannot be listed") from error
-        try:
-            here.fingerprint = Fingerprint.of(os.fstat(descriptor))
-            with os.scandir(descriptor) as listing:
-                names = {entry.name: entry for entry in listing}
-            if (ignore := names.get(IGNORE_FILE)) is not None and not ignore.is_dir(follow_symlinks=False):
-                here.rules = rules_within(here.rules, descriptor, here.path, plain(here.key[self._start :]))
-            return sorted(_distinct(self._chosen(here, names.values(), told)))
-        except OSError as error:
-            raise from_os_error(error, f"{shown(here.path)} cannot be listed") from error
-        finally:
-            os.close(descriptor)
+        with open_folder(here.path, here.rules, plain(here.key[self._start :]), follow=follow) as listing:
+            entries, here.rules, here.fingerprint = listing
+            return sorted(_distinct(self._chosen(here, entries.values(), reported)))
 
     def _chosen(
-        self, here: _Folder, listing: Iterable[os.DirEntry[str]], told: list[Skipped | Stored]
+        self, here: _Folder, listing: Iterable[os.DirEntry[str]], reported: list[Skipped | Stored]
     ) -> Iterator[_DirEntry]:
         """Yield the entries that are neither excluded nor skipped."""
         for found in listing:
@@ -190,10 +166,10 @@ class _Walk:
                 continue  # removed meanwhile
             except OSError as error:
                 failure = from_os_error(error, f"{shown(here.path_of(found.name))} cannot be read")
-                told.append(Stored(key, error=failure))
+                reported.append(Stored(key, error=failure))
                 continue
             if (what := self._reason(found.name, status)) is not None:
-                told.append(Skipped(key, what))
+                reported.append(Skipped(key, what))
                 continue
             order = name + SEPARATOR if stat.S_ISDIR(status.st_mode) else name
             yield _DirEntry(order, found.name, status.st_mode, Fingerprint.of(status))
@@ -212,30 +188,39 @@ def shown(text: str) -> str:
     return os.fsencode(text).decode("utf-8", "backslashreplace")
 
 
-def _distinct(entries: Iterable[_DirEntry]) -> list[_DirEntry]:
-    """Return the entries with distinct parts of keys.
+def by_part(names: Iterable[str]) -> dict[str, str]:
+    """Return the names of a folder by their parts of keys.
 
-    Of names that differ only in their Unicode normal form, the one in form C, else the first, has the plain key; the
+    Of names that differ only in their Unicode normal form, the one in form C, else the first, has the plain part; the
     others are spelled exactly.
     """
-    everything = list(entries)
-    if all(entry.name.isascii() for entry in everything):
-        return everything
-    keeping: dict[str, _DirEntry] = {}
-    for entry in everything:
-        part = entry.order.removesuffix(SEPARATOR)
-        keeping[part] = min(keeping.get(part, entry), entry, key=lambda each: (each.name != name_of(part), each.name))
+    found: dict[str, str] = {}
+    for name in names:
+        part = part_of(name)
+        if part in found:
+            found[part], other = sorted((found[part], name), key=lambda each: (each != name_of(part), each))
+            found[spell_exactly(os.fsencode(other))] = other
+        else:
+            found[part] = name
+    return found
+
+
+def _distinct(entries: Iterable[_DirEntry]) -> Iterable[_DirEntry]:
+    """Return the entries with the parts of keys that `by_part` gives them."""
+    named = {entry.name: entry for entry in entries}
+    if all(name.isascii() for name in named):
+        return named.values()
     return [
-        entry if keeping[entry.order.removesuffix(SEPARATOR)] is entry else entry.spelled_exactly()
-        for entry in everything
+        named[name]._replace(order=part + SEPARATOR if stat.S_ISDIR(named[name].mode) else part)
+        for part, name in by_part(named).items()
     ]
 
 
 def _job(path: str, key: str, entry: _DirEntry, place: str) -> Job:
     if stat.S_ISLNK(entry.mode):
-        return Job(key, partial(_open_link, path), size=0, place=place)
+        return Job(key, partial(LinkSource, Path(path)), size=0, place=place)
     size = entry.fingerprint.size
-    return Job(key, partial(_open_file, path), size=size, fingerprint=entry.fingerprint, place=place)
+    return Job(key, partial(FileSource, path, follow=False), size=size, fingerprint=entry.fingerprint, place=place)
 
 
 def _fault(key: str, name: str) -> UsageError | None:
@@ -249,11 +234,30 @@ def _fault(key: str, name: str) -> UsageError | None:
     return None
 
 
-def rules_within(rules: Rules, descriptor: int, path: str, within: str) -> Rules:
-    """Return the rules within an open folder that has a `.capsaignore`; `UsageError` if it is invalid.
+@contextmanager
+def open_folder(
+    path: str, rules: Rules, within: str, *, follow: bool
+) -> Iterator[tuple[Mapping[str, os.DirEntry[str]], Rules, Fingerprint]]:
+    """Give a folder's entries, the rules with those of its `.capsaignore`, and its fingerprint.
 
-    `within` is where the folder lies in the tree.
+    `within` is where it lies in the tree. Raises `CapsaError` if it, or that file, cannot be read.
     """
+    try:
+        descriptor = os.open(path, _LISTING if follow else _LISTING | os.O_NOFOLLOW)
+        try:
+            fingerprint = Fingerprint.of(os.fstat(descriptor))
+            with os.scandir(descriptor) as found:
+                entries = {entry.name: entry for entry in found}
+            if (ignore := entries.get(IGNORE_FILE)) is not None and not ignore.is_dir(follow_symlinks=False):
+                rules = _rules_within(rules, descriptor, path, within)
+            yield entries, rules, fingerprint
+        finally:
+            os.close(descriptor)
+    except OSError as error:
+        raise from_os_error(error, f"{shown(path)} cannot be listed") from error
+
+
+def _rules_within(rules: Rules, descriptor: int, path: str, within: str) -> Rules:
     where = shown(f"{path.rstrip(os.sep)}{os.sep}{IGNORE_FILE}")
     try:
         with os.fdopen(os.open(IGNORE_FILE, _READING, dir_fd=descriptor), "rb") as file:
@@ -263,15 +267,3 @@ def rules_within(rules: Rules, descriptor: int, path: str, within: str) -> Rules
     except OSError as error:
         raise from_os_error(error, f"{where} cannot be read") from error
     return rules.within(within, content, where)
-
-
-def _open_file(path: str) -> FileSource:
-    return FileSource(path, follow=False)
-
-
-def _open_link(path: str) -> LinkSource:
-    return LinkSource(Path(path))
-
-
-def _open_folder(path: str) -> FolderSource:
-    return FolderSource(Path(path))

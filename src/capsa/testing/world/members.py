@@ -17,12 +17,12 @@ from capsa.client.catalog.current import Owner
 from capsa.client.gets.reader import FileReader
 from capsa.client.link import HomeLink
 from capsa.client.puts.file_writer import Files
-from capsa.client.puts.fingerprints import Fingerprint
 from capsa.client.puts.jobs import Job, PutOptions, Stored
+from capsa.client.puts.sources import StreamSource
 from capsa.core.control.commands import COMMAND_MESSAGES, Greet, Greeted
 from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
 from capsa.core.files.caps import Cap
-from capsa.core.files.pages import Kind, Shape
+from capsa.core.files.pages import Shape
 from capsa.core.ids import Buffer, NetworkId
 from capsa.core.keys import DeviceKey, Ed25519Key, OwnerKeys
 from capsa.core.members.statements import certify, found, invite, join, network_id
@@ -56,29 +56,11 @@ _PLAIN: Final = PutOptions()
 _MEETING_SECONDS_MAX: Final = 60.0
 
 
-class Content:
+class Content(StreamSource):
     """A `Source` over bytes: the same at each opening."""
 
-    kind = Kind.FILE
-    link_target = ""
-    growing = False
-    fingerprint: Fingerprint | None = None
-
-    def __init__(self, data: bytes, name: str = "") -> None:
-        self._stream = io.BytesIO(data)
-        self.name = name
-        self.size: int | None = len(data)
-        self.mtime_ns: int | None = int(START) * 10**9
-        self.mode = 0o644
-
-    def read_into(self, buffer: memoryview) -> int:
-        return self._stream.readinto(buffer)
-
-    def read_again(self, buffer: memoryview, offset: int) -> int:
-        return 0
-
-    def close(self) -> None:
-        """Do nothing: no file is open."""
+    def __init__(self, data: bytes) -> None:
+        super().__init__(io.BytesIO(data), size=len(data), mtime_ns=int(START) * 10**9)
 
 
 @dataclass(frozen=True, slots=True, repr=False)

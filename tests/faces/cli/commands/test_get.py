@@ -22,11 +22,11 @@ MIB = 2**20
 KILLED = """
 import os, signal, sys
 from capsa.client.gets import group_commit
-from capsa.client.gets import part_file
+from capsa.client.gets import target_file
 from capsa.faces.cli import main
 
 number, bytes_left, batches_left = (int(sys.argv.pop(1)) for _ in range(3))
-write, commit_all = part_file.PartFile.write, group_commit.commit_all
+write, commit_all = target_file.PartFile.write, group_commit.commit_all
 
 def killed_write(part, data):
     global bytes_left
@@ -43,7 +43,7 @@ def killed_commit(tree, items, threads):
         os.kill(os.getpid(), number)
     return commit_all(tree, items, threads)
 
-part_file.PartFile.write, group_commit.commit_all = killed_write, killed_commit
+target_file.PartFile.write, group_commit.commit_all = killed_write, killed_commit
 sys.exit(main(sys.argv[1:]))
 """
 

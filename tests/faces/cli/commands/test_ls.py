@@ -25,7 +25,7 @@ NOT_NEEDED = {
         "capsa.core.claims",
     },
     "what gets": {
-        "capsa.client.gets.part_file",
+        "capsa.client.gets.target_file",
         "capsa.client.gets.reader",
         "capsa.client.gets.restore",
         "capsa.core.files.tree",

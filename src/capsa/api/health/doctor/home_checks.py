@@ -19,6 +19,7 @@ from capsa.api.home.access import user_name
 from capsa.api.home.builds import this_build
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
+from capsa.client.files.mount_table import read_mounts
 from capsa.core.health.diagnosis import home as judge
 from capsa.core.health.diagnosis import machine, network
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -37,8 +38,6 @@ _NEEDED: Final = ("home.json", "keys/device", "keys/network", "keys/owner.json",
 _SECRET: Final = ("", "keys", "keys/device", "keys/network", "keys/owner.json")
 _STATE: Final = "state.db"
 _INDEX: Final = "store/index.db"
-_MOUNTS: Final = Path("/proc/self/mountinfo")
-_MOUNTS_SIZE_MAX: Final = 1024 * 1024
 
 
 def look_at_files(root: Path) -> judge.HomeFiles:
@@ -158,19 +157,9 @@ def look_at_disk(root: Path) -> machine.DiskFacts:
 
 
 def _file_system(root: Path) -> str:
-    """Return its type, if the system tells (proc(5), mountinfo): that of the deepest mount above the folder."""
-    try:
-        with _MOUNTS.open("rb") as file:
-            lines = file.read(_MOUNTS_SIZE_MAX).decode(errors="replace").splitlines()
-    except OSError:
-        return ""
-    found = (0, "")
-    for line in lines:
-        mount, _, about = line.partition(" - ")
-        fields, kind = mount.split(" "), about.partition(" ")[0]
-        if len(fields) > 4 and root.resolve().is_relative_to(point := Path(fields[4].replace("\\040", " "))):
-            found = max(found, (len(point.parts), kind), key=lambda each: each[0])
-    return found[1]
+    """Return its type, if the system tells: that of the deepest mount above the folder."""
+    above = [mount for mount in read_mounts() if root.resolve().is_relative_to(mount.point)]
+    return max(above, key=lambda mount: len(mount.point)).kind if above else ""
 
 
 def kept_size(root: Path) -> int:

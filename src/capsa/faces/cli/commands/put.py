@@ -23,6 +23,7 @@ from capsa.api.schedule.changes import follow
 from capsa.api.schedule.settled import SettledSources, check_folder
 from capsa.api.schedule.status import announce_watch
 from capsa.api.snapshots.after_put import finish_put
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import typed_new_key
 from capsa.core.members.statements import COPIES_MAX
@@ -197,7 +198,7 @@ async def _put_once(
     connection: HomeConnection, options: Namespace, sources: PutSources, how: PutOptions, screen: Screen
 ) -> PutReport:
     facts, dry_run = connection.facts, options.dry_run
-    wanted = (facts.copies if how.copies is None else how.copies) + 1
+    wanted = Redundancy(facts.copies if how.copies is None else how.copies).wanted
     with Progress(screen, "put", sources.size, time.monotonic) as progress:
         report = PutReport(
             screen,

@@ -16,10 +16,11 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeTransfers, PeerLine, ask_peers, ask_transfers
 from capsa.core.ids import NodeId, format_id
 from capsa.core.meters import Meter
-from capsa.errors import CapsaError, leading
+from capsa.errors import CapsaError
 from capsa.faces.cli.drawing.bars import NodeShare, Transfer, transfer_lines
 from capsa.faces.cli.drawing.terminal import Region, Terminal
 from capsa.faces.cli.output import Screen, safe_line
+from capsa.runtime import flat_task_group
 
 _REDRAW_SECONDS: Final = 0.1
 _POLL_SECONDS: Final = 0.2
@@ -112,14 +113,12 @@ class Progress:
 
         link.on_lost = clear_and_report
         try:
-            async with asyncio.TaskGroup() as group:
+            async with flat_task_group() as group:
                 watch = group.create_task(self._watch(connection))
                 try:
                     yield
                 finally:
                     watch.cancel()
-        except BaseExceptionGroup as errors:
-            raise leading(errors) from None
         finally:
             link.on_lost = before
 

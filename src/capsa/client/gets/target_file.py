@@ -1,4 +1,4 @@
-"""The part file of a get: verified plaintext beside the target, renamed to the target's name when it is complete.
+"""The file that a get writes: verified plaintext beside the target, which takes the target's name once it is durable.
 
 Synchronous; it runs on a lane. A part file outlives an interrupted get, so that the next one continues it.
 """
@@ -11,14 +11,18 @@ import fcntl
 import os
 import stat
 import sys
+from abc import ABC, abstractmethod
+from functools import cache
 from pathlib import Path
-from types import TracebackType
-from typing import Final, Self
+from typing import Final
 
-from capsa.client.gets.durability import OpenTarget
+from capsa.client.files.disk_paths import hint_on_name
+from capsa.client.files.mount_table import read_mounts
+from capsa.core.files.pages import MODE_MAX
 from capsa.core.files.restore_paths import PART_SUFFIX
-from capsa.core.ids import BlockId, to_base32
-from capsa.errors import NoSpaceError, RefusedError
+from capsa.core.ids import BlockId, Buffer, to_base32
+from capsa.errors import CapsaError, NoSpaceError, NotFoundError, RefusedError, from_os_error
+from capsa.stores.durable_files import sync_whole, write_at
 
 _NAME_SIZE_MAX: Final = 255
 _CACHED_TAIL_SIZE: Final = 64 * 1024 * 1024
@@ -27,6 +31,94 @@ _PRIVATE_MODE: Final = 0o600
 _FOLDER: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
 _NOTHING_THERE: Final = {errno.ENOENT, errno.ENOTDIR, errno.ELOOP}
 _WITHOUT_HARD_LINKS: Final = {errno.EPERM, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS, errno.EMLINK}
+_UNNAMED: Final = os.O_RDWR | os.O_CLOEXEC | getattr(os, "O_TMPFILE", 0)
+_SAFE: Final = {"ext4", "xfs", "tmpfs"}
+"""File systems on which bytes synced before the file has a name last. Btrfs may lose them, and ZFS is slow."""
+
+
+class OpenTarget(ABC):
+    """An open file that will be named `target`, and its open folder."""
+
+    _target: Path
+    _descriptor = -1
+    _folder = -1
+    _size = 0
+    _synced = 0
+    """Bytes that are known to be on the disk."""
+
+    def write(self, data: Buffer) -> None:
+        """Append verified bytes; `NoSpaceError` on a full disk keeps what was written before."""
+        try:
+            write_at(self._descriptor, self._size, [data])
+        except OSError as error:
+            raise self._failed(error) from error
+        self._size += len(data)
+
+    def dress(self, *, mtime_ns: int, mode: int) -> None:
+        """Set its time (nanoseconds since 1970) and permission bits; nothing may be written afterwards."""
+        try:
+            with contextlib.suppress(PermissionError):  # some file systems have no permission bits
+                os.fchmod(self._descriptor, mode & MODE_MAX)
+            os.utime(self._descriptor, ns=(mtime_ns, mtime_ns))
+        except OSError as error:
+            raise self._failed(error) from error
+
+    def start_writing(self) -> None:
+        """Ask the kernel to begin writing, without waiting: it then allocates space for many files at once."""
+        if sys.platform == "linux":
+            with contextlib.suppress(OSError):
+                os.posix_fadvise(self._descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
+
+    def sync(self) -> None:
+        """Sync its bytes to the disk; if that fails, cut off those that may not be there."""
+        size = self._size
+        try:
+            sync_whole(self._descriptor)
+        except OSError as error:
+            # fsync reports an error only once: the lost bytes may stay readable, and the next get would trust them.
+            with contextlib.suppress(OSError):
+                os.ftruncate(self._descriptor, self._synced)
+            raise self._failed(error) from error
+        self._synced = size
+
+    @abstractmethod
+    def take_name(self) -> None:
+        """Give it the target's name; durable after `sync_folder`.
+
+        Raises `RefusedError` if the target exists now and may not be overwritten.
+        """
+
+    @property
+    def folder_identity(self) -> tuple[int, int]:
+        """Return device and inode of the target's folder."""
+        found = os.fstat(self._folder)
+        return found.st_dev, found.st_ino
+
+    def sync_folder(self) -> None:
+        """Sync the names in the target's folder to the disk."""
+        try:
+            sync_whole(self._folder)
+        except OSError as error:
+            raise self._failed(error) from error
+
+    def close(self) -> None:
+        """Close file and folder; a repeat does nothing."""
+        for descriptor in (self._descriptor, self._folder):
+            if descriptor >= 0:
+                os.close(descriptor)
+        self._descriptor = self._folder = -1
+
+    def _failed(self, error: OSError, path: Path | None = None) -> CapsaError:
+        path = path or self._target
+        if error.errno == errno.ENOENT and not path.parent.is_dir():
+            return NotFoundError(f"There is no folder {path.parent}.", "Create it first, or choose another with -o.")
+        if error.errno == errno.EEXIST:
+            return RefusedError(f"{path} exists already.", "Use --force to replace it, or -o for another place.")
+        if error.errno == errno.ELOOP:
+            return RefusedError(f"{path} is a symbolic link.", "Remove it, or choose another place with -o.")
+        full = error.errno in {errno.ENOSPC, errno.EDQUOT}
+        hint = "Free some space, then run 'get' again: it continues where it stopped." if full else hint_on_name(error)
+        return from_os_error(error, f"{path} cannot be written", hint)
 
 
 def part_name(target: str, root: BlockId, tag: str = "") -> str:
@@ -59,8 +151,8 @@ class PartFile(OpenTarget):
         """
         self._target = target
         self._overwrite = overwrite
-        self._path = part_path(target, root, tag)
-        self._name = self._path.name
+        self.path = part_path(target, root, tag)
+        self._name = self.path.name
         try:
             self._folder = os.open(target.parent, _FOLDER) if folder is None else os.dup(folder)
             self._refuse_existing()
@@ -68,15 +160,10 @@ class PartFile(OpenTarget):
             self._size = os.fstat(self._descriptor).st_size
         except OSError as error:
             self.close()
-            raise self._failed(error, self._path) from error
+            raise self._failed(error, self.path) from error
         except BaseException:
             self.close()
             raise
-
-    @property
-    def path(self) -> Path:
-        """Return the path of the part file itself."""
-        return self._path
 
     @property
     def size(self) -> int:
@@ -93,7 +180,7 @@ class PartFile(OpenTarget):
                     break
                 count += got
         except OSError as error:
-            raise self._failed(error, self._path) from error
+            raise self._failed(error, self.path) from error
         return count
 
     def truncate(self, size: int) -> None:
@@ -101,7 +188,7 @@ class PartFile(OpenTarget):
         try:
             os.ftruncate(self._descriptor, size)
         except OSError as error:
-            raise self._failed(error, self._path) from error
+            raise self._failed(error, self.path) from error
         self._size = size
 
     def expect(self, size: int) -> None:
@@ -109,7 +196,7 @@ class PartFile(OpenTarget):
         try:
             disk = os.fstatvfs(self._descriptor)
         except OSError as error:
-            raise self._failed(error, self._path) from error
+            raise self._failed(error, self.path) from error
         if size - self._size > disk.f_bavail * disk.f_frsize:
             raise NoSpaceError(
                 f"The disk is too full for {self._target}: {size - self._size:,} more bytes are needed.",
@@ -160,14 +247,6 @@ class PartFile(OpenTarget):
         """Return the status of the file that has the part file's name."""
         return os.stat(self._name, dir_fd=self._folder, follow_symlinks=False)
 
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self.close()
-
     def _open_locked(self) -> int:
         """Open and lock the file that has the part file's name *now*.
 
@@ -185,14 +264,14 @@ class PartFile(OpenTarget):
                 raise
             os.close(descriptor)
         raise RefusedError(
-            f"{self._path} is in use by other gets.", "Wait until they end, or choose another place with -o."
+            f"{self.path} is in use by other gets.", "Wait until they end, or choose another place with -o."
         )
 
     def _lock(self, descriptor: int) -> bool:
         opened = os.fstat(descriptor)
         if not stat.S_ISREG(opened.st_mode) or opened.st_uid != os.geteuid():
             raise RefusedError(
-                f"{self._path} is not a regular file, or not yours.", "Remove it, or choose another place with -o."
+                f"{self.path} is not a regular file, or not yours.", "Remove it, or choose another place with -o."
             )
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -202,7 +281,7 @@ class PartFile(OpenTarget):
             there = self._there()
         except FileNotFoundError:
             return False
-        if (there.st_dev, there.st_ino) != (opened.st_dev, opened.st_ino):
+        if not os.path.samestat(there, opened):
             return False
         if there.st_nlink > 1:
             os.unlink(self._name, dir_fd=self._folder)
@@ -252,3 +331,36 @@ class PartFile(OpenTarget):
             self._rename()
         else:
             os.unlink(self._name, dir_fd=self._folder)
+
+
+class UnnamedFile(OpenTarget):
+    """A new file for `target`, which it never replaces. It takes half the system calls of a `PartFile`.
+
+    It has no name until it is complete and durable, so that a crash leaves nothing behind (open(2), O_TMPFILE).
+    """
+
+    def __init__(self, target: Path, folder: int) -> None:
+        """Open a file in `folder`, a descriptor of the target's folder for which `may_be_unnamed` is true."""
+        self._target = target
+        try:
+            self._descriptor = os.open(".", _UNNAMED, _PRIVATE_MODE, dir_fd=folder)
+            self._folder = os.dup(folder)
+        except OSError as error:
+            self.close()
+            raise self._failed(error) from error
+
+    def take_name(self) -> None:
+        try:
+            os.link(f"/proc/self/fd/{self._descriptor}", self._target.name, dst_dir_fd=self._folder)
+        except OSError as error:
+            raise self._failed(error) from error
+
+
+def may_be_unnamed(folder: int) -> bool:
+    """Whether files in that folder, an open descriptor, may begin without a name."""
+    return _is_safe(os.fstat(folder).st_dev)
+
+
+@cache
+def _is_safe(device: int) -> bool:
+    return next((mount.kind in _SAFE for mount in read_mounts() if mount.device == device), False)
