@@ -66,6 +66,17 @@ async def test_new_permissions_and_times_are_a_new_version_of_the_same_blocks(
 
 
 @pytest.mark.gate
+async def test_a_new_time_is_reported_with_its_retention(tmp_path: Path, folder: Folder) -> None:
+    folder.write("a", noise(100))
+    until = int(Later().now()) + 86_400
+    async with live(tmp_path, "ann", copies=0) as network, network.client("ann", clock=Later()) as ann:
+        await put(ann, [folder.job("a")])
+        os.utime(folder.root / "a", ns=(0, OLD_NS))
+        [second] = await put(ann, [folder.job("a")], PutOptions(new_version=True, retain_until=until))
+        assert (second.metadata_changed, second.retain_until) == (True, until)
+
+
+@pytest.mark.gate
 async def test_a_version_whose_blocks_are_gone_is_sent_whole(tmp_path: Path, folder: Folder) -> None:
     folder.write("a", noise(20_000))
     async with live(tmp_path, "ann ben", copies=1) as network:  # Ben has the catalog

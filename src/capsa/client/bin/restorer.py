@@ -186,7 +186,7 @@ class BinRestorer:
     async def _describe(self, version: VersionEntry) -> Stored:
         """Return the outcome for a key that has the same bytes already."""
         [now] = await ask_copies(self._link, [version], home=self._home)
-        return replace(Stored.kept(version, now), retain_until=0)
+        return Stored.kept(version, now)
 
     # --- all blocks to the home
 
@@ -285,9 +285,7 @@ class BinRestorer:
             elif entered.claim != one.claim:  # another command stored the same bytes first
                 stored.append(await self._describe(entered))
             else:
-                stored.append(
-                    replace(Stored.of(entered, one.durable, added.known_by, new_bytes=one.fetched), retain_until=0)
-                )
+                stored.append(Stored.of(entered, one.durable, added.known_by, new_bytes=one.fetched))
         return stored
 
 
