@@ -20,7 +20,7 @@ from benchmarks.scale.knowledge import Knowledge, Library, Member, size_of
 from capsa.core.ids import NodeId
 from capsa.core.members.features import ABILITIES
 from capsa.core.messages import Hello, Sync
-from capsa.core.peers.failure_detector import Membership, NodeState
+from capsa.core.peers.failure_detector import FailureDetector, NodeState
 from capsa.core.peers.rumours import RUMOURS_MAX, ProbedFor, ProbeFor, ProbePing, ProbePong, Rumour
 from capsa.net.pool import SESSIONS_MAX
 from capsa.node.gossip import FANOUT
@@ -58,7 +58,7 @@ class Machine:
     def __init__(self, member: Member, knowledge: Knowledge, seed: bytes) -> None:
         self.member = member
         self.node = member.node
-        self.table = Membership(member.node, seed=seed, sign=lambda rumour: replace(rumour, signature=_SIGNATURE))
+        self.table = FailureDetector(member.node, seed=seed, sign=lambda rumour: replace(rumour, signature=_SIGNATURE))
         self.knowledge = knowledge
         self.sessions: dict[NodeId, Session] = {}
         self.compared: set[NodeId] = set()

@@ -1,4 +1,4 @@
-"""Many membership tables that talk to each other on a clock of ticks, without sockets: as `Membership` says."""
+"""Many membership tables that talk to each other on a clock of ticks, without sockets: as `FailureDetector` says."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.members.statements import NodeRecord
-from capsa.core.peers.failure_detector import Membership, NodeState, Settings
+from capsa.core.peers.failure_detector import FailureDetector, NodeState, Settings
 from capsa.core.peers.rumours import Rumour
 
 TICK = 0.5
@@ -21,7 +21,7 @@ class Crowd:
         self.random = random.Random(seed)
         self.nodes = [NodeId(self.random.randbytes(32)) for _ in range(size)]
         self.owner = {node: OwnerId(bytes([number % owners]) * 32) for number, node in enumerate(self.nodes)}
-        self.tables = {node: Membership(node, settings, seed=self.random.randbytes(8)) for node in self.nodes}
+        self.tables = {node: FailureDetector(node, settings, seed=self.random.randbytes(8)) for node in self.nodes}
         self.now = 1_000.0
         self.down: set[NodeId] = set()
         self.loss = 0.0

@@ -24,7 +24,7 @@ from capsa.core.ids import Buffer
 from capsa.core.keys import Label
 from capsa.core.keystore.key_file import Hardness, OpenKeystore, SealedKeystore, parse_keystore
 from capsa.core.members.cards import format_card, format_invite, parse_card, parse_invite
-from capsa.core.peers.presence import prove_presence, verify_presence
+from capsa.core.members.duplicates import prove_presence, verify_presence
 from capsa.errors import CapsaError, IntegrityError
 from tests.core.cast import seed
 from tests.core.catalog.samples import SECRET, version

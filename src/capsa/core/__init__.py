@@ -1,9 +1,10 @@
 """Formats and decisions as pure functions: time and entropy are arguments. No I/O, no clock, no randomness.
 
-- Files: `pages`, `tree`, `chunks` and `sealing` make blocks; `names` and `filenames` have their keys; `catalog` and
-  `heads` list them; `claims` keep them.
-- Members: `statements`, `ledger`, `trust`, `joining`, `cards`; `gossip` spreads what they sign.
-- Copies: `placement`, `replication`, `repair`, `proofs`; `membership` knows which nodes are alive.
-- A node's disk: `segments`, `compaction`, `collection`, `scrub`.
-- The wire: `messages`, `envelope`, `frames`, `records`; `commands` and `inquiries` between a command and its node.
+- An owner's data: `files` turns bytes into blocks, `catalog` lists them, `claims` keep them; `snapshots`, `search`,
+  `publications` and `schedule` build on these.
+- The network: `members` says who belongs, `gossip` spreads what they sign, `peers` judges which nodes are there.
+- Storing: `copies` decides where blocks go and when they lack copies, `store` what a node's disk keeps.
+- Messages: `messages` between nodes, `control` between a command and its node, `wire` for their bytes.
+- For people: `keystore` guards the owner's keys, `health` diagnoses, `text` parses and formats.
+- Used by all: `ids`, `keys`, `signatures`, `encryption`, `encoding`, `batches`, `meters` and `lots`.
 """

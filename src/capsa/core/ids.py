@@ -86,17 +86,6 @@ def format_block_id(block: BlockId) -> str:
     return "b" + to_base32(_CID_PREFIX + block)
 
 
-def parse_block_id(text: str) -> BlockId:
-    """Return the block id that a CIDv1 names; `UsageError` if it is not a raw blake3 CID in base32."""
-    try:
-        data = from_base32(text[1:]) if text.startswith("b") else b""
-    except ValueError:
-        data = b""
-    if len(data) != len(_CID_PREFIX) + ID_SIZE or not data.startswith(_CID_PREFIX):
-        raise UsageError("This is not a block id.", "A block id is a CIDv1 with raw codec and blake3 hash, in base32.")
-    return BlockId(data[len(_CID_PREFIX) :])
-
-
 def format_id(identifier: bytes) -> str:
     """Return the base32 text of an owner, node, network or claim id."""
     return to_base32(identifier)

@@ -1,12 +1,16 @@
-"""Messages between nodes, and from a home's commands to its node: every request and its reply.
+"""What all messages are made of, and those by which nodes greet each other, gossip, and store and fetch blocks.
 
 A message travels as an envelope (request id, kind, body and payload length), a MessagePack body whose type
 the kind names, and a bulk payload behind it (`capsa.core.wire.envelope`). Fields that a reader does not know are
 ignored; what it reads is bounded by `BODY_SIZE_MAX`, `LIST_MAX` and `PAYLOAD_SIZE_MAX`.
+
+The messages for relays, probes, secrets and publications are in the modules of those subjects; those between a command
+and its node are in `capsa.core.control`. docs/protocol.md lists them all.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Annotated, ClassVar, TypeAlias
 
 import msgspec
@@ -27,6 +31,7 @@ Id: TypeAlias = Annotated[bytes, Meta(min_length=32, max_length=32)]
 Claim16: TypeAlias = Annotated[bytes, Meta(min_length=16, max_length=16)]
 Nonce: TypeAlias = Annotated[bytes, Meta(min_length=16, max_length=32)]
 Ids: TypeAlias = Annotated[tuple[Id, ...], Meta(max_length=LIST_MAX)]
+Claims16: TypeAlias = Annotated[tuple[Claim16, ...], Meta(max_length=LIST_MAX)]
 Sizes: TypeAlias = Annotated[tuple[Annotated[int, Meta(ge=1, le=PAYLOAD_SIZE_MAX)], ...], Meta(max_length=LIST_MAX)]
 Indexes: TypeAlias = Annotated[tuple[Annotated[int, Meta(ge=0, lt=LIST_MAX)], ...], Meta(max_length=LIST_MAX)]
 Blob: TypeAlias = Annotated[bytes, Meta(max_length=128 * 1024)]
@@ -35,12 +40,22 @@ Blobs: TypeAlias = Annotated[tuple[Blob, ...], Meta(max_length=LIST_MAX)]
 Root: TypeAlias = Annotated[bytes, Meta(max_length=16)]
 Text: TypeAlias = Annotated[str, Meta(max_length=1024)]
 Count: TypeAlias = Annotated[int, Meta(ge=0, le=2**63 - 1)]
+Counts: TypeAlias = Annotated[tuple[Count, ...], Meta(max_length=LIST_MAX)]
 
 
 class Message(msgspec.Struct, frozen=True, array_like=True):
     """A body; `code` is its kind on the wire."""
 
     code: ClassVar[int]
+
+
+Replies: TypeAlias = Mapping[type[Message], type[Message]]
+"""Requests, each with the kind of its reply. Any request may get a `Failure` instead."""
+
+
+def kinds_of(*tables: Replies) -> tuple[type[Message], ...]:
+    """Return all kinds of message that a session with these requests carries, each once."""
+    return tuple(dict.fromkeys([Failure, *(kind for table in tables for row in table.items() for kind in row)]))
 
 
 class Failure(Message, frozen=True, array_like=True):
@@ -52,7 +67,7 @@ class Failure(Message, frozen=True, array_like=True):
     hint: Text = ""
 
 
-# --- peers ---------------------------------------------------------------------------------------
+# --- peers
 
 
 class Hello(Message, frozen=True, array_like=True):
@@ -101,7 +116,7 @@ class Sync(Message, frozen=True, array_like=True):
     that leave `shard` when divided by `shards`.
 
     `others` are values in forms that nodes of capsa 0.1.0 would refuse, along with all that comes beside them;
-    those leave the field out: None. `sums` tell whether two nodes keep the same (`capsa.core.gossip.digests`).
+    those leave the field out: None. `sums` tell whether two nodes keep the same (`capsa.core.gossip.sync`).
     """
 
     code = 14
@@ -134,7 +149,7 @@ class Admitted(Message, frozen=True, array_like=True):
 class Duplicate(Message, frozen=True, array_like=True):
     """Tell a process that another one with its device key, and this boot id, is connected and answers.
 
-    `proof` is the other one's proof of presence (`capsa.core.peers.presence`), if any. The reply is `Present`.
+    `proof` is the other one's proof of presence (`capsa.core.members.duplicates`), if any. The reply is `Present`.
     """
 
     code = 18
@@ -149,7 +164,18 @@ class Present(Message, frozen=True, array_like=True):
     proof: Annotated[bytes, Meta(min_length=64, max_length=64)]
 
 
-# --- store ---------------------------------------------------------------------------------------
+class DialBack(Message, frozen=True, array_like=True):
+    """Ask a node whether it can connect to the sender."""
+
+    code = 80
+
+
+class DialledBack(Message, frozen=True, array_like=True):
+    code = 81
+    works: bool | None
+
+
+# --- store
 
 
 class Put(Message, frozen=True, array_like=True):
@@ -228,7 +254,7 @@ class Released(Message, frozen=True, array_like=True):
     code = 27
 
 
-# --- get -----------------------------------------------------------------------------------------
+# --- get
 
 
 class Get(Message, frozen=True, array_like=True):
@@ -271,7 +297,7 @@ class Found(Message, frozen=True, array_like=True):
     indexes: Indexes
 
 
-# --- care ----------------------------------------------------------------------------------------
+# --- audit and repair
 
 
 class Inventory(Message, frozen=True, array_like=True):
@@ -296,11 +322,11 @@ class GetPart(Message, frozen=True, array_like=True):
 
 
 class GetReleases(Message, frozen=True, array_like=True):
-    """Which releases do you have that end any of these claims of an owner? The reply is `Releases`."""
+    """Ask for the releases that end any of these claims of an owner. The reply is `Releases`."""
 
     code = 44
     owner: Id
-    claims: Annotated[tuple[Claim16, ...], Meta(max_length=LIST_MAX)]
+    claims: Claims16
 
 
 class Releases(Message, frozen=True, array_like=True):
@@ -311,7 +337,7 @@ class Releases(Message, frozen=True, array_like=True):
 
 
 class Missed(Message, frozen=True, array_like=True):
-    """You lack so many of the blocks for which you gave me receipts. The reply is a `Pong`."""
+    """Report that the receiver lacks so many blocks for which it gave receipts. The reply is a `Pong`."""
 
     code = 46
     blocks: Count
@@ -380,21 +406,29 @@ class PartSums(Message, frozen=True, array_like=True):
     sums: Annotated[bytes, Meta(max_length=8 * SUMMED_MAX)]
 
 
-class DialBack(Message, frozen=True, array_like=True):
-    """Ask a node whether it can connect to the sender."""
-
-    code = 80
-
-
-class DialledBack(Message, frozen=True, array_like=True):
-    code = 81
-    works: bool | None
-
-
-PEER_MESSAGES: tuple[type[Message], ...] = (
-    *(Failure, Hello, Ping, Pong, Sync, Admit, Admitted, Duplicate, Present),
-    *(Put, PutDone, PassOn, PassedOn, Have, Held, Claim, Claimed, Release, Released),
-    *(Get, Got, GetSeveral, GotSeveral, Find, Found),
-    *(Inventory, Parts, GetPart, GetReleases, Releases, Missed, GivenUp, HaveWhole, HeldWhole),
-    *(RepairCopies, GetSums, Sums, GetPartSums, PartSums, DialBack, DialledBack),
-)
+_REPLIES: Replies = {
+    Hello: Hello,
+    Ping: Pong,
+    Sync: Sync,
+    Admit: Admitted,
+    Duplicate: Present,
+    DialBack: DialledBack,
+    Put: PutDone,
+    PassOn: PassedOn,
+    Have: Held,
+    HaveWhole: HeldWhole,
+    Claim: Claimed,
+    Release: Released,
+    Get: Got,
+    GetSeveral: GotSeveral,
+    Find: Found,
+    Inventory: Parts,
+    GetPart: Got,
+    GetReleases: Releases,
+    Missed: Pong,
+    GivenUp: Pong,
+    RepairCopies: Pong,
+    GetSums: Sums,
+    GetPartSums: PartSums,
+}
+PEER_MESSAGES = kinds_of(_REPLIES)

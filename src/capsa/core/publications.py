@@ -316,9 +316,6 @@ class PublishReply(Message, frozen=True, array_like=True):
     told: Count = 0
 
 
-PUBLISH_MESSAGES: tuple[type[Message], ...] = (ListPublications, PublicationList, Publish, PublishReply)
-
-
 def fitting(values: Sequence[SignedPublication]) -> tuple[SignedPublication, ...]:
     """Return the first values, as many as one message has room for."""
     size = 0

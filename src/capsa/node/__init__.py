@@ -1,11 +1,12 @@
 """The node: store and serve blocks for others, gossip, and make the missing copies of its owner's files.
 
-`app` puts it together from six parts, each of which makes those that it needs:
+Begin with `app`. It opens the `storage`, gives every component the same `context`, and builds three stacks, each on
+those before it:
 
-- `storage`: the disk, with `state` and `claims`
-- `peers`: the other nodes, with `links`, `membership`, `gossip`, `attendance`
-- `copying`: copies on other nodes, with `placement`, `sending`, `replication`, `holders`, `orphans`, `fetching`
-- `care`: the upkeep of this disk, with `collection`, `scrubbing`, `mending`, `refill`
-- `control` answers the owner's commands, with `putting`, `inquiries`, `verifying`
-- `serving` answers other nodes
+- `peers.stack`: sessions with other nodes (`peers`), who they are (`members`), `gossip` and `publications`
+- `copies.stack`: which copies to make or drop (`copies`), and how single `blocks` travel
+- `maintenance`: the limits and the upkeep of this node's `store`
+
+Two tables of handlers lead into these: `peer_handlers` for other nodes, `control` for the owner's commands. `state` has
+the tables of `state.db`, `periodic` the loop of background jobs, `observer` what goes into the event log.
 """

@@ -1,4 +1,4 @@
-"""Membership by silence: every row is what was heard when, and what follows."""
+"""FailureDetector by silence: every row is what was heard when, and what follows."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 from capsa.core.ids import NodeId
 from capsa.core.members.statements import NodeRecord
-from capsa.core.peers.failure_detector import Membership, NodeState, Settings, StateChanged
+from capsa.core.peers.failure_detector import FailureDetector, NodeState, Settings, StateChanged
 
 ME, A, B = (NodeId(name * 32) for name in (b"m", b"a", b"b"))
 OWNER = b"o" * 32
@@ -17,11 +17,11 @@ def record(incarnation: int = 1) -> NodeRecord:
     return NodeRecord(OWNER, (), 10**9, 10**9, "", False, incarnation, "")
 
 
-def states(table: Membership, now: float) -> dict[NodeId, NodeState]:
+def states(table: FailureDetector, now: float) -> dict[NodeId, NodeState]:
     return {view.node: view.state for view in table.view(now)}
 
 
-def run(table: Membership, start: float, end: float, step: float = 1.0, hearing: tuple[NodeId, ...] = ()) -> None:
+def run(table: FailureDetector, start: float, end: float, step: float = 1.0, hearing: tuple[NodeId, ...] = ()) -> None:
     """Tick from `start` to `end`, while `hearing` these nodes."""
     for tick in range(int(start / step), int(end / step) + 1):
         for node in hearing:
@@ -42,7 +42,7 @@ def run(table: Membership, start: float, end: float, step: float = 1.0, hearing:
     ],
 )
 def test_silence_decides(silence: float, state: NodeState, pinged: bool) -> None:
-    table = Membership(ME)
+    table = FailureDetector(ME)
     table.heard(A, 100.0)
     table.tick(100.0)
     step = table.tick(100.0 + silence)
@@ -52,7 +52,7 @@ def test_silence_decides(silence: float, state: NodeState, pinged: bool) -> None
 
 
 def test_a_learnt_node_is_suspect_and_tried_at_once_until_it_is_heard() -> None:
-    table = Membership(ME)
+    table = FailureDetector(ME)
     table.learn(A, record(), 10.0)
     assert states(table, 10.0) == {A: NodeState.SUSPECT}
     assert table.tick(10.0).pings == [A]
@@ -62,7 +62,7 @@ def test_a_learnt_node_is_suspect_and_tried_at_once_until_it_is_heard() -> None:
 
 
 def test_a_learnt_node_that_never_answers_is_gone() -> None:
-    table = Membership(ME)
+    table = FailureDetector(ME)
     table.learn(A, record(), 0.0)
     assert table.tick(15.0).events == [StateChanged(A, NodeState.GONE)]
     (view,) = table.view(15.0)
@@ -70,14 +70,14 @@ def test_a_learnt_node_that_never_answers_is_gone() -> None:
 
 
 def test_pings_repeat_at_their_interval_and_more_rarely_to_the_gone() -> None:
-    table = Membership(ME)
+    table = FailureDetector(ME)
     table.heard(A, 0.0)
     pinged = [now for now in range(60) if table.tick(float(now)).pings]
     assert pinged == [2, 4, 6, 8, 10, 12, 14, 24, 34, 44, 54]
 
 
 def test_a_lost_session_is_suspect_at_once_and_pinged_again() -> None:
-    table = Membership(ME)
+    table = FailureDetector(ME)
     table.heard(A, 0.0)
     table.tick(0.0)
     table.lost(A, 0.5)
@@ -91,7 +91,7 @@ def test_a_lost_session_is_suspect_at_once_and_pinged_again() -> None:
 
 
 def test_losing_the_session_of_a_node_that_is_gone_changes_nothing() -> None:
-    table = Membership(ME)
+    table = FailureDetector(ME)
     table.heard(A, 0.0)
     table.tick(20.0)
     table.lost(A, 20.0)
@@ -101,7 +101,7 @@ def test_losing_the_session_of_a_node_that_is_gone_changes_nothing() -> None:
 
 def test_what_is_over_by_the_next_tick_is_not_told() -> None:
     """Whoever is told that a node is gone ends the session with it, which may be the one it came back by."""
-    table = Membership(ME)
+    table = FailureDetector(ME)
     table.heard(A, 0.0)
     table.tick(0.0)
     table.lost(A, 20.0)
@@ -110,7 +110,7 @@ def test_what_is_over_by_the_next_tick_is_not_told() -> None:
 
 
 def test_a_gone_node_comes_back() -> None:
-    table = Membership(ME)
+    table = FailureDetector(ME)
     table.heard(A, 0.0)
     table.tick(20.0)
     table.heard(A, 21.0)
@@ -118,7 +118,7 @@ def test_a_gone_node_comes_back() -> None:
 
 
 def test_a_newer_record_of_a_gone_node_makes_it_worth_a_try() -> None:
-    table = Membership(ME)
+    table = FailureDetector(ME)
     table.learn(A, record(1), 0.0)
     assert table.tick(20.0).pings == [A]
     table.learn(A, record(1), 21.0)
@@ -128,7 +128,7 @@ def test_a_newer_record_of_a_gone_node_makes_it_worth_a_try() -> None:
 
 
 def test_an_older_record_changes_nothing() -> None:
-    table = Membership(ME)
+    table = FailureDetector(ME)
     for incarnation in (2, 1):
         table.learn(A, record(incarnation), 0.0)
     (view,) = table.view(0.0)
@@ -136,7 +136,7 @@ def test_an_older_record_changes_nothing() -> None:
 
 
 def test_who_was_not_asked_yet_is_not_gone_however_many_others_are_asked_first() -> None:
-    table, nodes = Membership(ME), [NodeId(bytes([number]) * 32) for number in range(60)]
+    table, nodes = FailureDetector(ME), [NodeId(bytes([number]) * 32) for number in range(60)]
     for node in nodes:
         table.learn(node, record(), 0.0)
     asked = table.tick(60.0).pings
@@ -147,14 +147,14 @@ def test_who_was_not_asked_yet_is_not_gone_however_many_others_are_asked_first()
 
 
 def test_it_never_lists_itself() -> None:
-    table = Membership(ME)
+    table = FailureDetector(ME)
     table.learn(ME, record(), 0.0)
     table.heard(ME, 0.0)
     assert table.view(0.0) == [] and table.tick(30.0).pings == []
 
 
 def test_a_view_tells_ages() -> None:
-    table = Membership(ME)
+    table = FailureDetector(ME)
     table.heard(B, 1.0)
     table.learn(A, record(), 2.0)
     table.heard(A, 3.0)
@@ -167,7 +167,7 @@ SETTINGS = Settings(absent_after_s=HOUR)
 
 
 def test_absence_counts_while_another_member_is_reached() -> None:
-    table = Membership(ME, SETTINGS)
+    table = FailureDetector(ME, SETTINGS)
     table.heard(A, 0.0)
     run(table, 0, HOUR, hearing=(B,))
     assert table.absent() == set()
@@ -178,7 +178,7 @@ def test_absence_counts_while_another_member_is_reached() -> None:
 
 
 def test_absence_does_not_count_while_nobody_is_reached() -> None:
-    table = Membership(ME, SETTINGS)
+    table = FailureDetector(ME, SETTINGS)
     table.heard(A, 0.0)
     table.heard(B, 0.0)
     run(table, 0, 3 * HOUR)
@@ -186,7 +186,7 @@ def test_absence_does_not_count_while_nobody_is_reached() -> None:
 
 
 def test_absence_does_not_count_while_we_slept() -> None:
-    table = Membership(ME, SETTINGS)
+    table = FailureDetector(ME, SETTINGS)
     table.heard(A, 0.0)
     run(table, 0, 60, hearing=(B,))
     before = table.absences()[A]
@@ -195,10 +195,10 @@ def test_absence_does_not_count_while_we_slept() -> None:
 
 
 def test_absence_is_kept_across_a_restart() -> None:
-    table = Membership(ME, SETTINGS)
+    table = FailureDetector(ME, SETTINGS)
     table.heard(A, 0.0)
     run(table, 0, HOUR - 100, hearing=(B,))
-    again = Membership(ME, SETTINGS, table.absences())
+    again = FailureDetector(ME, SETTINGS, table.absences())
     again.learn(A, record(), 5.0)
     assert again.absent() == set()
     run(again, 5, 200, hearing=(B,))
@@ -206,7 +206,7 @@ def test_absence_is_kept_across_a_restart() -> None:
 
 
 def test_whoever_is_no_member_is_forgotten() -> None:
-    table = Membership(ME, SETTINGS, {A: 2 * HOUR})
+    table = FailureDetector(ME, SETTINGS, {A: 2 * HOUR})
     table.heard(B, 0.0)
     assert table.absent() == {A}
     for node in (A, B, B):

@@ -13,7 +13,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 
 from capsa.core.ids import NodeId
 from capsa.core.members.statements import NodeRecord
-from capsa.core.peers.failure_detector import Membership, NodeState, Settings
+from capsa.core.peers.failure_detector import FailureDetector, NodeState, Settings
 from tests.variants import some
 
 ME = NodeId(b"m" * 32)
@@ -49,7 +49,7 @@ class MembershipMachine(RuleBasedStateMachine):
     @initialize()
     def begin(self) -> None:
         self.now = 1_000.0
-        self.table = Membership(ME, SETTINGS)
+        self.table = FailureDetector(ME, SETTINGS)
         self.noted: dict[NodeId, Noted] = {}
         self.absences: dict[NodeId, float] = {}
         self.told: dict[NodeId, NodeState] = {}
@@ -93,7 +93,7 @@ class MembershipMachine(RuleBasedStateMachine):
     @rule()
     def restart(self) -> None:
         """Absences alone are kept."""
-        self.table = Membership(ME, SETTINGS, self.table.absences())
+        self.table = FailureDetector(ME, SETTINGS, self.table.absences())
         self.noted, self.told, self.ticked_at = {}, {}, None
 
     @rule()

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from capsa.core.keys import DeviceKey
+from capsa.core.members.duplicates import prove_presence, verify_presence
 from capsa.core.messages import Duplicate, Present
-from capsa.core.peers.presence import prove_presence, verify_presence
 from capsa.errors import ProtocolError, RefusedError
 from capsa.node.members.duplicates import Duplicates
 from tests.node.liar import lying

@@ -8,8 +8,8 @@ import pytest
 
 from capsa.core.messages import Ping, Pong, Sync
 from capsa.core.peers.failure_detector import Settings
+from capsa.core.peers.probes import ProbeSettings
 from capsa.core.peers.rumours import ProbedFor, ProbeFor, ProbePing, ProbePong, Rumour, is_there
-from capsa.core.peers.suspicion import ProbeSettings
 from capsa.errors import NotFoundError
 from capsa.node.members import membership
 from capsa.node.peers import prober

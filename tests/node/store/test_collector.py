@@ -10,7 +10,7 @@ import pytest
 
 from capsa.core.control.commands import BinEmptied
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.peers.failure_detector import Membership
+from capsa.core.peers.failure_detector import FailureDetector
 from capsa.core.store.collection import Allowance
 from capsa.node.store.collector import Collector
 from capsa.stores.base import PENDING_SECONDS
@@ -188,7 +188,7 @@ async def test_what_keeps_a_node_from_collecting(hindered: str) -> None:
 async def test_nodes_that_vanish_at_once_keep_it_from_collecting_and_commands_that_ended_do_not(recorded: bool) -> None:
     scene = Scene(ALL)
     collector = await scene.begin()
-    table = Membership(NodeId(bytes(32)))
+    table = FailureDetector(NodeId(bytes(32)))
     now = asyncio.get_running_loop().time()
     for number in range(1, 6):
         node, vanishes = NodeId(bytes([number]) * 32), number > 2

@@ -177,9 +177,6 @@ class ChangeChain(Message, frozen=True, array_like=True):
     ends: Blobs = ()
 
 
-CHAIN_MESSAGES: tuple[type[Message], ...] = (TellChain, ChainReply, ChangeChain)
-
-
 class KeptChain(msgspec.Struct, frozen=True, array_like=True):
     """An `OwnChain` as it lies in `state.db`."""
 

@@ -7,7 +7,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from capsa.core.messages import LIST_MAX, Blob, Blobs, Claim16, Count, Id, Ids, Indexes, Message
+from capsa.core.messages import Blob, Blobs, Claims16, Count, Id, Ids, Indexes, Message, Text
 
 
 class HearAll(Message, frozen=True, array_like=True):
@@ -85,7 +85,7 @@ class DeviceReport(Message, frozen=True, array_like=True):
     """
 
     code = 188
-    name: Annotated[str, Meta(max_length=1024)]
+    name: Text
     own: bool
     revoked: bool
     earlier: Blobs
@@ -95,7 +95,7 @@ class FindReleased(Message, frozen=True, array_like=True):
     """Ask which of these claims the home's owner released, on any device. The reply is `ReleasedFound`."""
 
     code = 183
-    claims: Annotated[tuple[Claim16, ...], Meta(max_length=LIST_MAX)]
+    claims: Claims16
 
 
 class ReleasedFound(Message, frozen=True, array_like=True):
@@ -103,16 +103,3 @@ class ReleasedFound(Message, frozen=True, array_like=True):
 
     code = 184
     indexes: Indexes
-
-
-RECOVERY_MESSAGES: tuple[type[Message], ...] = (
-    HearAll,
-    HeardAll,
-    FallBack,
-    Gather,
-    Gathered,
-    TellDevice,
-    DeviceReport,
-    FindReleased,
-    ReleasedFound,
-)

@@ -1,4 +1,4 @@
-"""Messages by which commands claim blocks that are stored already, as snapshots do, without reading any data."""
+"""Messages by which commands claim stored blocks again: for a snapshot, a copy or a move, or out of the bin."""
 
 from __future__ import annotations
 
@@ -7,13 +7,19 @@ from typing import Annotated, Final
 from msgspec import Meta
 
 from capsa.core.ids import CLAIM_ID_SIZE
-from capsa.core.messages import LIST_MAX, Blob, Claim16, Count, Id, Ids, Indexes, Message, Sizes
+from capsa.core.messages import LIST_MAX, Blob, Claim16, Claims16, Count, Counts, Id, Ids, Indexes, Message, Sizes
 
 BATCH_SIZE: Final = 8
-"""With so many bytes in common begin the claim ids that one maker of a snapshot drew."""
+"""Bytes of the prefix that all claim ids of one snapshot's maker share."""
+BIN_SECONDS: Final = 7 * 24 * 3600.0
+"""The least time that a block stays in the bin."""
+TAKEN_BACK_MAX: Final = 16
+"""Blocks in one `TakeBack`: the node has them all in memory, and may have to fetch each."""
 
-_Claims = Annotated[tuple[Claim16, ...], Meta(max_length=LIST_MAX)]
-_Counts = Annotated[tuple[Annotated[int, Meta(ge=0, le=LIST_MAX)], ...], Meta(max_length=LIST_MAX)]
+_Runs = Annotated[tuple[Annotated[int, Meta(ge=0, le=LIST_MAX)], ...], Meta(max_length=LIST_MAX)]
+
+
+# --- snapshots, copies and moves
 
 
 class TellBlocks(Message, frozen=True, array_like=True):
@@ -23,7 +29,7 @@ class TellBlocks(Message, frozen=True, array_like=True):
     """
 
     code = 230
-    claims: _Claims
+    claims: Claims16
     part: Count = 0
     first: Count = 0
 
@@ -38,7 +44,7 @@ class ClaimBlocks(Message, frozen=True, array_like=True):
 
     code = 231
     claims: Indexes
-    blocks: _Counts
+    blocks: _Runs
     ids: Ids
     sizes: Sizes
     part: Count = 0
@@ -81,7 +87,7 @@ class ClaimsOfBatch(Message, frozen=True, array_like=True):
     """
 
     code = 234
-    claims: _Claims
+    claims: Claims16
     places: Indexes = ()
 
 
@@ -92,34 +98,15 @@ class SnapshotClaims(Message, frozen=True, array_like=True):
     """
 
     code = 235
-    claims: _Claims
+    claims: Claims16
     roots: Ids
 
 
-CLAIMING_MESSAGES: tuple[type[Message], ...] = (
-    TellBlocks,
-    ClaimBlocks,
-    Adopt,
-    BatchClaims,
-    ClaimsOfBatch,
-    SnapshotClaims,
-)
-"""Messages from a home's commands to its node about blocks that are claimed once more."""
-
-
-BIN_SECONDS: Final = 7 * 24 * 3600.0
-"""The least time that a block stays in the bin."""
-TAKEN_BACK_MAX: Final = 16
-"""Blocks in one request: the node has them all in memory, and may have to fetch each."""
-
-Counts = Annotated[tuple[Count, ...], Meta(max_length=1024)]
+# --- the bin
 
 
 class Whereabouts(Message, frozen=True, array_like=True):
-    """Ask where these blocks are now, claimed or not.
-
-    The reply is `WhereaboutsReply`.
-    """
+    """Ask where these blocks are now, claimed or not. The reply is `WhereaboutsReply`."""
 
     code = 166
     ids: Ids
@@ -157,6 +144,3 @@ class TakenBack(Message, frozen=True, array_like=True):
     sizes: Counts
     lost: Indexes
     fetched: Indexes
-
-
-BIN_MESSAGES: tuple[type[Message], ...] = (Whereabouts, WhereaboutsReply, TakeBack, TakenBack)

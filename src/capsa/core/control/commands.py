@@ -1,4 +1,4 @@
-"""Messages from a home's commands to its node over `control.sock`, besides `Get` and the like from `messages`.
+"""Messages from a home's commands to its node for puts, gets, heads and keys; and the table of all such messages.
 
 The command holds the owner's keys and seals and signs; the node stores, sends and remembers.
 """
@@ -9,43 +9,53 @@ from typing import Annotated, Final
 
 from msgspec import Meta
 
-from capsa.core.catalog.chains import CHAIN_MESSAGES
+from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain
 from capsa.core.catalog.folds import FOLDS_MAX, Fold
-from capsa.core.control.catalog import RECOVERY_MESSAGES
-from capsa.core.control.claims import BIN_MESSAGES, CLAIMING_MESSAGES
-from capsa.core.control.copies import EVICTION_MESSAGES, VERIFYING_MESSAGES
-from capsa.core.control.members import PUBLISHING_MESSAGES
-from capsa.core.control.status import INQUIRY_MESSAGES, Away
-from capsa.core.copies.departure import LEAVING_MESSAGES
-from capsa.core.copies.offload import OFFLOAD_MESSAGES
-from capsa.core.members.secrets import CHANGING_MESSAGES
+from capsa.core.control import catalog, claims, copies, members, status
+from capsa.core.control.status import Away
+from capsa.core.copies.departure import Leave, LeaveReply
+from capsa.core.copies.offload import Offload, OffloadReply
+from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.messages import (
     LIST_MAX,
     Blob,
     Blobs,
     Claim16,
+    Claims16,
     Count,
-    Failure,
+    Counts,
     Got,
     GotSeveral,
     Id,
     Ids,
     Indexes,
     Message,
+    Replies,
     Sizes,
     Text,
+    kinds_of,
 )
-from capsa.core.peers.absences import ABSENCE_MESSAGES
-from capsa.core.publications import PUBLISH_MESSAGES
+from capsa.core.peers.absences import Absent, AbsentReply
+from capsa.core.publications import ListPublications, PublicationList, Publish, PublishReply
 
-Claims16 = Annotated[tuple[Claim16, ...], Meta(max_length=1024)]
-Counts = Annotated[tuple[Count, ...], Meta(max_length=1024)]
 RELEASES_MAX: Final = 32
 """Releases that come with one head."""
 PAGES_MAX: Final = 12 * 1024
 """Catalog pages that one head adds, or replaces: more than the entries of one need."""
+KEYS_SECONDS_MAX: Final = 30 * 24 * 3600
+"""The longest time that a node keeps keys open."""
+
 PageClaims = Annotated[tuple[Claim16, ...], Meta(max_length=PAGES_MAX)]
 Secrets = Annotated[tuple[Annotated[bytes, Meta(max_length=48)], ...], Meta(max_length=1024)]
+
+
+# --- the node
+
+
+class Done(Message, frozen=True, array_like=True):
+    """The reply that has nothing to tell."""
+
+    code = 130
 
 
 class Greet(Message, frozen=True, array_like=True):
@@ -77,6 +87,55 @@ class Greeted(Message, frozen=True, array_like=True):
     large: bool = False
 
 
+class End(Message, frozen=True, array_like=True):
+    """End the node in order; with `again`, start it anew. The reply is `Done`, before it ends."""
+
+    code = 205
+    again: bool = False
+
+
+# --- put
+
+
+class OpenPuts(Message, frozen=True, array_like=True):
+    """Begin puts: for each the keyed hash of its key, and a claim id that was never used.
+
+    Private puts come with `secrets`: one for each, sealed, which the node keeps until the put is closed.
+    """
+
+    code = 106
+    names: Ids
+    claims: Claims16
+    secrets: Secrets = ()
+
+
+class PutsOpened(Message, frozen=True, array_like=True):
+    """For each private put the secret to use, sealed with that claim id: that of an earlier try, if there was one.
+
+    Empty for other puts.
+    """
+
+    code = 107
+    claims: Claims16
+    secrets: Secrets = ()
+
+
+class Offer(Message, frozen=True, array_like=True):
+    """Ask which of these blocks the command must send, to claim them under this id. The reply is `Wanted`."""
+
+    code = 149
+    claim: Claim16
+    ids: Ids
+
+
+class Wanted(Message, frozen=True, array_like=True):
+    """The blocks that are not at home, or that no claim keeps there; `batch` as in `Kept`."""
+
+    code = 153
+    indexes: Indexes
+    batch: Count = 1
+
+
 class Keep(Message, frozen=True, array_like=True):
     """Store these blocks at home and on `copies` other nodes, pending under a claim id; the payload is their bytes.
 
@@ -104,22 +163,6 @@ class Kept(Message, frozen=True, array_like=True):
     batch: Count = 1
 
 
-class Offer(Message, frozen=True, array_like=True):
-    """Ask which of these blocks the command must send, to claim them under this id. The reply is `Wanted`."""
-
-    code = 149
-    claim: Claim16
-    ids: Ids
-
-
-class Wanted(Message, frozen=True, array_like=True):
-    """The blocks that are not at home, or that no claim keeps there; `batch` as in `Kept`."""
-
-    code = 153
-    indexes: Indexes
-    batch: Count = 1
-
-
 class Commit(Message, frozen=True, array_like=True):
     """Collect receipts for a signed claim part from all wanted holders; without `wait`, after the reply."""
 
@@ -133,29 +176,6 @@ class Committed(Message, frozen=True, array_like=True):
 
     code = 105
     durable: Counts
-
-
-class OpenPuts(Message, frozen=True, array_like=True):
-    """Begin puts: for each the keyed hash of its key, and a claim id that was never used.
-
-    Private puts come with `secrets`: one for each, sealed, which the node keeps until the put is closed.
-    """
-
-    code = 106
-    names: Ids
-    claims: Claims16
-    secrets: Secrets = ()
-
-
-class PutsOpened(Message, frozen=True, array_like=True):
-    """For each private put the secret to use, sealed with that claim id: that of an earlier try, if there was one.
-
-    Empty for other puts.
-    """
-
-    code = 107
-    claims: Claims16
-    secrets: Secrets = ()
 
 
 class ForgetPuts(Message, frozen=True, array_like=True):
@@ -180,34 +200,40 @@ class PutsStale(Message, frozen=True, array_like=True):
     claims: Claims16
 
 
-class Copies(Message, frozen=True, array_like=True):
-    """Ask how many durable copies these claims have, as last known. The reply is `CopiesReply`."""
-
-    code = 111
-    claims: Claims16
+# --- fingerprints of unchanged files
 
 
-class CopiesWithout(Message, frozen=True, array_like=True):
-    """Ask how many copies these claims would have if some nodes were lost for good. The reply is `CopiesReply`."""
+class Recall(Message, frozen=True, array_like=True):
+    """Ask which files have not changed since the last put: keyed hashes of their keys, and of their fingerprints."""
 
-    code = 170
-    claims: Claims16
-    nodes: Ids
+    code = 140
+    names: Ids
+    stamps: Ids
 
 
-class CopiesReply(Message, frozen=True, array_like=True):
-    """Durable and wanted copies of each claim, the home's included; 0 are wanted of claims that this home did not make.
+class Recalled(Message, frozen=True, array_like=True):
+    """The indexes of the unchanged files."""
 
-    `offline` counts the durable ones on nodes that do not answer; `away` names these nodes. Those at the places in
-    `offloaded` have all their copies on other nodes.
-    """
+    code = 141
+    indexes: Indexes
 
-    code = 112
-    durable: Counts
-    wanted: Counts
-    offline: Counts = ()
-    away: Away = ()
-    offloaded: Indexes = ()
+
+class Remember(Message, frozen=True, array_like=True):
+    """Remember these fingerprints of files, in place of earlier ones. The reply is `Done`."""
+
+    code = 142
+    names: Ids
+    stamps: Ids
+
+
+class ForgetFiles(Message, frozen=True, array_like=True):
+    """Forget the fingerprints of these files, whose keys hold nothing now. The reply is `Done`."""
+
+    code = 147
+    names: Ids
+
+
+# --- get
 
 
 class Fetch(Message, frozen=True, array_like=True):
@@ -228,6 +254,27 @@ class FetchSeveral(Message, frozen=True, array_like=True):
 
     code = 148
     ids: Ids
+
+
+# --- heads
+
+
+class Heads(Message, frozen=True, array_like=True):
+    """Return the newest known head of each of the owner's devices, from the one behind `after` on."""
+
+    code = 119
+    after: Blob = b""
+
+
+class HeadsReply(Message, frozen=True, array_like=True):
+    """Heads in the order of their devices. If there are more, `last` is the device to go on behind.
+
+    Heads whose whole catalog is part of this home's are left out.
+    """
+
+    code = 120
+    heads: Blobs
+    last: Blob = b""
 
 
 class TakeHeadLock(Message, frozen=True, array_like=True):
@@ -286,22 +333,55 @@ class HeadPublished(Message, frozen=True, array_like=True):
     withheld: bool = False
 
 
-class Heads(Message, frozen=True, array_like=True):
-    """Return the newest known head of each of the owner's devices, from the one behind `after` on."""
-
-    code = 119
-    after: Blob = b""
+# --- claims and their copies
 
 
-class HeadsReply(Message, frozen=True, array_like=True):
-    """Heads in the order of their devices. If there are more, `last` is the device to go on behind.
+class Copies(Message, frozen=True, array_like=True):
+    """Ask how many durable copies these claims have, as last known. The reply is `CopiesReply`."""
 
-    Heads whose whole catalog is part of this home's are left out.
+    code = 111
+    claims: Claims16
+
+
+class CopiesWithout(Message, frozen=True, array_like=True):
+    """Ask how many copies these claims would have if some nodes were lost for good. The reply is `CopiesReply`."""
+
+    code = 170
+    claims: Claims16
+    nodes: Ids
+
+
+class CopiesReply(Message, frozen=True, array_like=True):
+    """Durable and wanted copies of each claim, the home's included; 0 are wanted of claims that this home did not make.
+
+    `offline` counts the durable ones on nodes that do not answer; `away` names these nodes. Those at the places in
+    `offloaded` have all their copies on other nodes.
     """
 
-    code = 120
-    heads: Blobs
-    last: Blob = b""
+    code = 112
+    durable: Counts
+    wanted: Counts
+    offline: Counts = ()
+    away: Away = ()
+    offloaded: Indexes = ()
+
+
+class Retire(Message, frozen=True, array_like=True):
+    """Release these claims some days later, once the `successors`, one for each, have all wanted copies.
+
+    The reply is `Done`.
+    """
+
+    code = 143
+    claims: Claims16
+    successors: Claims16
+
+
+class Reprieve(Message, frozen=True, array_like=True):
+    """Do not release these claims after all: the catalog names what they cover. The reply is `Done`."""
+
+    code = 144
+    claims: Claims16
 
 
 class EndClaims(Message, frozen=True, array_like=True):
@@ -309,10 +389,6 @@ class EndClaims(Message, frozen=True, array_like=True):
 
     code = 121
     release: Blob
-
-
-class Done(Message, frozen=True, array_like=True):
-    code = 130
 
 
 class EmptyBin(Message, frozen=True, array_like=True):
@@ -340,66 +416,7 @@ class BinEmptied(Message, frozen=True, array_like=True):
     unfinished: Count = 0
 
 
-class Retire(Message, frozen=True, array_like=True):
-    """Release these claims some days later, once the `successors`, one for each, have all wanted copies.
-
-    The reply is `Done`.
-    """
-
-    code = 143
-    claims: Claims16
-    successors: Claims16
-
-
-class Reprieve(Message, frozen=True, array_like=True):
-    """Do not release these claims after all: the catalog names what they cover. The reply is `Done`."""
-
-    code = 144
-    claims: Claims16
-
-
-class End(Message, frozen=True, array_like=True):
-    """End the node in order; with `again`, start it anew. The reply is `Done`, before it ends."""
-
-    code = 205
-    again: bool = False
-
-
-class Recall(Message, frozen=True, array_like=True):
-    """Ask which files have not changed since the last put: keyed hashes of their keys, and of their fingerprints."""
-
-    code = 140
-    names: Ids
-    stamps: Ids
-
-
-class Recalled(Message, frozen=True, array_like=True):
-    """The indexes of the unchanged files."""
-
-    code = 141
-    indexes: Indexes
-
-
-class Remember(Message, frozen=True, array_like=True):
-    """Remember these fingerprints of files, in place of earlier ones. The reply is `Done`."""
-
-    code = 142
-    names: Ids
-    stamps: Ids
-
-
-class ForgetFiles(Message, frozen=True, array_like=True):
-    """Forget the fingerprints of these files, whose keys hold nothing now. The reply is `Done`."""
-
-    code = 147
-    names: Ids
-
-
-FINGERPRINT_MESSAGES: tuple[type[Message], ...] = (Recall, Recalled, Remember, ForgetFiles)
-
-
-KEYS_SECONDS_MAX: Final = 30 * 24 * 3600
-"""The longest time that a node keeps keys open."""
+# --- the keyring
 
 
 class KeepKeys(Message, frozen=True, array_like=True):
@@ -448,21 +465,69 @@ class KeysKept(Message, frozen=True, array_like=True):
     seconds: Count
 
 
-COMMAND_MESSAGES: tuple[type[Message], ...] = (
-    *(Failure, Got, Done, Greet, Greeted, Keep, Kept, Offer, Wanted, Commit, Committed),
-    *(OpenPuts, PutsOpened, ForgetPuts, StalePuts, PutsStale, Fetch, FetchSeveral, GotSeveral, Copies),
-    *(TakeHeadLock, HeadLockTaken, FreeHeadLock, PublishHead, HeadPublished, Heads, HeadsReply, EndClaims),
-    *(CopiesWithout, CopiesReply, KeepKeys, DropKeys, TakeKeys, KeysTaken, AreKeysKept, KeysKept),
-    *FINGERPRINT_MESSAGES,
-    *(Retire, Reprieve, EmptyBin, BinEmptied, End),
-    *(*EVICTION_MESSAGES, *ABSENCE_MESSAGES, *CHAIN_MESSAGES, *LEAVING_MESSAGES),
-    *(
-        *PUBLISHING_MESSAGES,
-        *PUBLISH_MESSAGES,
-        *CHANGING_MESSAGES,
-        *OFFLOAD_MESSAGES,
-        *CLAIMING_MESSAGES,
-        *RECOVERY_MESSAGES,
-    ),
-    *(*BIN_MESSAGES, *INQUIRY_MESSAGES, *VERIFYING_MESSAGES),
-)
+_REPLIES: Replies = {
+    Greet: Greeted,
+    End: Done,
+    OpenPuts: PutsOpened,
+    Offer: Wanted,
+    Keep: Kept,
+    Commit: Committed,
+    ForgetPuts: Done,
+    StalePuts: PutsStale,
+    Recall: Recalled,
+    Remember: Done,
+    ForgetFiles: Done,
+    Fetch: Got,
+    FetchSeveral: GotSeveral,
+    Heads: HeadsReply,
+    TakeHeadLock: HeadLockTaken,
+    FreeHeadLock: Done,
+    PublishHead: HeadPublished,
+    Copies: CopiesReply,
+    CopiesWithout: CopiesReply,
+    Retire: Done,
+    Reprieve: Done,
+    EndClaims: Done,
+    EmptyBin: BinEmptied,
+    KeepKeys: KeysKept,
+    DropKeys: Done,
+    TakeKeys: KeysTaken,
+    AreKeysKept: KeysKept,
+    catalog.HearAll: catalog.HeardAll,
+    catalog.FallBack: Done,
+    catalog.Gather: catalog.Gathered,
+    catalog.TellDevice: catalog.DeviceReport,
+    catalog.FindReleased: catalog.ReleasedFound,
+    claims.TellBlocks: claims.ClaimBlocks,
+    claims.Adopt: Committed,
+    claims.BatchClaims: claims.ClaimsOfBatch,
+    claims.SnapshotClaims: claims.ClaimsOfBatch,
+    claims.Whereabouts: claims.WhereaboutsReply,
+    claims.TakeBack: claims.TakenBack,
+    copies.Verify: copies.Verified,
+    copies.VerifyBlocks: copies.Verified,
+    copies.Repairs: copies.RepairsReply,
+    copies.Evict: copies.Evicted,
+    members.PublishStatements: members.StatementsPublished,
+    members.ListStatements: members.StatementList,
+    status.Status: status.StatusReply,
+    status.Care: status.CareReply,
+    status.Unfinished: status.UnfinishedReply,
+    status.Examine: status.Examined,
+    status.Peers: status.PeersReply,
+    status.Contacts: status.ContactsReply,
+    status.Holders: status.HoldersReply,
+    status.Transfers: status.TransfersReply,
+    status.Balance: status.BalanceReply,
+    status.Probe: status.Probed,
+    status.FindRoads: status.RoadsFound,
+    TellChain: ChainReply,
+    ChangeChain: Done,
+    Leave: LeaveReply,
+    Offload: OffloadReply,
+    ChangeSecret: SecretChanged,
+    Absent: AbsentReply,
+    ListPublications: PublicationList,
+    Publish: PublishReply,
+}
+COMMAND_MESSAGES = kinds_of(_REPLIES)

@@ -1,14 +1,13 @@
-"""Messages from commands to their home's node: have copies proven now, and make missing ones at once."""
+"""Messages from a home's commands to its node about copies: verify and repair them now, or evict an owner's."""
 
 from __future__ import annotations
 
 from typing import Annotated, Final
 
-import msgspec
 from msgspec import Meta, Struct
 
 from capsa.core.control.status import Away
-from capsa.core.messages import LIST_MAX, Claim16, Count, Id, Ids, Message
+from capsa.core.messages import LIST_MAX, Claims16, Count, Id, Ids, Message
 
 DEEP_MAX: Final = 16
 """Blocks of unknown size that are read for one request."""
@@ -22,14 +21,14 @@ class Verify(Message, frozen=True, array_like=True):
     """
 
     code = 190
-    claims: Annotated[tuple[Claim16, ...], Meta(max_length=1024)]
+    claims: Claims16
     deep: bool = False
     repair: bool = False
     part: Count = 0
     index: Count = 0
 
 
-class Finding(msgspec.Struct, frozen=True, array_like=True):
+class Finding(Struct, frozen=True, array_like=True):
     """The findings for some blocks of one claim, given by its place in the request; 0 `blocks`: its part is damaged.
 
     `missing` of the blocks have fewer copies than wanted, and `lost` none. `damaged` counts copies. The block with the
@@ -90,9 +89,6 @@ class RepairsReply(Message, frozen=True, array_like=True):
     takers: Count
 
 
-VERIFYING_MESSAGES: tuple[type[Message], ...] = (Verify, Verified, VerifyBlocks, Repairs, RepairsReply)
-
-
 class Evict(Message, frozen=True, array_like=True):
     """Store nothing more for these owners, and move away what is here; with `undo`, do so no longer.
 
@@ -116,6 +112,3 @@ class Evicted(Message, frozen=True, array_like=True):
 
     code = 181
     owners: Annotated[tuple[EvictedOwner, ...], Meta(max_length=LIST_MAX)]
-
-
-EVICTION_MESSAGES: tuple[type[Message], ...] = (Evict, Evicted)

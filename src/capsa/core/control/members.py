@@ -44,11 +44,3 @@ class StatementList(Message, frozen=True, array_like=True):
     code = 209
     statements: Blobs
     last: Digest
-
-
-PUBLISHING_MESSAGES: tuple[type[Message], ...] = (
-    PublishStatements,
-    StatementsPublished,
-    ListStatements,
-    StatementList,
-)

@@ -13,6 +13,8 @@ MISPLACED: Final = "was deleted, moved or replaced while the node ran"
 """What the `failure` of a node says of a file of its home that a restart would not find."""
 ROADS_FOUND_MAX: Final = 256
 
+Addresses: TypeAlias = Annotated[tuple[Text, ...], Meta(max_length=16)]
+
 
 class Holders(Message, frozen=True, array_like=True):
     """Ask which nodes can prove now that they hold these blocks; with `here_only`, no other node than this one."""
@@ -25,6 +27,11 @@ class Holders(Message, frozen=True, array_like=True):
 class NodeHolds(msgspec.Struct, frozen=True, array_like=True):
     node: Id
     indexes: Indexes
+
+
+class HoldersReply(Message, frozen=True, array_like=True):
+    code = 123
+    nodes: Annotated[tuple[NodeHolds, ...], Meta(max_length=1024)]
 
 
 class AwayLine(msgspec.Struct, frozen=True, array_like=True):
@@ -43,11 +50,6 @@ class AwayLine(msgspec.Struct, frozen=True, array_like=True):
 Away: TypeAlias = Annotated[tuple[AwayLine, ...], Meta(max_length=1024)]
 
 
-class HoldersReply(Message, frozen=True, array_like=True):
-    code = 123
-    nodes: Annotated[tuple[NodeHolds, ...], Meta(max_length=1024)]
-
-
 class Contacts(Message, frozen=True, array_like=True):
     """Ask for members to put on a contact card."""
 
@@ -57,7 +59,7 @@ class Contacts(Message, frozen=True, array_like=True):
 class ContactLine(msgspec.Struct, frozen=True, array_like=True):
     node: Id
     owner: Id
-    addresses: Annotated[tuple[Text, ...], Meta(max_length=16)]
+    addresses: Addresses
 
 
 class ContactsReply(Message, frozen=True, array_like=True):
@@ -84,7 +86,7 @@ class PeerLine(msgspec.Struct, frozen=True, array_like=True):
     name: Text
     zone: Text
     state: Text
-    addresses: Annotated[tuple[Text, ...], Meta(max_length=16)]
+    addresses: Addresses
     free: int
     capacity: int
     seen_seconds_ago: float
@@ -109,6 +111,9 @@ class NamedNode(msgspec.Struct, frozen=True, array_like=True):
     node: Id
     owner: Id
     name: Text
+
+
+NamedNodes: TypeAlias = Annotated[tuple[NamedNode, ...], Meta(max_length=1024)]
 
 
 class SlowedOwner(msgspec.Struct, frozen=True, array_like=True):
@@ -149,7 +154,7 @@ class StatusReply(Message, frozen=True, array_like=True):
     gone: Count
     underreplicated: Count
     reachable: Text
-    listening: Annotated[tuple[Text, ...], Meta(max_length=16)]
+    listening: Addresses
     damaged: Count
     serving: bool
     alarms: Count = 0
@@ -157,15 +162,15 @@ class StatusReply(Message, frozen=True, array_like=True):
     duplicate: bool = False
     full: bool = False
     failure: Text = ""
-    outdated: Annotated[tuple[NamedNode, ...], Meta(max_length=1024)] = ()
+    outdated: NamedNodes = ()
     away: Away = ()
     repair_size: Count = 0
     repair_seconds: Count = 0
-    distrusted: Annotated[tuple[NamedNode, ...], Meta(max_length=1024)] = ()
+    distrusted: NamedNodes = ()
     missed: Count = 0
     vanished: Count = 0
-    refusing: Annotated[tuple[NamedNode, ...], Meta(max_length=1024)] = ()
-    keepers: Annotated[tuple[NamedNode, ...], Meta(max_length=1024)] = ()
+    refusing: NamedNodes = ()
+    keepers: NamedNodes = ()
     announced: Count = 0
     joining: bool = False
     joined: Count = 0
@@ -187,8 +192,8 @@ class Examined(Message, frozen=True, array_like=True):
     """
 
     code = 156
-    listening: Annotated[tuple[Text, ...], Meta(max_length=16)]
-    advertised: Annotated[tuple[Text, ...], Meta(max_length=16)]
+    listening: Addresses
+    advertised: Addresses
     clocks_ahead: Annotated[tuple[float, ...], Meta(max_length=1024)]
     duplicate: bool
     capacity: Count
@@ -344,10 +349,3 @@ class RoadsFound(Message, frozen=True, array_like=True):
 
     code = 201
     nodes: Annotated[tuple[MemberRoads, ...], Meta(max_length=ROADS_FOUND_MAX)]
-
-
-INQUIRY_MESSAGES: tuple[type[Message], ...] = (
-    *(Holders, HoldersReply, Contacts, ContactsReply, Peers, PeersReply, Status, StatusReply),
-    *(Transfers, TransfersReply, Unfinished, UnfinishedReply, Care, CareReply),
-    *(Examine, Examined, Probe, Probed, Balance, BalanceReply, FindRoads, RoadsFound),
-)

@@ -52,9 +52,6 @@ class LeaveReply(Message, frozen=True, array_like=True):
     told: Count = 0
 
 
-LEAVING_MESSAGES: tuple[type[Message], ...] = (Leave, LeaveReply)
-
-
 class Readiness(StrEnum):
     """Whether a node can leave without harm."""
 

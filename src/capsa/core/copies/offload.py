@@ -73,7 +73,3 @@ def nodes_wanted(claims: Set[ClaimId], offloaded: Mapping[ClaimId, int]) -> int 
     `offloaded` has the offloaded claims, and how many nodes each wants; None if another claim keeps the block here.
     """
     return max(offloaded[claim] for claim in claims) if claims and claims <= offloaded.keys() else None
-
-
-OFFLOAD_MESSAGES: tuple[type[Message], ...] = (Offload, OffloadReply)
-"""Messages from a home's commands to its node about files that lie on other nodes alone."""

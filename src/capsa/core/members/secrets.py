@@ -216,6 +216,3 @@ class SecretChanged(Message, frozen=True, array_like=True):
 
     def __repr__(self) -> str:
         return f"SecretChanged(taken={self.taken})"
-
-
-CHANGING_MESSAGES: tuple[type[Message], ...] = (ChangeSecret, SecretChanged)

@@ -1,16 +1,17 @@
 """The set of statements that a node keeps, including those that it does not understand, and its limits.
 
 The limits are such that all nodes come to keep the same. Statements of strangers and of revoked members share a little
-room; if it is full, those with the highest digests go (`capsa.core.gossip.bounded_sets`).
+room; if it is full, those with the highest digests go (`fitting`).
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final, Generic, Protocol, TypeAlias, TypeVar
 
-from capsa.core.gossip.bounded_sets import Item, fitting
+from msgspec import Struct
+
 from capsa.core.gossip.values import Statement, Unread
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.members.statements import KIND_NAMING
@@ -32,6 +33,31 @@ UNREAD_SIZE_MAX: Final = 256 * 1024
 UNREAD_TOGETHER_MAX: Final = 16 * 1024 * 1024
 """Bytes of values not understood that are kept of all members."""
 _DECLINED_MAX: Final = 65_536
+
+
+class Item(Struct, frozen=True):
+    """A value by its digest, its size in bytes, and the account that the size counts for."""
+
+    digest: bytes
+    account: bytes
+    size: int
+
+
+def fitting(items: Iterable[Item], *, account_size_max: int, size_max: int) -> set[bytes]:
+    """Return the digests of the values that stay, when no account and not all together may have more bytes.
+
+    The lowest digests stay, in whatever order the values came. So when two nodes compare their sets, either these are
+    the same, or one node gains a value with a lower digest than all that it loses: every exchange ends.
+    """
+    taken: Counter[bytes] = Counter()
+    together = 0
+    stay: set[bytes] = set()
+    for item in sorted(items, key=lambda item: item.digest):
+        if taken[item.account] + item.size <= account_size_max and together + item.size <= size_max:
+            taken[item.account] += item.size
+            together += item.size
+            stay.add(item.digest)
+    return stay
 
 
 class Members(Protocol):

@@ -1,6 +1,6 @@
 """Announced absences: a node says until when it will be away, and others make no copies because it is silent.
 
-They go by that for a limited time, and never so far that a block would be on one node only: whoever announces an
+They go by that for a limited time, and never so far that a block would be on one node only: a node that announces an
 absence may lie, or never come back.
 """
 
@@ -34,9 +34,6 @@ class AbsentReply(Message, frozen=True, array_like=True):
     code = 215
     until: Count
     told: Count = 0
-
-
-ABSENCE_MESSAGES: tuple[type[Message], ...] = (Absent, AbsentReply)
 
 
 def check_absence(until: int, now: float) -> int:

@@ -15,15 +15,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from enum import StrEnum
+from typing import Final
 
 from msgspec import Struct, field
 
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.members.statements import NodeRecord
-from capsa.core.peers.doubts import Isolation
-from capsa.core.peers.probes import Prober
+from capsa.core.peers.probes import Ask, ProbeSettings, SwimDetector
 from capsa.core.peers.rumours import Rumour
-from capsa.core.peers.suspicion import Ask, ProbeSettings
+
+_ENOUGH: Final = 5
+"""Other nodes that one hears within some seconds, unless it is cut off: it probes one each second."""
 
 
 class NodeState(StrEnum):
@@ -88,7 +90,7 @@ class _Node(Struct):
     record: NodeRecord | None = None
     heard_at: float | None = None
     state: NodeState = NodeState.SUSPECT
-    told: NodeState = NodeState.SUSPECT
+    reported: NodeState = NodeState.SUSPECT
     """The state reported by the last tick."""
     lost: bool = True
     known: bool = False
@@ -97,7 +99,55 @@ class _Node(Struct):
     """Whether it said that it takes part in probing."""
 
 
-class Membership:
+class Isolation:
+    """Whether this node is cut off: from all others, or together with a few, such as those in the same house.
+
+    A node that hears only a few others asks many. If these do not answer, they count as gone, except those that it
+    heard since. Once it hears enough, it trusts its network again.
+    """
+
+    def __init__(self) -> None:
+        self._recent: dict[NodeId, float] = {}
+        """When nodes were heard lately, the latest last."""
+        self._heard: set[NodeId] = set()
+        """Those heard since it began to ask."""
+        self._since: float | None = None
+        self._cut_off = False
+
+    def __bool__(self) -> bool:
+        return self._cut_off
+
+    def excludes(self, node: NodeId) -> bool:
+        """Whether a node counts as gone since this one is cut off."""
+        return self._cut_off and node not in self._heard
+
+    def is_missing(self, node: NodeId) -> bool:
+        """Whether to ask a node, to find out whether this one is cut off."""
+        return self._since is not None and node not in self._heard
+
+    def heard(self, node: NodeId, now: float) -> None:
+        """Note that something came from a node."""
+        self._recent.pop(node, None)
+        self._recent[node] = now
+        if self._since is not None:
+            self._heard.add(node)
+            if len(self._heard) >= _ENOUGH:
+                self._since, self._cut_off = None, False
+
+    def judge(self, now: float, patience_s: float, *, silent: bool) -> None:
+        """Look whom this node heard within its patience; `silent`: nobody, though it did not sleep."""
+        while self._recent and now - next(iter(self._recent.values())) >= patience_s:
+            del self._recent[next(iter(self._recent))]
+        if silent:
+            self._heard.clear()
+        elif len(self._recent) >= _ENOUGH:
+            return
+        if self._since is None:
+            self._since, self._heard = now, set()
+        self._cut_off = self._cut_off or silent or now - self._since >= patience_s
+
+
+class FailureDetector:
     """The table of known nodes. Inputs change it at once; `tick` reports what changed since the last one."""
 
     def __init__(
@@ -123,7 +173,7 @@ class Membership:
         self._heard_before: dict[NodeId, float] = {}
         self._absences: dict[NodeId, float] = dict(absences or {})
         self._ticked_at: float | None = None
-        self._prober = Prober(me, self._settings.probes, seed=seed, sign=sign)
+        self._swim = SwimDetector(me, self._settings.probes, seed=seed, sign=sign)
         self._probing = False
         """Whether there are too many nodes to ping them all."""
         self._isolation = Isolation()
@@ -135,7 +185,7 @@ class Membership:
 
     def is_probed(self, node: NodeId) -> bool:
         """Whether a node is probed now and then; others are pinged whenever they are quiet."""
-        return node in self._prober
+        return node in self._swim
 
     def recall(self, absences: Mapping[NodeId, float], heard_at: Mapping[NodeId, float]) -> None:
         """Take up what was known before a restart: what `absences()` returned, and when nodes were last heard."""
@@ -150,13 +200,13 @@ class Membership:
         This node's own tells others' rumours apart that are older.
         """
         if node == self._me:
-            self._prober.begin(OwnerId(record.owner), record.incarnation)
+            self._swim.begin(OwnerId(record.owner), record.incarnation)
             return
         entry = self._node(node, now)
         if entry.record is None or record.incarnation > entry.record.incarnation:
             entry.record = record
-            if node in self._prober:
-                self._prober.add(node, OwnerId(record.owner), record.incarnation, now)
+            if node in self._swim:
+                self._swim.add(node, OwnerId(record.owner), record.incarnation, now)
             elif entry.state is not NodeState.ALIVE:
                 entry.pinged_at = float("-inf")  # it has just signed this: ping it at once
 
@@ -170,7 +220,7 @@ class Membership:
         entry.known = True
         self._absences.pop(node, None)
         entry.state = NodeState.ALIVE
-        self._prober.heard(node, now)
+        self._swim.heard(node, now)
         self._isolation.heard(node, now)
         if self._probing and entry.able:
             self._probe(node, entry, now)
@@ -183,8 +233,8 @@ class Membership:
         entry.able = able
         if able and self._probing and entry.state is NodeState.ALIVE and entry.heard_at is not None:
             self._probe(node, entry, entry.heard_at)
-        elif not able and node in self._prober:
-            self._prober.remove(node)
+        elif not able and node in self._swim:
+            self._swim.remove(node)
             self._silent[node] = entry
 
     def lost(self, node: NodeId, now: float) -> None:
@@ -193,8 +243,8 @@ class Membership:
         It is suspect until it answers; in a large network, once it does not.
         """
         entry = self._entries.get(node)
-        if node in self._prober:
-            self._prober.lost(node)
+        if node in self._swim:
+            self._swim.lost(node)
         elif entry is not None and entry.state is NodeState.ALIVE:
             entry.lost = True
             entry.pinged_at = float("-inf")
@@ -204,30 +254,30 @@ class Membership:
         """Note that a node was asked whether it is there, and did not answer."""
         if (entry := self._entries.get(node)) is not None:
             entry.known = True
-            self._prober.missed(node)
+            self._swim.missed(node)
 
     def helped(self, node: NodeId, *, reached: bool) -> None:
         """Note the answer of a node that was asked to probe `node` (`TickResult.asks`): whether that one is there."""
-        self._prober.helped(node, reached)
+        self._swim.helped(node, reached)
 
     def rumours(self, to: NodeId) -> tuple[Rumour, ...]:
         """Return what to say along with a ping of a node that takes part in probing, or the answer to its ping."""
-        return self._prober.rumours(to)
+        return self._swim.rumours(to)
 
     def news(self, rumours: Iterable[Rumour]) -> list[Rumour]:
         """Return those rumours that may change something, whose signatures are to be verified."""
-        return [rumour for rumour in rumours if self._prober.news(rumour)]
+        return [rumour for rumour in rumours if self._swim.news(rumour)]
 
     def take(self, rumours: Iterable[Rumour], now: float) -> None:
         """Take in verified rumours, whoever passed them on."""
         for rumour in rumours:
-            self._prober.take(rumour, now)
+            self._swim.take(rumour, now)
 
     def forget(self, node: NodeId) -> None:
         """Drop a node that is no longer a member; a repeat does nothing."""
         for notes in (self._entries, self._absences, self._away, self._silent):
             notes.pop(node, None)
-        self._prober.remove(node)
+        self._swim.remove(node)
 
     def tick(self, now: float, connected: Collection[NodeId] = ()) -> TickResult:
         """Judge who does not answer; call this about once a second. Nodes that are connected cost less to probe."""
@@ -238,18 +288,18 @@ class Membership:
         asks = self._judge_probed(now, elapsed)
         for node, entry in self._to_judge(now):
             entry.state = self._judge(node, entry, now)
-            if entry.state is not entry.told:
-                entry.told = entry.state
+            if entry.state is not entry.reported:
+                entry.reported = entry.state
                 events.append(StateChanged(node, entry.state))
                 if entry.state is NodeState.ALIVE:
                     self._away.pop(node, None)
                     self._absences.pop(node, None)  # it may have said so through others
                 else:
                     self._away[node] = entry
-            if node not in self._prober and self._ping_due(entry, now):
+            if node not in self._swim and self._ping_due(entry, now):
                 pings.append(node)
         if self._probing:
-            pings = [*self._first(pings), *self._prober.probes(now, connected)]
+            pings = [*self._first(pings), *self._swim.probes(now, connected)]
             pings += [node for node in self._missing(now) if node not in pings]
         for node in pings:
             self._entries[node].pinged_at = now
@@ -289,10 +339,10 @@ class Membership:
         return entry
 
     def _judge(self, node: NodeId, entry: _Node, now: float) -> NodeState:
-        if node in self._prober:
-            if self._isolation.excludes(node) or self._prober.gone(node):
+        if node in self._swim:
+            if self._isolation.excludes(node) or self._swim.gone(node):
                 return NodeState.GONE
-            return NodeState.SUSPECT if self._prober.suspected(node) else NodeState.ALIVE
+            return NodeState.SUSPECT if self._swim.suspected(node) else NodeState.ALIVE
         if self._probing and not entry.known:
             return NodeState.SUSPECT  # there are too many to have asked it so far
         silence, patience = now - entry.silent_since, self._patience()
@@ -303,20 +353,20 @@ class Membership:
         return NodeState.ALIVE
 
     def _seen_age(self, node: NodeId, entry: _Node, now: float) -> float | None:
-        if node in self._prober:
-            return now - self._prober.seen_at(node)
+        if node in self._swim:
+            return now - self._swim.seen_at(node)
         return None if entry.heard_at is None else now - entry.heard_at
 
     def _to_judge(self, now: float) -> list[tuple[NodeId, _Node]]:
         """Return those whose state may have changed: all, unless there are too many."""
         if self._probing:
             patience = self._settings.gone_after_s
-            self._isolation.judge(now, patience, silent=now - self._prober.heard_at >= patience)
+            self._isolation.judge(now, patience, silent=now - self._swim.heard_at >= patience)
         if self._isolation or not self._probing:
             return list(self._entries.items())
-        doubted = {node: self._entries[node] for node in self._prober.doubted}
+        doubted = {node: self._entries[node] for node in self._swim.doubted}
         some = {**self._silent, **self._away, **doubted}
-        return [(node, e) for node, e in some.items() if e.told is not NodeState.GONE or not self._prober.gone(node)]
+        return [(node, e) for node, e in some.items() if e.reported is not NodeState.GONE or not self._swim.gone(node)]
 
     def _count_absence(self, elapsed: float) -> None:
         connected = len(self._away) < len(self._entries)
@@ -349,7 +399,7 @@ class Membership:
     def _missing(self, now: float) -> list[NodeId]:
         """Return some nodes to ask since this one may be cut off; not many, since silent addresses cost it sockets."""
         since = now - self._settings.ping_gone_every_s
-        due = [node for node, entry in self._entries.items() if entry.pinged_at <= since and node in self._prober]
+        due = [node for node, entry in self._entries.items() if entry.pinged_at <= since and node in self._swim]
         return self._first([node for node in due if self._isolation.is_missing(node)])[: self._settings.direct_max // 4]
 
     # --- probing
@@ -363,21 +413,21 @@ class Membership:
         for node, entry in self._entries.items():
             if probing and entry.able and entry.state is NodeState.ALIVE:
                 self._probe(node, entry, now)
-            elif not probing and node in self._prober:
+            elif not probing and node in self._swim:
                 if entry.state is NodeState.ALIVE:
                     entry.silent_since = max(entry.silent_since, now - self._settings.ping_after_s)
-                self._prober.remove(node)
+                self._swim.remove(node)
                 self._silent[node] = entry
 
     def _probe(self, node: NodeId, entry: _Node, now: float) -> None:
         """Leave a node that was heard to the prober from now on."""
-        if entry.record is not None and node not in self._prober:
-            self._prober.add(node, OwnerId(entry.record.owner), entry.record.incarnation, now)
+        if entry.record is not None and node not in self._swim:
+            self._swim.add(node, OwnerId(entry.record.owner), entry.record.incarnation, now)
             self._silent.pop(node, None)
 
     def _judge_probed(self, now: float, elapsed: float) -> list[Ask]:
         if not self._probing:
             return []
         if elapsed > self._settings.tick_gap_max_s:
-            self._prober.slept(elapsed)
-        return self._prober.judge(now)
+            self._swim.slept(elapsed)
+        return self._swim.judge(now)

@@ -14,14 +14,23 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Callable, Collection
+from math import log
 from typing import Final
+
+from msgspec import Struct, field
 
 from capsa.core.ids import NodeId, OwnerId
 from capsa.core.lots import Lots
-from capsa.core.peers.doubts import LastCalls
 from capsa.core.peers.rumours import RUMOURS_MAX, Rumour, RumourQueue
-from capsa.core.peers.suspicion import NEVER, VOICES, Ask, ProbedPeer, ProbeSettings, time_to_answer
 
+VOICES: Final = 3
+"""Owners whose nodes must suspect a node before others believe it; fewer if there are fewer owners."""
+NEVER: Final = float("-inf")
+LAST_CALL_S: Final = 5.0
+"""For so long before its time is up, a suspect is asked directly if only others missed it so far."""
+_CALL_EVERY_S: Final = 1.2
+_CALLS_MAX: Final = 8
+"""Suspects called at a tick; if there are many, most are really out of reach."""
 _SLOWNESS_MAX: Final = 7
 _AGAIN_AFTER: Final = 5
 """Probes of others before that of a node which just failed to answer: maybe it was not its fault."""
@@ -29,7 +38,100 @@ _ANY_EVERY: Final = 32
 """Of so many probes, one goes to any node, connected or not."""
 
 
-class Prober:
+class ProbeSettings(Struct, frozen=True):
+    """Times in seconds. Those of probes are longer while this node doubts itself (`SwimDetector.slowness`)."""
+
+    every_s: float = 1.0
+    """Between probes of one node after the other."""
+    answer_s: float = 2.0
+    """After which others are asked to try."""
+    helped_s: float = 3.0
+    """For them to do so."""
+    helpers: int = 3
+    recent_s: float = 10.0
+    """For so long after a node was heard, rumours about it change nothing."""
+    suspected: float = 5.0
+    """Periods, times the logarithm (base 10) of the number of nodes, that a suspect has to answer, if several owners'
+    nodes suspect it."""
+    alone: float = 6.0
+    """How many times as long it has if only this node does."""
+    refute_every_s: float = 2.0
+    """Least time between two answers to rumours about this node: their numbers stay below the clock's."""
+
+
+class Ask(Struct, frozen=True):
+    """Ask each of these nodes to probe the target; tell `SwimDetector.helped` what they answer."""
+
+    target: NodeId
+    through: tuple[NodeId, ...]
+
+
+class ProbedPeer(Struct):
+    """A node that is probed, as the one that probes it sees it."""
+
+    owner: OwnerId
+    incarnation: int
+    heard_at: float = NEVER
+    asked_at: float | None = None
+    """When the probe began that is not answered yet."""
+    missed: bool = False
+    """Whether the probe failed, or the session broke since it was heard."""
+    asked_others: bool = False
+    answers: int = 0
+    """Helpers that answered, whatever it was."""
+    failed_at: float | None = None
+    """Since when this node itself suspects it."""
+    accusers: dict[OwnerId, Rumour] = field(default_factory=dict)
+    accused_at: float | None = None
+    """Since when enough owners' nodes suspect it."""
+    word: Rumour | None = None
+    """The newest in which it says itself that it is there."""
+    suspected_at: float | None = None
+    gone: bool = False
+
+
+def time_to_answer(settings: ProbeSettings, voices: int, *, nodes: int) -> float:
+    """Return the seconds that a suspect has to answer if so many owners' nodes suspect it; Lifeguard's formula."""
+    least = settings.suspected * settings.every_s * max(1.0, log(nodes, 10))
+    most = settings.alone * least
+    confirmed = min(1.0, log(max(1, voices)) / log(VOICES))
+    return most - (most - least) * confirmed
+
+
+class _Call(Struct):
+    since: float
+    next_at: float
+
+
+class LastCalls:
+    """The suspects whose time is nearly up. Rumours may be late or false, so this node asks each of them itself."""
+
+    def __init__(self) -> None:
+        self._calls: dict[NodeId, _Call] = {}
+
+    def is_over(self, node: NodeId, left_s: float, now: float) -> bool:
+        """Whether a suspect's time is up, and it was asked until now; `left_s` is the rest of its time."""
+        if left_s > LAST_CALL_S:
+            return False
+        call = self._calls.setdefault(node, _Call(now, now))
+        if left_s > 0 or now - call.since < LAST_CALL_S:
+            return False
+        del self._calls[node]
+        return True
+
+    def end(self, node: NodeId) -> None:
+        """Call a node no more: it answered, or is no longer judged."""
+        self._calls.pop(node, None)
+
+    def due(self, now: float) -> list[NodeId]:
+        """Return whom to ask now, those first that wait longest."""
+        due = sorted((call.next_at, node) for node, call in self._calls.items() if call.next_at <= now)[:_CALLS_MAX]
+        for _, node in due:
+            self._calls[node].next_at = now + _CALL_EVERY_S
+        return [node for _, node in due]
+
+
+class SwimDetector:
     """The machine: events and the monotonic time `now` go in, probes and judgements come out.
 
     It judges the nodes that were added, each of which was heard since this node started. `sign` signs a rumour of this

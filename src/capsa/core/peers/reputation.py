@@ -24,7 +24,7 @@ class Reputation(Struct, frozen=True, array_like=True):
         return self.broken < BROKEN_MAX
 
     def audited(self, *, whole: bool) -> Reputation:
-        """Return the standing after another audit: `whole` if the node proved all blocks that it was asked for."""
+        """Return the reputation after another audit: `whole` if the node proved all blocks that it was asked for."""
         if not whole:
             return Reputation(min(self.broken + 1, BROKEN_MAX))
         return Reputation(self.broken, self.kept + 1) if self.broken and self.kept + 1 < KEPT_WANTED else Reputation()

@@ -10,7 +10,7 @@ from msgspec import Meta, Struct
 
 STRETCHES_MAX: Final = 12
 _KNOWN: Final = 3
-"""Stretches from which a habit is known."""
+"""Stretches from which the usual length is known."""
 
 _Seconds: TypeAlias = Annotated[int, Meta(ge=0, lt=2**48)]
 _SECONDS_MAX: Final = 2**48 - 1
@@ -27,7 +27,7 @@ class Uptime(Struct, frozen=True, array_like=True):
     stretches: Annotated[tuple[_Seconds, ...], Meta(max_length=STRETCHES_MAX)] = ()
 
     def after(self, seconds: float, *, up: bool, brief_s: float) -> Uptime:
-        """Return the habit after the node was up, or away, for so many seconds more.
+        """Return the history after the node was up, or away, for so many seconds more.
 
         A stretch shorter than `brief_s` is none: a restart, or a computer that woke for a moment.
         """

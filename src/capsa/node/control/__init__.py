@@ -1,1 +1,1 @@
-"""Answer the home's own commands: `server` listens on `control.sock`, the others each handle one subject."""
+"""Answer the home's own commands: `server` hands each request to the module of its subject."""

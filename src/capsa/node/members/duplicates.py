@@ -11,8 +11,8 @@ import logging
 from typing import Final
 
 from capsa.core.ids import NodeId
+from capsa.core.members.duplicates import prove_presence, verify_presence
 from capsa.core.messages import Duplicate, Present
-from capsa.core.peers.presence import prove_presence, verify_presence
 from capsa.errors import CapsaError, ProtocolError, RefusedError, SignatureError
 from capsa.net.session import Session
 from capsa.node.settings import NodeConfig

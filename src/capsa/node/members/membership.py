@@ -26,7 +26,7 @@ from capsa.core.members.roster import InviteConflict, Roster
 from capsa.core.members.statements import NodeRecord
 from capsa.core.messages import Sync
 from capsa.core.peers.absences import away_until
-from capsa.core.peers.failure_detector import Membership, NodeView, Settings
+from capsa.core.peers.failure_detector import FailureDetector, NodeView, Settings
 from capsa.core.peers.rumours import sign_rumour
 from capsa.core.signatures import KIND_FOUNDING, Signed, decode_signed, encode_signed
 from capsa.errors import DiskError, HomeError, IntegrityError, NoSpaceError
@@ -61,7 +61,7 @@ class Members(Component):
             )
         self.founding = founding
         self._gossip = Gossip(founding, Roster.evaluate)
-        self.table = Membership(
+        self.table = FailureDetector(
             config.node, Settings(), sign=lambda rumour: sign_rumour(config.device, config.network, rumour)
         )
         """The failure detector: which nodes are there."""

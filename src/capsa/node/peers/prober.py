@@ -1,4 +1,4 @@
-"""Carry out what the membership table asks for: ping, probe for others, and close sessions that are not needed.
+"""Carry out what the failure detector asks for: ping, probe for others, and close sessions that are not needed.
 
 `capsa.core.peers.failure_detector` decides whom, and what follows from the answers.
 """
@@ -14,6 +14,7 @@ from capsa.core.ids import NodeId
 from capsa.core.members.features import PROBES
 from capsa.core.messages import Ping
 from capsa.core.peers.failure_detector import NodeState
+from capsa.core.peers.probes import Ask
 from capsa.core.peers.relays import is_relayed
 from capsa.core.peers.rumours import (
     ProbedFor,
@@ -25,7 +26,6 @@ from capsa.core.peers.rumours import (
     is_there,
     prove_there,
 )
-from capsa.core.peers.suspicion import Ask
 from capsa.errors import BusyError, CapsaError, DeadlineError, NotFoundError
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer

@@ -1,1 +1,1 @@
-"""`state.db`: what cannot be rebuilt from segments or peers, such as this home's `claims` and their `copies`."""
+"""`state.db`: what cannot be rebuilt from segments or peers. `tables` opens it, and leads to the others."""

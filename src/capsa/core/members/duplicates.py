@@ -1,7 +1,7 @@
 """Proofs of presence: a process shows another one with the same device key that it is running.
 
 A home that was copied while it ran makes two processes with one device key. Each has a boot id, 16 random bytes. A
-proof of presence is the device's signature over both boot ids. Nobody could know the other process's id before it
+proof of presence is the device's signature over both boot ids. The other process's id was unknown before it
 started, so a proof is never older than the process it is shown to, and none outlives a restart. Only the holder of the
 device key can make one, whatever a peer claims.
 """

@@ -10,7 +10,7 @@ import pytest
 
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import DeviceKey
-from capsa.core.peers.presence import prove_presence, verify_presence
+from capsa.core.members.duplicates import prove_presence, verify_presence
 from capsa.errors import SignatureError
 
 VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[2] / "vectors" / "presence.json").read_text())
