@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from benchmarks.scale.measuring import CUT_OFF, CUT_S, QUIET_S, Row
 from capsa.core.control.status import Peers, PeersReply
 from capsa.node.settings import Timing
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 _POLL_S = 0.25
@@ -79,10 +79,10 @@ async def _until(circle: Circle, names: list[str], holds: Callable[[States], boo
     loop = asyncio.get_running_loop()
     begun = loop.time()
 
-    async def see(desk: Desk) -> float:
+    async def see(client: SimulatedClient) -> float:
         async with asyncio.timeout(_PATIENCE_S):
             while True:
-                told = await desk.link.ask(Peers(), PeersReply)
+                told = await client.link.ask(Peers(), PeersReply)
                 if holds({line.node: line.state for line in told.nodes}):
                     return loop.time() - begun
                 await asyncio.sleep(_POLL_S)

@@ -9,7 +9,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from capsa.faces.cli.demo.processes import NodeProcess, run, run_well, stop_all
+from capsa.faces.cli.demo.processes import NodeProcess, run, run_well
+from tests.homes import stop_all
 
 CAPACITY = "100GB"
 _GIVE_UP_SECONDS = 1800.0

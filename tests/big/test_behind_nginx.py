@@ -11,8 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli.demo.processes import NodeProcess, run_well, stop_all
+from capsa.faces.cli.demo.processes import NodeProcess, run_well
 from tests.big.network import wait_for
+from tests.homes import stop_all
 from tests.net.certificates import make_certificate
 
 pytestmark = pytest.mark.big

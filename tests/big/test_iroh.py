@@ -15,11 +15,12 @@ import pytest
 
 from capsa.core.keys import Ed25519Key
 from capsa.errors import ProtocolError, RefusedError, UnreachableError, UsageError
-from capsa.faces.cli.demo.processes import NodeProcess, run_well, stop_all
+from capsa.faces.cli.demo.processes import NodeProcess, run_well
 from capsa.net.transports.iroh import ALPN, IrohTransport
 from capsa.testing.sessions import SESSION_CHECKS, SessionCheck
 from capsa.testing.transports import TRANSPORT_CHECKS, Recorder, TransportCheck, opened
 from tests.big.network import wait_for
+from tests.homes import stop_all
 from tests.net.cast import joined_by_pools
 from tests.node.network import noise
 from tests.walks.lan import lan

@@ -44,6 +44,7 @@ from capsa.node.control.server import Shutdown
 from capsa.node.settings import NodeConfig, Timing
 from capsa.runtime import Clock
 from capsa.stores.disk import Disk, SystemDisk
+from tests.homes import owner_keys
 
 SMALL = Shape(chunk_size=4096, fanout=8, inline_max=256)
 FAST = Timing(
@@ -124,8 +125,8 @@ class Client:
 
     async def alive(self) -> list[str]:
         """Names of the nodes that its node sees alive, itself included."""
-        told = await self.link.ask(q.Peers(), q.PeersReply)
-        return sorted(line.name for line in told.nodes if line.state == "alive")
+        reply = await self.link.ask(q.Peers(), q.PeersReply)
+        return sorted(line.name for line in reply.nodes if line.state == "alive")
 
     async def status(self) -> q.StatusReply:
         return await self.link.ask(q.Status(), q.StatusReply)
@@ -324,7 +325,7 @@ class Network:
             return await connect(unix, home.socket, c.COMMAND_MESSAGES)
 
         link = HomeLink(reach)
-        owner = Owner(home.owner_keys(), home.network, home.node, self._copies if copies is None else copies)
+        owner = Owner(owner_keys(home), home.network, home.node, self._copies if copies is None else copies)
         clock, entropy = clock or SystemClock(), SystemEntropy()
         files = Files(link, owner, workers=workers, clock=clock, entropy=entropy, shape=shape)
         try:

@@ -55,12 +55,12 @@ async def test_gossip_goes_on_beside_what_a_later_version_says(tmp_path: Path) -
             assert await cid.get(stored, tmp_path / "back") == noise(20_000)
 
         async def all_told() -> bool:
-            told = await eve.ask("cid", Sync(others=()), Sync)
-            return set(said.others or ()) <= {*told.heads, *told.records, *(told.others or ())}
+            reply = await eve.ask("cid", Sync(others=()), Sync)
+            return set(said.others or ()) <= {*reply.heads, *reply.records, *(reply.others or ())}
 
         await until(all_told)
-        told = await eve.ask("cid", Sync(others=()), Sync)
-        assert not [head for head in told.heads if Head.parse(head, eve.config.network).grown]
+        reply = await eve.ask("cid", Sync(others=()), Sync)
+        assert not [head for head in reply.heads if Head.parse(head, eve.config.network).grown]
 
 
 @pytest.mark.gate

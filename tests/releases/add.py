@@ -38,7 +38,8 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final
 
-from capsa.faces.cli.demo.processes import NodeProcess, command, stop_all
+from capsa.faces.cli.demo.processes import NodeProcess, command
+from tests.homes import stop_all
 from tests.releases.capsas import COMMITS, Capsa, released, until
 from tests.releases.homes import BEN, DESKTOP, HOMES, LAPTOP, tree
 

@@ -18,8 +18,9 @@ from capsa.api.home.folder import Home
 from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.core.members.cards import format_card, make_card, parse_card
 from capsa.faces.cli import main
-from capsa.faces.cli.demo.processes import NodeProcess, Outcome, stop_all
+from capsa.faces.cli.demo.processes import NodeProcess, Outcome
 from capsa.faces.cli.exits import Exit
+from tests.homes import stop_all
 from tests.releases.capsas import TODAY, until
 from tests.releases.homes import BEN, DESKTOP, LAPTOP, RELEASES, lay_out, manifest, tree
 

@@ -12,7 +12,8 @@ from typing import Any, Final
 
 import pytest
 
-from capsa.faces.cli.demo.processes import NodeProcess, stop_all
+from capsa.faces.cli.demo.processes import NodeProcess
+from tests.homes import stop_all
 from tests.releases.capsas import COMMITS, FIRST, TODAY, Capsa, released, until
 
 _SIZE: Final = 2_500_000

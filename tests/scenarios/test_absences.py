@@ -17,8 +17,8 @@ WEEK = 7 * 86400
 
 async def go_away(members: Members, name: str) -> None:
     """Announce a week's absence, and switch the machine off."""
-    told = await members.circle.run(name, lambda desk: desk.link.ask(Absent(int(START) + WEEK), AbsentReply))
-    assert told.told == len(members.here) - 1
+    reply = await members.circle.run(name, lambda client: client.link.ask(Absent(int(START) + WEEK), AbsentReply))
+    assert reply.told == len(members.here) - 1
     await members.circle.cut_power(name)
 
 
@@ -42,8 +42,8 @@ def test_others_make_no_copies_for_a_node_that_announced_its_absence(absent: str
         members.circle.start(absent)
         await members.circle.met()
         await asyncio.sleep(60.0)
-        told = await members.circle.run("cat", lambda desk: desk.link.ask(Peers(), PeersReply))
-        assert not any(line.away_until for line in told.nodes), "a node that runs again is back"
+        reply = await members.circle.run("cat", lambda client: client.link.ask(Peers(), PeersReply))
+        assert not any(line.away_until for line in reply.nodes), "a node that runs again is back"
 
     simulate(main, 0)
 

@@ -68,10 +68,10 @@ def test_what_a_member_calls_pages_has_a_bound_that_outlasts_a_restart(monkeypat
         circle = await crowded(world, "capacity")
 
         async def copies(size):
-            async def store(desk):
-                data, recorder = world.chance.randbytes(size), desk.files.recorder
+            async def store(client):
+                data, recorder = world.chance.randbytes(size), client.files.recorder
                 claim, block = page_claim(recorder.new_claim()), Block(block_id(data), memoryview(data))
-                await keep_small(desk.link, claim, 1, [block])
+                await keep_small(client.link, claim, 1, [block])
                 return await recorder.signer.commit_all([ClaimItem(claim, 1, 0, (block.id,), (size,))])
 
             return (await circle.run("laptop", store))[0]
@@ -101,7 +101,7 @@ async def removed_beside_a_holder_that_refuses_pages(world, monkeypatch, capacit
     await restart(circle, "ben", capacity=capacity)
     await circle.cut_power("ann")
     await asyncio.sleep(60)
-    removed = await circle.run("laptop", lambda desk: remove(desk, "thesis"))
+    removed = await circle.run("laptop", lambda client: remove(client, "thesis"))
     await asyncio.sleep(60)
     return circle, claim, removed.withheld
 

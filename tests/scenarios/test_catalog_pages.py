@@ -14,7 +14,7 @@ from capsa.core.ids import BlockId
 from capsa.errors import NotFoundError
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.testing.world.inspection import holdings
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.test_devices import listed, recovered, settle_again
 from tests.scenarios.test_removal import claims_at, remove
@@ -24,8 +24,8 @@ pytestmark = pytest.mark.full
 ROUNDS = 12
 
 
-async def remove_key(key: str, desk: Desk) -> Removed:
-    return await remove(desk, key)
+async def remove_key(key: str, client: SimulatedClient) -> Removed:
+    return await remove(client, key)
 
 
 async def put_and_remove(circle: Circle, rounds: int) -> None:
@@ -62,8 +62,8 @@ def lose_all_but(kept: set[BlockId], monkeypatch: pytest.MonkeyPatch) -> None:
 async def pages_of(circle: Circle, name: str) -> list[BlockId]:
     """The root of each catalog that a member's home knows of its owner's."""
 
-    async def look(desk: Desk) -> list[BlockId]:
-        contents = await desk.files.catalog.contents()
+    async def look(client: SimulatedClient) -> list[BlockId]:
+        contents = await client.files.catalog.contents()
         return [root.id for root in contents.roots.values() if root is not None]
 
     return await circle.run(name, look)
@@ -155,7 +155,7 @@ def test_a_home_that_burns_at_any_step_leaves_a_catalog_that_can_be_read(
         await circle.met()
         ann = circle.host("ann")
         ann.fail_power_after(step)
-        await circle.attempt("ann", lambda desk: desk.put({"song": b"la"}))
+        await circle.attempt("ann", lambda client: client.put({"song": b"la"}))
         if ann.running:
             ann.power_off()
         await ann.ended()
@@ -180,7 +180,7 @@ def test_a_power_failure_at_any_step_takes_no_page_from_a_home_that_is_alone(
         await put_and_remove(circle, 1)
         ann = circle.host("ann")
         ann.fail_power_after(step)
-        await circle.attempt("ann", lambda desk: desk.put({"song": b"la"}))
+        await circle.attempt("ann", lambda client: client.put({"song": b"la"}))
         if ann.running:
             ann.power_off()
         await ann.ended()

@@ -13,7 +13,7 @@ from capsa.core.control import commands as c
 from capsa.core.control import status as q
 from capsa.core.ids import BlockId, ClaimId, block_id
 from capsa.testing.world.inspection import holdings
-from capsa.testing.world.members import TIMING, Circle, Desk
+from capsa.testing.world.members import TIMING, Circle, SimulatedClient
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 
@@ -54,9 +54,9 @@ class Keepers:
         item = ClaimItem(claim, self._copies, retain_until, ids, sizes)
         part = make_part(member.keys.signing, self.circle.network, member.device.node, 0, [item])
 
-        async def work(desk: Desk) -> None:
-            await desk.link.ask(c.Keep(claim, self._copies, ids, sizes), c.Kept, blocks)
-            await desk.link.ask(c.Commit(part.signed), c.Committed)
+        async def work(client: SimulatedClient) -> None:
+            await client.link.ask(c.Keep(claim, self._copies, ids, sizes), c.Kept, blocks)
+            await client.link.ask(c.Commit(part.signed), c.Committed)
 
         await self.circle.run(self.home, work)
         return claim
@@ -64,14 +64,14 @@ class Keepers:
     async def release(self, *claims: ClaimId) -> None:
         note = make_release(self.circle.members[self.home].keys.signing, self.circle.network, claims)
 
-        async def work(desk: Desk) -> None:
-            await desk.link.ask(c.EndClaims(note.signed), c.Done)
+        async def work(client: SimulatedClient) -> None:
+            await client.link.ask(c.EndClaims(note.signed), c.Done)
 
         await self.circle.run(self.home, work)
 
     async def empty_bin(self, name: str) -> c.BinEmptied:
-        async def work(desk: Desk) -> c.BinEmptied:
-            return await desk.link.ask(c.EmptyBin(), c.BinEmptied)
+        async def work(client: SimulatedClient) -> c.BinEmptied:
+            return await client.link.ask(c.EmptyBin(), c.BinEmptied)
 
         return await self.circle.run(name, work)
 
@@ -79,9 +79,9 @@ class Keepers:
         """How many of the blocks are in a member's store."""
         ids = tuple(block_id(block) for block in blocks)
 
-        async def work(desk: Desk) -> int:
-            told = await desk.link.ask(q.Holders(ids, here_only=True), q.HoldersReply)
-            return sum(len(line.indexes) for line in told.nodes)
+        async def work(client: SimulatedClient) -> int:
+            reply = await client.link.ask(q.Holders(ids, here_only=True), q.HoldersReply)
+            return sum(len(line.indexes) for line in reply.nodes)
 
         return await self.circle.run(name, work)
 
@@ -92,8 +92,8 @@ class Keepers:
     async def bins(self, name: str) -> int:
         """How many blocks lie in a member's bin."""
 
-        async def work(desk: Desk) -> int:
-            return (await desk.link.ask(q.Care(), q.CareReply)).binned
+        async def work(client: SimulatedClient) -> int:
+            return (await client.link.ask(q.Care(), q.CareReply)).binned
 
         return await self.circle.run(name, work)
 

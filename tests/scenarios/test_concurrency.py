@@ -8,7 +8,7 @@ import pytest
 
 from capsa.client.puts.jobs import Stored
 from capsa.errors import RefusedError
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 
@@ -16,8 +16,8 @@ async def put_together(world: World, circle: Circle, puts: list[tuple[str, bytes
     """Put each with a command of its own, all at once."""
     outcomes: dict[int, Stored] = {}
 
-    async def put(number: int, key: str, content: bytes, desk: Desk) -> None:
-        [outcomes[number]] = await desk.put({key: content})
+    async def put(number: int, key: str, content: bytes, client: SimulatedClient) -> None:
+        [outcomes[number]] = await client.put({key: content})
 
     commands = [circle.command("ann", partial(put, number, *one)) for number, one in enumerate(puts)]
     for command in commands:

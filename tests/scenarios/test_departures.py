@@ -16,7 +16,7 @@ from capsa.testing.swarm.platters import Platters
 from capsa.testing.swarm.promises import Promises
 from capsa.testing.world.lying.lies import Lie
 from capsa.testing.world.lying.node import lying
-from capsa.testing.world.members import TIMING, Circle, Desk
+from capsa.testing.world.members import TIMING, Circle, SimulatedClient
 from capsa.testing.world.world import Host, World, simulate
 
 NAMES = ["ann", "ben", "cat", "dan", "eve", "fay", "gus", "hal"]
@@ -72,8 +72,8 @@ class Members:
         blocks, counts = sorted(self.promises.blocks), Counter[BlockId]()
         ask = Holders(tuple(map(BlockId, blocks)), here_only=True)
         for name in self.here:
-            told = await self.circle.run(name, lambda desk: desk.link.ask(ask, HoldersReply))
-            counts.update(BlockId(blocks[index]) for line in told.nodes for index in line.indexes)
+            reply = await self.circle.run(name, lambda client: client.link.ask(ask, HoldersReply))
+            counts.update(BlockId(blocks[index]) for line in reply.nodes for index in line.indexes)
         return counts
 
     def blocks_bytes(self) -> int:
@@ -233,8 +233,8 @@ def test_an_evicted_owner_loses_no_copy(seed: int) -> None:
         await members.put("ann")
         ann = members.circle.members["ann"].keys.owner
 
-        async def evict(desk: Desk) -> Evicted:
-            return await desk.link.ask(Evict((ann,)), Evicted)
+        async def evict(client: SimulatedClient) -> Evicted:
+            return await client.link.ask(Evict((ann,)), Evicted)
 
         def held() -> int:
             return len(members.platters.records(members.circle.host("ben")) & members.promises.blocks)
@@ -263,10 +263,10 @@ def test_an_owner_who_is_taken_back_gets_missing_copies_soon() -> None:
         circle = Circle(world, NAMES[:3], copies=2)
         await circle.gather()
         ann = circle.members["ann"].keys.owner
-        await circle.run("ben", lambda desk: desk.link.ask(Evict((ann,)), Evicted))
+        await circle.run("ben", lambda client: client.link.ask(Evict((ann,)), Evicted))
         stored = await circle.put("ann", {"film": world.chance.randbytes(60_000)})
         assert (stored["film"].durable, stored["film"].wanted) == (2, 3)
-        await circle.run("ben", lambda desk: desk.link.ask(Evict((ann,), undo=True), Evicted))
+        await circle.run("ben", lambda client: client.link.ask(Evict((ann,), undo=True), Evicted))
         await circle.completed("ann", within=120)
 
     simulate(main, 0)
@@ -323,10 +323,10 @@ def test_a_node_that_evicts_an_owner_whose_home_is_gone_is_trusted_still(seed: i
         await asyncio.sleep(20)
         after, ann = held(), members.circle.members["ann"].keys.owner
         for name in sorted(members.here, key=lambda name: after[name] - before[name])[-2:]:
-            await members.circle.run(name, lambda desk: desk.link.ask(Evict((ann,)), Evicted))
+            await members.circle.run(name, lambda client: client.link.ask(Evict((ann,)), Evicted))
         await asyncio.sleep(600)
         for name in members.here:
-            status = await members.circle.run(name, lambda desk: desk.link.ask(Status(), StatusReply))
+            status = await members.circle.run(name, lambda client: client.link.ask(Status(), StatusReply))
             assert not status.distrusted, name
 
     simulate(main, seed)

@@ -23,7 +23,7 @@ from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.inspection import copy_disk, holdings
 from capsa.testing.world.lying.lies import Lie
 from capsa.testing.world.lying.node import lying
-from capsa.testing.world.members import Circle, Content, Desk
+from capsa.testing.world.members import Circle, Content, SimulatedClient
 from capsa.testing.world.wires import Link
 from capsa.testing.world.world import World, simulate
 
@@ -33,10 +33,10 @@ NAMES = ["ann", "ben", "cat", "dan"]
 async def listed(circle: Circle, name: str) -> dict[str, list[bytes]]:
     """What a device lists: the contents of each key's versions, the current one first."""
 
-    async def work(desk: Desk) -> dict[str, list[bytes]]:
-        contents = await desk.files.catalog.contents()
+    async def work(client: SimulatedClient) -> dict[str, list[bytes]]:
+        contents = await client.files.catalog.contents()
         views = [view async for view in contents.scan()]
-        return {view.key: [await desk.get(version.cap) for version in view.versions] for view in views}
+        return {view.key: [await client.get(version.cap) for version in view.versions] for view in views}
 
     return await circle.run(name, work)
 
@@ -55,8 +55,8 @@ async def recovered(circle: Circle, name: str) -> Recovered:
     """Ask everybody, as the command does."""
     member = circle.members[name]
 
-    async def work(desk: Desk) -> Recovered:
-        return await recover(desk.link, Owner(member.keys, circle.network, member.device.node, 2))
+    async def work(client: SimulatedClient) -> Recovered:
+        return await recover(client.link, Owner(member.keys, circle.network, member.device.node, 2))
 
     return await circle.run(name, work)
 
@@ -75,8 +75,8 @@ async def copied_while_putting(
     """Put at Ann's; her disk as it was when the put had been noted, and nothing of it stored."""
     copies: list[SimDisk] = []
 
-    async def put(desk: Desk) -> None:
-        ask = desk.link.ask
+    async def put(client: SimulatedClient) -> None:
+        ask = client.link.ask
 
         async def noting(message: Message, answer: type[Any], payload: Sequence[Buffer] = ()) -> Any:
             reply = await ask(message, answer, payload)
@@ -84,8 +84,8 @@ async def copied_while_putting(
                 copies.append(copy_disk(world, circle.host("ann").disk))
             return reply
 
-        monkeypatch.setattr(desk.link, "ask", noting)
-        await desk.put(contents)
+        monkeypatch.setattr(client.link, "ask", noting)
+        await client.put(contents)
 
     await circle.run("ann", put)
     [copy] = copies
@@ -137,11 +137,11 @@ def test_what_was_lost_with_its_device_is_stored_by_a_put_of_the_same_bytes(
         await circle.cut_power("ann")
         monkeypatch.undo()
         await settle_again(circle, "anew", of="ann", via="cat")
-        assert isinstance(await circle.attempt("anew", lambda desk: desk.get_key("key")), CapsaError)
+        assert isinstance(await circle.attempt("anew", lambda client: client.get_key("key")), CapsaError)
 
-        async def put(desk: Desk) -> list[Stored]:
+        async def put(client: SimulatedClient) -> list[Stored]:
             job = Job("key", lambda: Content(content), repeatable=repeatable)
-            return [stored async for stored in desk.files.put([job])]
+            return [stored async for stored in client.files.put([job])]
 
         [stored] = await circle.run("anew", put)
         assert (stored.error, stored.unchanged, stored.durable, stored.wanted) == (None, False, 3, 3)
@@ -259,11 +259,11 @@ def test_a_home_that_was_put_back_from_an_old_copy_goes_on_above_its_newest_head
         for other in NAMES[1:]:  # far away, so that a command asks before anybody has told anything
             world.network.set_link("ann", other, Link(latency_s=0.2))
         circle.start("ann")
-        taken = await circle.run("ann", lambda desk: desk.link.ask(TakeHeadLock(), HeadLockTaken))
+        taken = await circle.run("ann", lambda client: client.link.ask(TakeHeadLock(), HeadLockTaken))
         assert taken.sequence > max(Head.parse(head, circle.network).sequence for head in taken.heads) >= 4
         await circle.put("ann", {"after": b"after"})
         assert await listed(circle, "ann") == only(files | {"after": b"after"})
-        status = await circle.run("cat", lambda desk: desk.link.ask(Status(), StatusReply))
+        status = await circle.run("cat", lambda client: client.link.ask(Status(), StatusReply))
         assert status.forks == 0
 
     simulate(main, seed)
@@ -308,10 +308,10 @@ def test_two_versions_never_have_one_claim_though_an_old_copy_has_the_first_put_
         circle.start("ann")
         await circle.met("ann", "ben")
 
-        async def put_again(desk: Desk) -> list[bytes]:
-            stored = await desk.put({"book": b"second"}, PutOptions(new_version=True))
+        async def put_again(client: SimulatedClient) -> list[bytes]:
+            stored = await client.put({"book": b"second"}, PutOptions(new_version=True))
             assert [each.error for each in stored] == [None]
-            view = await (await desk.files.catalog.contents()).look_up("book")
+            view = await (await client.files.catalog.contents()).look_up("book")
             return [version.claim for version in view.versions]
 
         claims = await circle.run("ann", put_again)
@@ -363,8 +363,8 @@ def test_the_last_complete_catalog_is_read_where_the_newest_cannot_be_had(monkey
             await circle.put("ann", {f"key {number}": world.chance.randbytes(900)})
         roots: list[BlockId] = []
 
-        async def look(desk: Desk) -> None:
-            contents = await desk.files.catalog.contents()
+        async def look(client: SimulatedClient) -> None:
+            contents = await client.files.catalog.contents()
             roots.extend(root.id for root in contents.roots.values() if root is not None)
 
         await circle.run("ann", look)
@@ -411,10 +411,10 @@ def test_a_device_that_is_cut_off_goes_on_with_what_it_read_of_the_others() -> N
         await circle.cut_power("ben")
         await circle.cut_power("anew")
 
-        async def go_on(desk: Desk) -> tuple[list[str], bytes]:
-            await desk.put({"third": b"3"})
-            views = [view async for view in (await desk.files.catalog.contents()).scan()]
-            return [view.key for view in views], await desk.get(views[0].versions[0].cap)
+        async def go_on(client: SimulatedClient) -> tuple[list[str], bytes]:
+            await client.put({"third": b"3"})
+            views = [view async for view in (await client.files.catalog.contents()).scan()]
+            return [view.key for view in views], await client.get(views[0].versions[0].cap)
 
         assert await circle.run("ann", go_on) == (["first", "second", "third"], b"1")
 

@@ -93,7 +93,7 @@ def test_a_node_comes_back_after_a_month_with_blocks_that_were_removed() -> None
         old = members.promises.blocks
         eve = members.circle.host("eve")
         await eve.stop()
-        removed = await members.circle.run("ann", lambda desk: remove(desk, "old/0", "old/1", "old/2"))
+        removed = await members.circle.run("ann", lambda client: remove(client, "old/0", "old/1", "old/2"))
         assert removed.error is None
         members.here.remove("eve")
         await members.put("ann", "new", files=3)

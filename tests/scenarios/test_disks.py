@@ -9,7 +9,7 @@ import pytest
 from capsa.core.control.status import Status, StatusReply
 from capsa.errors import CapsaError, DiskError, NoSpaceError
 from capsa.testing.world.faults import FOREVER, Operation
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.variants import few
 
@@ -26,9 +26,9 @@ def test_a_put_into_a_home_without_space_says_so_and_goes_through_once_there_is_
         capacity = disk.capacity
         disk.capacity = capacity - disk.space()[0] + world.chance.randint(0, 40_000)
 
-        async def put(desk: Desk) -> None:
+        async def put(client: SimulatedClient) -> None:
             with pytest.raises(NoSpaceError):
-                await desk.put({"new": new})
+                await client.put({"new": new})
 
         await circle.run("ann", put)
         assert await circle.get_key("ann", "old") == old
@@ -48,8 +48,8 @@ def test_status_tells_that_the_disk_is_full_while_it_is() -> None:
         await circle.gather()
         disk = circle.host("ann").disk
 
-        async def is_full(desk: Desk) -> bool:
-            return (await desk.link.ask(Status(), StatusReply)).full
+        async def is_full(client: SimulatedClient) -> bool:
+            return (await client.link.ask(Status(), StatusReply)).full
 
         capacity = disk.capacity
         assert not await circle.run("ann", is_full)
@@ -90,10 +90,10 @@ def test_a_disk_whose_sync_fails_acknowledges_nothing_that_it_lost(seed: int) ->
         content = world.chance.randbytes(20_000)
         errors: list[CapsaError] = []
 
-        async def put(desk: Desk) -> None:
+        async def put(client: SimulatedClient) -> None:
             circle.host("ann").disk.fail_syncs(world.chance.randint(1, 3))
             try:
-                await desk.put({"key": content})
+                await client.put({"key": content})
             except CapsaError as error:
                 errors.append(error)
 
@@ -152,7 +152,7 @@ def test_an_error_that_comes_once_loses_nothing_that_was_acknowledged(seed: int,
         content = world.chance.randbytes(20_000)
         await circle.put("ann", {"before": content})
         circle.host("ann").disk.faults.fail(operation, "store/*", after=world.chance.randrange(20))
-        outcome = await circle.attempt("ann", lambda desk: desk.put({"during": content[::-1]}))
+        outcome = await circle.attempt("ann", lambda client: client.put({"during": content[::-1]}))
         await circle.cut_power("ann")
         circle.start("ann")
         assert await circle.get_key("ann", "before") == content
@@ -192,6 +192,6 @@ def test_what_a_home_cannot_open_for_want_of_descriptors_comes_from_others() -> 
         ann.disk.faults.fail(Operation.OPEN, "store/segments/*", error=errno.EMFILE, count=FOREVER)
         assert await circle.get("ann", cap) == b"content"
         await circle.cut_power("ben")
-        assert isinstance(await circle.attempt("ann", lambda desk: desk.get(cap)), DiskError)
+        assert isinstance(await circle.attempt("ann", lambda client: client.get(cap)), DiskError)
 
     simulate(main, 1)

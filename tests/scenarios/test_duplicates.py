@@ -9,7 +9,7 @@ import pytest
 
 from capsa.core.control.status import Peers, PeersReply, Status, StatusReply
 from capsa.errors import RefusedError
-from capsa.testing.world.members import CONTROL_PORT, PEER_PORT, Circle, Desk
+from capsa.testing.world.members import CONTROL_PORT, PEER_PORT, Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 pytestmark = pytest.mark.full
@@ -34,8 +34,8 @@ def add_copy(circle: Circle) -> None:
 async def runs_twice(circle: Circle, name: str) -> bool:
     """What the node of a home thinks of it."""
 
-    async def ask(desk: Desk) -> bool:
-        return (await desk.link.ask(Status(), StatusReply)).duplicate
+    async def ask(client: SimulatedClient) -> bool:
+        return (await client.link.ask(Status(), StatusReply)).duplicate
 
     return await circle.run(name, ask)
 
@@ -51,11 +51,11 @@ async def found_by(circle: Circle, *names: str) -> None:
                 await asyncio.sleep(0.5)
 
 
-async def acquainted(desk: Desk) -> None:
+async def acquainted(client: SimulatedClient) -> None:
     """Wait until a home's node knows all others, whom it may have to ask for blocks."""
     async with asyncio.timeout(60):
         while True:
-            if len((await desk.link.ask(Peers(), PeersReply)).nodes) == len(NAMES):
+            if len((await client.link.ask(Peers(), PeersReply)).nodes) == len(NAMES):
                 return
             await asyncio.sleep(0.5)
 
@@ -78,8 +78,8 @@ def test_both_processes_of_a_copied_home_stop_storing_and_go_on_reading(seed: in
         circle.start(COPY)
         await found_by(circle, "ben", COPY)
         for name in ("ben", COPY):
-            told = await circle.attempt(name, lambda desk: desk.put({"after": b"bytes"}))
-            assert isinstance(told, RefusedError) and "capsa recover" in told.hint
+            reply = await circle.attempt(name, lambda client: client.put({"after": b"bytes"}))
+            assert isinstance(reply, RefusedError) and "capsa recover" in reply.hint
         assert await circle.get_key("ben", "before") == content
         # Whoever is a member beside them is not concerned.
         assert not await runs_twice(circle, "ann") and not await runs_twice(circle, "cat")

@@ -79,7 +79,7 @@ def test_a_fork_is_told_of_by_all_who_heard_of_it() -> None:
         deceived = Deceived(world, [Lie.FORKED_HEAD])
         await deceived.live()
         for name in ("ben", "fay"):
-            status = await deceived.circle.run(name, lambda desk: desk.link.ask(Status(), StatusReply))
+            status = await deceived.circle.run(name, lambda client: client.link.ask(Status(), StatusReply))
             assert status.forks == 1
 
     simulate(main, seed=1)

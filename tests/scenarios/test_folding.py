@@ -9,7 +9,7 @@ import pytest
 from capsa.core.catalog import folds
 from capsa.core.catalog.heads import Head
 from capsa.core.control import commands as c
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.test_devices import listed, only, recovered, settle_again
 
@@ -19,8 +19,8 @@ NAMES = ["ann", "ben", "cat"]
 async def read_of(circle: Circle, name: str) -> list[str]:
     """The devices whose catalogs a home reads."""
 
-    async def work(desk: Desk) -> list[str]:
-        heads = (await desk.link.ask(c.Heads(), c.HeadsReply)).heads
+    async def work(client: SimulatedClient) -> list[str]:
+        heads = (await client.link.ask(c.Heads(), c.HeadsReply)).heads
         devices = {member.device.node: host for host, member in circle.members.items()}
         return sorted(devices[Head.parse(head, circle.network).device] for head in heads)
 
@@ -74,8 +74,8 @@ def test_nothing_is_missing_after_a_power_cut_at_any_moment(seed: int) -> None:
         for number in range(4):
             content = {f"new/{number}": b"%d" % number}
 
-            async def put(desk: Desk, content: dict[str, bytes] = content) -> None:
-                await desk.put(content)
+            async def put(client: SimulatedClient, content: dict[str, bytes] = content) -> None:
+                await client.put(content)
 
             circle.command("anew", put, failed=lambda error: None)
             await asyncio.sleep(world.chance.random() * 0.5)

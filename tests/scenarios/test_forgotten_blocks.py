@@ -31,7 +31,7 @@ async def circle_with_files(world: World) -> Circle:
 
 async def holds(circle: Circle, name: str, block: BlockId) -> bool:
     ask = Holders((block,), here_only=True)
-    return bool((await circle.run(name, lambda desk: desk.link.ask(ask, HoldersReply))).nodes)
+    return bool((await circle.run(name, lambda client: client.link.ask(ask, HoldersReply))).nodes)
 
 
 async def lose_one(world: World, circle: Circle, name: str) -> BlockId:

@@ -16,7 +16,7 @@ from capsa.core.ids import NodeId
 from capsa.errors import NoSpaceError
 from capsa.testing.world.disk import SimDisk
 from capsa.testing.world.inspection import copy_disk
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.test_devices import agree, listed, only, settle_again
 from tests.scenarios.test_removal import remove
@@ -27,20 +27,20 @@ OTHERS = ["ben", "cat", "desk"]
 
 async def chain_of(circle: Circle, name: str) -> NodeId:
     """The device whose heads a home signs."""
-    return NodeId((await circle.run(name, lambda desk: desk.link.ask(TellChain(), ChainReply))).device)
+    return NodeId((await circle.run(name, lambda client: client.link.ask(TellChain(), ChainReply))).device)
 
 
 async def put_by(circle: Circle, name: str, key: str) -> NodeId:
     """The home that stored a file, as its list names it."""
 
-    async def work(desk: Desk) -> NodeId:
-        return (await (await desk.files.catalog.contents()).look_up(key)).versions[0].dot.device
+    async def work(client: SimulatedClient) -> NodeId:
+        return (await (await client.files.catalog.contents()).look_up(key)).versions[0].dot.device
 
     return await circle.run(name, work)
 
 
 async def forks_known(circle: Circle, *names: str) -> list[int]:
-    return [(await circle.run(name, lambda desk: desk.link.ask(Status(), StatusReply))).forks for name in names]
+    return [(await circle.run(name, lambda client: client.link.ask(Status(), StatusReply))).forks for name in names]
 
 
 async def begin(world: World) -> tuple[Circle, SimDisk]:
@@ -75,7 +75,7 @@ async def use(
     for key, content in files.items():
         await circle.put("ann", {key: content})
     if removes:
-        await circle.run("ann", lambda desk: remove(desk, removes))
+        await circle.run("ann", lambda client: remove(client, removes))
     await circle.host("ann").stop()
     world.network.heal()
     return circle.host("ann").disk
@@ -103,7 +103,7 @@ def test_an_old_backup_that_was_used_while_nobody_was_reached_loses_nothing(ther
         assert await forks_known(circle, "ann", *OTHERS) == [0] * 4
         chain = await chain_of(circle, "ann")
         assert chain != circle.members["ann"].device.node
-        peers = (await circle.run("ben", lambda desk: desk.link.ask(Peers(), PeersReply))).nodes
+        peers = (await circle.run("ben", lambda client: client.link.ask(Peers(), PeersReply))).nodes
         assert len(peers) == 4 and chain not in {line.node for line in peers}
         assert await agree(circle, "ann", "desk") == only(files | {"again": b"again"})
         assert await put_by(circle, "ann", "again") == circle.members["ann"].device.node, "it is a file of this home"
@@ -129,7 +129,7 @@ def test_what_both_copies_stored_under_one_name_stays_and_what_either_removed_is
         single = {"common": b"common", "one": b"1", "two": b"2", "one again": b"1", "two again": b"2"}
         assert listing == only(single)
         # Each of the two is a version of its own, and can be removed alone.
-        await circle.run("ann", lambda desk: remove(desk, "same"))
+        await circle.run("ann", lambda client: remove(client, "same"))
         assert (await agree(circle, "ann", "desk")).keys() == single.keys()
 
     simulate(main, seed)
@@ -168,8 +168,8 @@ def test_a_power_cut_at_any_moment_leaves_the_rest_to_the_next_command(seed: int
             circle.start("ann")
             await circle.met("ann", "ben")
 
-            async def put(desk: Desk, key: str = f"try {number}") -> None:
-                await desk.put({key: b"try"})
+            async def put(client: SimulatedClient, key: str = f"try {number}") -> None:
+                await client.put({key: b"try"})
 
             circle.command("ann", put, failed=lambda error: None)
             await asyncio.sleep(world.chance.random() * 0.3)
@@ -200,7 +200,7 @@ def test_another_device_keeps_what_both_stored_though_neither_copy_runs_again() 
         assert await forks_known(circle, *OTHERS) == [1] * 3
         assert await listed(circle, "desk") == files
         await circle.put("desk", {"three": b"3"})
-        heads = (await circle.run("desk", lambda desk: desk.link.ask(Heads(), HeadsReply))).heads
+        heads = (await circle.run("desk", lambda client: client.link.ask(Heads(), HeadsReply))).heads
         assert len(heads) == 2, "its own catalog has what the newest of the two lacks"
         assert await listed(circle, "desk") == files | only({"three": b"3"})
 

@@ -58,7 +58,7 @@ class Outcasts(Keepers):
         )
 
     async def _publish(self, *statements: Signed) -> None:
-        await self.circle.run("ann", lambda desk: publish(desk.link, statements))
+        await self.circle.run("ann", lambda client: publish(client.link, statements))
 
     async def left(self, blocks: list[bytes]) -> int:
         """How many copies of the blocks the others have."""

@@ -32,8 +32,8 @@ class Notes(dict):
         self[name] = note
 
 
-def snapshots_of(desk):
-    return SnapshotService(desk.files, Notes(), shape=SHAPE)
+def snapshots_of(client):
+    return SnapshotService(client.files, Notes(), shape=SHAPE)
 
 
 async def household(world, earlier=None):
@@ -58,9 +58,9 @@ async def restart(circle, name, **settings):
 async def seen(circle, name="ann"):
     """The keys that a home lists, and the computers that it names."""
 
-    async def look(desk):
-        contents = await desk.files.catalog.contents()
-        return {view.key async for view in contents.scan()}, [gap.name for gap in desk.link.gaps.since()]
+    async def look(client):
+        contents = await client.files.catalog.contents()
+        return {view.key async for view in contents.scan()}, [gap.name for gap in client.link.gaps.since()]
 
     return await circle.run(name, look)
 
@@ -68,7 +68,7 @@ async def seen(circle, name="ann"):
 async def revoke_laptop(circle):
     subject = circle.members["laptop"].device.node
     statement = revoke(circle.members["ann"].keys.signing, circle.network, subject=subject, created=int(START))
-    await circle.run("ann", lambda desk: publish(desk.link, [statement]))
+    await circle.run("ann", lambda client: publish(client.link, [statement]))
 
 
 async def leave_with_note(circle):
@@ -128,20 +128,20 @@ def test_a_missing_leaf_hides_only_what_was_added_to_it():
         circle = await household(world, earlier)
         await circle.put("laptop", {"a": b"first leaf", "z": b"last leaf"})
 
-        async def root_of(desk):
-            return (await desk.files.catalog.contents()).roots[circle.members["laptop"].device.node]
+        async def root_of(client):
+            return (await client.files.catalog.contents()).roots[circle.members["laptop"].device.node]
 
-        async def all_but_first_leaf(desk):
-            contents = await desk.files.catalog.contents()
+        async def all_but_first_leaf(client):
+            contents = await client.files.catalog.contents()
             return [root.id, *(child.page.id for child in (await contents.drive(fetch_root(root))).items[1:])]
 
-        async def keep(desk):
+        async def keep(client):
             for block in blocks:
-                await desk.link.fetch(block, keep=True)
+                await client.link.fetch(block, keep=True)
 
-        async def page_count(desk):
+        async def page_count(client):
             return len(
-                [await desk.link.fetch(ref.id) async for _, ref in (await desk.files.catalog.contents()).pages()]
+                [await client.link.fetch(ref.id) async for _, ref in (await client.files.catalog.contents()).pages()]
             )
 
         root = await circle.run("laptop", root_of)
@@ -155,7 +155,7 @@ def test_a_missing_leaf_hides_only_what_was_added_to_it():
         await revoke_laptop(circle)  # what is left must not be merged as if it were all
         for number in range(3):
             await circle.put("ann", {f"letter {number}": b"letter"})
-        contents = await circle.run("ann", lambda desk: desk.files.catalog.contents())
+        contents = await circle.run("ann", lambda client: client.files.catalog.contents())
         assert circle.members["laptop"].device.node in contents.newest
         assert contents.newest[circle.members["ann"].device.node].entries == 4
 
@@ -166,7 +166,7 @@ def test_a_missing_leaf_hides_only_what_was_added_to_it():
 def test_a_file_whose_removal_is_hidden_is_stored_anew(revoked):
     async def main(world):
         circle, content = await household(world), b"thesis" * 500
-        await circle.run("laptop", lambda desk: remove(desk, "thesis"))
+        await circle.run("laptop", lambda client: remove(client, "thesis"))
         await asyncio.sleep(10)
         await circle.cut_power("laptop")
         if revoked:
@@ -175,7 +175,7 @@ def test_a_file_whose_removal_is_hidden_is_stored_anew(revoked):
         assert not (await circle.put("ann", {"thesis": content}))["thesis"].unchanged
         assert (await circle.put("ann", {"thesis": content}))["thesis"].unchanged
         for name in ("ann", "ben"):
-            await circle.run(name, lambda desk: desk.link.ask(EmptyBin(), BinEmptied))
+            await circle.run(name, lambda client: client.link.ask(EmptyBin(), BinEmptied))
         assert await circle.get_key("ann", "thesis") == content
 
     simulate(main, 0)
@@ -186,16 +186,16 @@ def test_nothing_is_removed_released_or_written_on_a_condition():
         circle = await household(world)
         await leave_with_note(circle)
 
-        async def conditional(desk):
-            desk.files.catalog.expect("note", lambda held: held is None)
-            [stored] = await desk.put({"note": b"mine"})
+        async def conditional(client):
+            client.files.catalog.expect("note", lambda held: held is None)
+            [stored] = await client.put({"note": b"mine"})
             return stored.error
 
-        async def versions(desk):
-            return (await (await desk.files.catalog.contents()).look_up("thesis")).versions
+        async def versions(client):
+            return (await (await client.files.catalog.contents()).look_up("thesis")).versions
 
         [before] = await circle.run("ann", versions)
-        assert isinstance(await circle.attempt("ann", lambda desk: remove(desk, "thesis")), IncompleteError)
+        assert isinstance(await circle.attempt("ann", lambda client: remove(client, "thesis")), IncompleteError)
         assert isinstance(await circle.attempt("ann", conditional), IncompleteError)
         more = await circle.put("ann", {"thesis": b"thesis" * 500}, PutOptions(copies=2))
         assert more["thesis"].error is None
@@ -211,10 +211,12 @@ def test_snapshots_are_made_but_not_forgotten():
     async def main(world):
         circle = await household(world)
         await leave_with_note(circle)
-        made = [await circle.run("ann", lambda desk: snapshots_of(desk).make()) for _ in range(2)]
-        assert isinstance(await circle.attempt("ann", lambda desk: snapshots_of(desk).forget(made)), IncompleteError)
+        made = [await circle.run("ann", lambda client: snapshots_of(client).make()) for _ in range(2)]
+        assert isinstance(
+            await circle.attempt("ann", lambda client: snapshots_of(client).forget(made)), IncompleteError
+        )
         await revoke_laptop(circle)
-        await circle.run("ann", lambda desk: snapshots_of(desk).forget(made[:1]))
+        await circle.run("ann", lambda client: snapshots_of(client).forget(made[:1]))
 
     simulate(main, 0)
 
@@ -222,17 +224,19 @@ def test_snapshots_are_made_but_not_forgotten():
 def test_a_snapshot_that_only_the_laptop_has_hides_no_others():
     async def main(world):
         circle = await household(world)
-        await circle.run("laptop", lambda desk: snapshots_of(desk).make(name="there"))
+        await circle.run("laptop", lambda client: snapshots_of(client).make(name="there"))
         assert (await seen(circle))[1] == []
         await circle.cut_power("laptop")
-        made = await circle.run("ann", lambda desk: snapshots_of(desk).make(name="here"))
+        made = await circle.run("ann", lambda client: snapshots_of(client).make(name="here"))
 
-        async def look(desk):
-            found = await read_snapshots(desk.link, await desk.files.catalog.contents())
-            return [one.name for one in found], [gap.name for gap in desk.link.gaps.since()]
+        async def look(client):
+            found = await read_snapshots(client.link, await client.files.catalog.contents())
+            return [one.name for one in found], [gap.name for gap in client.link.gaps.since()]
 
         assert await circle.run("ann", look) == (["here"], ["laptop"])
-        assert isinstance(await circle.attempt("ann", lambda desk: snapshots_of(desk).forget([made])), IncompleteError)
+        assert isinstance(
+            await circle.attempt("ann", lambda client: snapshots_of(client).forget([made])), IncompleteError
+        )
 
     simulate(main, 0)
 
@@ -248,7 +252,7 @@ def test_what_a_revoked_laptop_added_is_skipped_without_a_word_and_counts_when_i
         await circle.cut_power("laptop")
         await revoke_laptop(circle)
         assert await seen(circle) == ({"thesis", "early"}, [])
-        assert (await circle.run("ann", lambda desk: remove(desk, "thesis"))).error is None
+        assert (await circle.run("ann", lambda client: remove(client, "thesis"))).error is None
         circle.start("cellar")
         await circle.met("ann", "ben", "cellar")
         assert await seen(circle) == ({"early", "note"}, [])
@@ -277,7 +281,7 @@ def test_a_home_never_falls_back_on_its_own_chain():
         circle.start("laptop")
         await circle.met("laptop", "ben")
         await asyncio.sleep(10)
-        for work in (lambda desk: desk.get_key("early"), lambda desk: desk.put({"more": b"more"})):
+        for work in (lambda client: client.get_key("early"), lambda client: client.put({"more": b"more"})):
             outcome = await circle.attempt("laptop", work)
             error = outcome[0].error if isinstance(outcome, list) else outcome
             assert isinstance(error, UnreachableError)

@@ -11,21 +11,21 @@ from capsa.core.control import commands as c
 from capsa.core.control import status as q
 from capsa.core.messages import Message
 from capsa.errors import CapsaError, LostConnectionError, NoSpaceError
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 pytestmark = pytest.mark.full
 
 
 async def blocks_here(circle: Circle, name: str) -> int:
-    async def ask(desk: Desk) -> int:
-        return (await desk.link.ask(q.Status(), q.StatusReply)).blocks
+    async def ask(client: SimulatedClient) -> int:
+        return (await client.link.ask(q.Status(), q.StatusReply)).blocks
 
     return await circle.run(name, ask)
 
 
 async def empty_bin(circle: Circle, name: str) -> c.BinEmptied:
-    return await circle.run(name, lambda desk: desk.link.ask(c.EmptyBin(), c.BinEmptied))
+    return await circle.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
 
 
 def leave_room(circle: Circle, name: str, size: int) -> int:
@@ -48,28 +48,28 @@ def test_emptying_the_bin_gives_back_what_nobody_works_on_and_nothing_else(size:
         await circle.put("ann", {"old": old})
         before = await blocks_here(circle, "ann")
 
-        async def put_and_die(desk: Desk) -> None:
+        async def put_and_die(client: SimulatedClient) -> None:
             async def die(*args: object, **kwargs: object) -> None:
                 raise LostConnectionError("Killed before all was claimed.")
 
-            desk.files._signer.commit_all = die  # type: ignore[method-assign, assignment]
-            await desk.put({"killed": killed})
+            client.files._signer.commit_all = die  # type: ignore[method-assign, assignment]
+            await client.put({"killed": killed})
 
         assert isinstance(await circle.attempt("ann", put_and_die), LostConnectionError)
         left = await blocks_here(circle, "ann")
         assert left > before + 5
 
-        async def put_while_emptying(desk: Desk) -> None:
-            commit = desk.files._signer.commit_all
+        async def put_while_emptying(client: SimulatedClient) -> None:
+            commit = client.files._signer.commit_all
 
             async def empty_and_commit(*args: object, **kwargs: object) -> list[int]:
-                desk.files._signer.commit_all = commit  # type: ignore[method-assign]
+                client.files._signer.commit_all = commit  # type: ignore[method-assign]
                 emptied = await empty_bin(circle, "ann")
                 assert emptied.unfinished > 0
                 return await commit(*args, **kwargs)  # type: ignore[arg-type]
 
-            desk.files._signer.commit_all = empty_and_commit  # type: ignore[method-assign]
-            [stored] = await desk.put({"going": going})
+            client.files._signer.commit_all = empty_and_commit  # type: ignore[method-assign]
+            [stored] = await client.put({"going": going})
             assert stored.error is None
 
         await circle.run("ann", put_while_emptying)
@@ -97,8 +97,8 @@ def test_a_home_that_dies_while_it_gives_up_loses_nothing_and_gives_back_later(s
 
         dying: list[str] = []
 
-        async def put(desk: Desk) -> None:
-            ask = desk.link.ask
+        async def put(client: SimulatedClient) -> None:
+            ask = client.link.ask
 
             async def ask_and_die(message: Message, *args: Any) -> Any:
                 if isinstance(message, c.EndClaims):
@@ -106,8 +106,8 @@ def test_a_home_that_dies_while_it_gives_up_loses_nothing_and_gives_back_later(s
                     circle.host("ann").fail_power_after(step)
                 return await ask(message, *args)
 
-            desk.link.ask = ask_and_die  # type: ignore[method-assign, assignment]
-            await desk.put({"large": large})
+            client.link.ask = ask_and_die  # type: ignore[method-assign, assignment]
+            await client.put({"large": large})
 
         assert isinstance(await circle.attempt("ann", put), CapsaError)
         assert dying
@@ -124,9 +124,9 @@ def test_a_home_that_dies_while_it_gives_up_loses_nothing_and_gives_back_later(s
     simulate(main, step)
 
 
-async def fail_for_want_of_room(desk: Desk, contents: dict[str, bytes]) -> None:
+async def fail_for_want_of_room(client: SimulatedClient, contents: dict[str, bytes]) -> None:
     with pytest.raises(NoSpaceError):
-        await desk.put(contents)
+        await client.put(contents)
 
 
 @pytest.mark.parametrize("holders", [[], ["ben", "cleo"]], ids=["alone", "with holders"])
@@ -142,8 +142,8 @@ def test_a_put_that_finds_no_room_midway_leaves_what_a_neighbours_put_shares_wit
         before = await blocks_here(circle, "ann")
         leave_room(circle, "ann", 180_000)
         async with asyncio.TaskGroup() as group:
-            group.create_task(circle.run("ann", lambda desk: fail_for_want_of_room(desk, {"large": large})))
-            neighbours = group.create_task(circle.attempt("ann", lambda desk: desk.put({"shared": shared})))
+            group.create_task(circle.run("ann", lambda client: fail_for_want_of_room(client, {"large": large})))
+            neighbours = group.create_task(circle.attempt("ann", lambda client: client.put({"shared": shared})))
         if isinstance(neighbours.result(), NoSpaceError):  # it came when the other one had filled the disk
             await circle.put("ann", {"shared": shared})
         assert await circle.get_key("ann", "shared") == shared
@@ -168,17 +168,17 @@ def test_a_clock_that_jumps_gives_up_no_put_that_a_command_works_on() -> None:
         await circle.gather()
         content = world.chance.randbytes(50_000)
 
-        async def put_amid_a_jump(desk: Desk) -> None:
-            commit = desk.files._signer.commit_all
+        async def put_amid_a_jump(client: SimulatedClient) -> None:
+            commit = client.files._signer.commit_all
 
             async def jump_and_commit(*args: object, **kwargs: object) -> list[int]:
-                desk.files._signer.commit_all = commit  # type: ignore[method-assign]
+                client.files._signer.commit_all = commit  # type: ignore[method-assign]
                 circle.host("ann").clock.offset = 365 * 24 * 3600.0
                 await circle.put("ann", {"another": b"releases what was given up"})
                 return await commit(*args, **kwargs)  # type: ignore[arg-type]
 
-            desk.files._signer.commit_all = jump_and_commit  # type: ignore[method-assign]
-            [stored] = await desk.put({"film": content})
+            client.files._signer.commit_all = jump_and_commit  # type: ignore[method-assign]
+            [stored] = await client.put({"film": content})
             assert stored.error is None
 
         await circle.run("ann", put_amid_a_jump)
@@ -195,20 +195,20 @@ def test_what_a_put_shares_with_a_file_that_is_removed_meanwhile_is_sent_after_a
         content = world.chance.randbytes(20_000)
         await circle.put("ann", {"old": content})
 
-        async def remove(desk: Desk) -> None:
-            assert [removed.error async for removed in desk.files.remover.remove(["old"])] == [None]
+        async def remove(client: SimulatedClient) -> None:
+            assert [removed.error async for removed in client.files.remover.remove(["old"])] == [None]
 
-        async def put_while_removing(desk: Desk) -> None:
-            commit = desk.files._signer.commit_all
+        async def put_while_removing(client: SimulatedClient) -> None:
+            commit = client.files._signer.commit_all
 
             async def remove_and_commit(*args: object, **kwargs: object) -> list[int]:
-                desk.files._signer.commit_all = commit  # type: ignore[method-assign]
+                client.files._signer.commit_all = commit  # type: ignore[method-assign]
                 await circle.run("ann", remove)
                 assert (await empty_bin(circle, "ann")).size_bytes > 19_000
                 return await commit(*args, **kwargs)  # type: ignore[arg-type]
 
-            desk.files._signer.commit_all = remove_and_commit  # type: ignore[method-assign]
-            [stored] = await desk.put({"new": content})
+            client.files._signer.commit_all = remove_and_commit  # type: ignore[method-assign]
+            [stored] = await client.put({"new": content})
             assert stored.error is None
 
         await circle.run("ann", put_while_removing)

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from capsa.client.members import publish
 from capsa.core.control.status import Peers, PeersReply
 from capsa.core.members.statements import revoke
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.test_departures import QUICK
@@ -24,10 +24,10 @@ async def agree(circle: Circle, names: list[str]) -> None:
     """Wait until each of these nodes counts all of them as alive, and nobody else."""
     here = {bytes(circle.members[name].device.node) for name in names}
 
-    async def see(desk: Desk) -> None:
+    async def see(client: SimulatedClient) -> None:
         while True:
-            told = await desk.link.ask(Peers(), PeersReply)
-            if {line.node for line in told.nodes if line.state == "alive"} == here:
+            reply = await client.link.ask(Peers(), PeersReply)
+            if {line.node for line in reply.nodes if line.state == "alive"} == here:
                 return
             await asyncio.sleep(2)
 
@@ -51,7 +51,7 @@ def test_forty_nodes_store_files_and_agree_on_a_revocation() -> None:
 
         founder, out = circle.members["n0"].keys.signing, circle.members["n9"].keys.owner
         statement = revoke(founder, circle.network, subject=out, created=int(START))
-        await circle.run("n0", lambda desk: publish(desk.link, [statement]))
+        await circle.run("n0", lambda client: publish(client.link, [statement]))
         here.remove("n9")
         await agree(circle, here)
 

@@ -14,7 +14,7 @@ from capsa.core.catalog.scan import Cursor, KeyRange
 from capsa.core.control.commands import HeadLockTaken
 from capsa.core.encoding import encode
 from capsa.core.ids import NodeId
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.test_devices import listed, only, recovered, settle_again
 
@@ -37,8 +37,8 @@ async def writes_later_values(before: Contents, taken: HeadLockTaken, own: NodeI
 async def kept(circle: Circle, name: str) -> list[bytes]:
     """What lies in the catalogs that a device reads, and is of a later version."""
 
-    async def work(desk: Desk) -> list[bytes]:
-        contents, found = await desk.files.catalog.contents(), list[StoredEntry]()
+    async def work(client: SimulatedClient) -> list[bytes]:
+        contents, found = await client.files.catalog.contents(), list[StoredEntry]()
         for root in contents.roots.values():
             cursor = Cursor(root, KeyRange())
             while entries := await contents.drive(cursor.next_leaf()):
@@ -78,8 +78,8 @@ def test_listing_putting_getting_removing_and_recovering_go_on(monkeypatch: pyte
             assert shown.pop("album/sea")
             assert shown == only({key: content for key, content in files.items() if key != "album/sea"})
 
-        async def remove(desk: Desk) -> None:
-            removed = [one async for one in desk.files.remover.remove(["album/sea", "new"])]
+        async def remove(client: SimulatedClient) -> None:
+            removed = [one async for one in client.files.remover.remove(["album/sea", "new"])]
             assert [one.error for one in removed] == [None, None]
 
         await circle.run("anew", remove)

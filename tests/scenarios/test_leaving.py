@@ -20,7 +20,7 @@ from tests.scenarios.test_retained_copies import held, put_and_release
 async def ask(
     members: Members, step: LeaveStep = LeaveStep.ASK, revocation: bytes = b"", *, name: str = "ben"
 ) -> LeaveReply:
-    return await members.circle.run(name, lambda desk: desk.link.ask(Leave(step, revocation), LeaveReply))
+    return await members.circle.run(name, lambda client: client.link.ask(Leave(step, revocation), LeaveReply))
 
 
 async def ready(members: Members, name: str) -> None:
@@ -38,26 +38,26 @@ def test_who_leaves_takes_no_copy_along(crash: bool) -> None:
         await members.circle.gather()
         await members.put("ann")
         await members.put("ben", "own")
-        told = await ask(members, LeaveStep.BEGIN)
-        assert told.leaving and judge_readiness(told) is Readiness.MOVING
+        reply = await ask(members, LeaveStep.BEGIN)
+        assert reply.leaving and judge_readiness(reply) is Readiness.MOVING
         if crash:
             await asyncio.sleep(1.0)
             await members.circle.cut_power("ben")
             members.circle.start("ben")
             await members.circle.met()
         async with asyncio.timeout(REPAIRED_SECONDS):
-            while judge_readiness(told := await ask(members)) is not Readiness.READY:
+            while judge_readiness(reply := await ask(members)) is not Readiness.READY:
                 assert min(members.counts().values()) >= 3
                 await asyncio.sleep(1)
-        assert told.leaving
+        assert reply.leaving
         ben, network = members.circle.members["ben"], members.circle.network
         statement = revoke(ben.keys.signing, network, subject=ben.device.node, created=int(START))
-        told = await ask(members, LeaveStep.END, encode_signed(statement))
-        assert told.left and told.told
-        refused = await members.circle.attempt("ben", lambda desk: desk.put({"late": b"late"}))
+        reply = await ask(members, LeaveStep.END, encode_signed(statement))
+        assert reply.left and reply.told
+        refused = await members.circle.attempt("ben", lambda client: client.put({"late": b"late"}))
         assert isinstance(refused, CapsaError) and "left" in refused.message
         await members.leave("ben")
-        roster = await members.circle.run("cat", lambda desk: read_roster(desk.link, network))
+        roster = await members.circle.run("cat", lambda client: read_roster(client.link, network))
         assert roster.owner_of(ben.device.node) is None and roster.is_member(ben.keys.owner)
         assert min(members.counts().values()) >= 2  # Ben's own files had one copy more at his home
         await members.repaired()
@@ -73,9 +73,9 @@ def test_where_others_take_nothing_it_is_said_and_can_be_undone() -> None:
         await members.put("ann")
         await ask(members, LeaveStep.BEGIN)
         async with asyncio.timeout(REPAIRED_SECONDS):
-            while (told := await ask(members)).moving:  # noqa: ASYNC110 (nodes tell nobody)
+            while (reply := await ask(members)).moving:  # noqa: ASYNC110 (nodes tell nobody)
                 await asyncio.sleep(1)
-        assert judge_readiness(told) is Readiness.STUCK
+        assert judge_readiness(reply) is Readiness.STUCK
         assert not (await ask(members, LeaveStep.UNDO)).leaving
         await members.put("ann", "second")
 
@@ -118,9 +118,9 @@ def test_of_an_owners_computers_the_last_to_leave_takes_nothing_of_a_lost_one_al
         await members.leave("ann")
         await ask(members, LeaveStep.BEGIN, name="laptop")
         async with asyncio.timeout(REPAIRED_SECONDS):
-            while (told := await ask(members, name="laptop")).moving:  # noqa: ASYNC110 (nodes tell nobody)
+            while (reply := await ask(members, name="laptop")).moving:  # noqa: ASYNC110 (nodes tell nobody)
                 await asyncio.sleep(1)
-        assert judge_readiness(told) is Readiness.STUCK
+        assert judge_readiness(reply) is Readiness.STUCK
 
     simulate(main, 0)
 

@@ -15,7 +15,7 @@ from capsa.errors import CapsaError
 from capsa.testing.world.inspection import holdings, lose_store
 from capsa.testing.world.lying.lies import Lie
 from capsa.testing.world.lying.node import lying
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 NAMES = ["ann", "ben", "cat", "dan", "eve", "fay"]
@@ -65,9 +65,9 @@ def test_where_all_lie_the_reader_gets_an_error_and_no_byte(seed: int) -> None:
         await circle.cut_power("ann")
         lies.update(Lie)
 
-        async def read(desk: Desk) -> None:
+        async def read(client: SimulatedClient) -> None:
             with pytest.raises(CapsaError):
-                await desk.get(cap)
+                await client.get(cap)
 
         await circle.run("fay", read)
 
@@ -84,8 +84,8 @@ def test_who_cannot_prove_to_hold_a_block_is_not_told_of_as_a_holder(seed: int) 
         stored = await circle.put("ann", {"key": b"content"})
         cap = stored["key"].cap
         assert cap is not None
-        told = await circle.run("ann", lambda desk: desk.link.ask(Holders((cap.root,)), HoldersReply))
-        nodes = {line.node for line in told.nodes}
+        reply = await circle.run("ann", lambda client: client.link.ask(Holders((cap.root,)), HoldersReply))
+        nodes = {line.node for line in reply.nodes}
         holding = set()
         for name in ["ann", "ben", *LIARS]:  # a liar may have fetched the block by itself, to make a lost copy again
             await circle.cut_power(name)

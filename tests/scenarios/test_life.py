@@ -17,7 +17,7 @@ from capsa.client.puts.jobs import Stored
 from capsa.core.ids import ClaimId
 from capsa.errors import DiskError
 from capsa.testing.world.inspection import copies
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.wires import Link
 from capsa.testing.world.world import Host, World, simulate
 
@@ -75,8 +75,8 @@ class Life:
     async def _try(self, name: str, key: str) -> None:
         owned = self.owned[name]
 
-        async def put(desk: Desk) -> None:
-            async for stored in desk.put_each({key: owned.contents[key]}):
+        async def put(client: SimulatedClient) -> None:
+            async for stored in client.put_each({key: owned.contents[key]}):
                 assert stored.error is None, stored.error
                 owned.acknowledged[key] = stored
 
@@ -144,22 +144,22 @@ class Life:
             short = {holding: count for holding, count in counts.items() if count <= COPIES}
             assert not {holding: count for holding, count in short.items() if holding[0] in claims[name]}
 
-    async def _read_all(self, owned: Owned, desk: Desk) -> set[ClaimId]:
+    async def _read_all(self, owned: Owned, client: SimulatedClient) -> set[ClaimId]:
         """Read an owner's files by key; the claims of them all."""
-        contents = await desk.files.catalog.contents()
+        contents = await client.files.catalog.contents()
         found = [view async for view in contents.scan()]
         assert [view.key for view in found] == sorted(owned.contents)
         claims = set()
         for view in found:
             assert view.current is not None
-            assert await desk.get(view.current.cap) == owned.contents[view.key]
+            assert await client.get(view.current.cap) == owned.contents[view.key]
             claims.add(view.current.claim)
         return claims
 
-    async def _read_by_caps(self, owned: Owned, desk: Desk) -> None:
+    async def _read_by_caps(self, owned: Owned, client: SimulatedClient) -> None:
         for key, stored in owned.acknowledged.items():
             assert stored.cap is not None
-            assert await desk.get(stored.cap) == owned.contents[key]
+            assert await client.get(stored.cap) == owned.contents[key]
 
 
 @pytest.mark.parametrize("seed", range(6))

@@ -13,7 +13,7 @@ from capsa.core.control.status import Status, StatusReply
 from capsa.errors import NotFoundError, UnreachableError
 from capsa.testing.world.faults import FOREVER, Faults, Operation
 from capsa.testing.world.inspection import holdings, lose_disk, lose_store
-from capsa.testing.world.members import TIMING, Circle, Desk
+from capsa.testing.world.members import TIMING, Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 NAMES = ["ann", "ben", "cat", "dan", "eve", "fay"]
@@ -28,11 +28,11 @@ def some_files(world: World) -> dict[str, bytes]:
 async def check_files(circle: Circle, reader: str, stored: dict[str, Stored], files: dict[str, bytes]) -> None:
     """Read every file by its cap."""
 
-    async def read(desk: Desk) -> None:
+    async def read(client: SimulatedClient) -> None:
         for key, content in files.items():
             cap = stored[key].cap
             assert cap is not None
-            assert await desk.get(cap) == content, key
+            assert await client.get(cap) == content, key
 
     await circle.run(reader, read)
 
@@ -142,8 +142,8 @@ def test_the_network_is_cut_in_the_middle_of_a_put(seed: int) -> None:
         files = some_files(world)
         stored: list[Stored] = []
 
-        async def put(desk: Desk) -> None:
-            stored.extend(await desk.put(files))
+        async def put(client: SimulatedClient) -> None:
+            stored.extend(await client.put(files))
 
         command = circle.command("ann", put)
         await asyncio.sleep(world.chance.uniform(0, 1.5))
@@ -200,7 +200,7 @@ def test_who_does_not_answer_may_have_it_still() -> None:
         cap = (await circle.put("ben", {"key": b"at Ben's alone"}, PutOptions(copies=0)))["key"].cap
         assert cap is not None
         circle.host("ben").disk.faults.lag_seconds = 60.0
-        assert isinstance(await circle.attempt("cat", lambda desk: desk.get(cap)), UnreachableError)
+        assert isinstance(await circle.attempt("cat", lambda client: client.get(cap)), UnreachableError)
         circle.host("ben").disk.faults.lag_seconds = 0.0
         await circle.cut_power("ben")  # with all that its disk has still to do
         circle.start("ben")
@@ -210,7 +210,7 @@ def test_who_does_not_answer_may_have_it_still() -> None:
         lose_store(circle.host("ben"))
         circle.start("ben")
         await circle.met()
-        assert isinstance(await circle.attempt("cat", lambda desk: desk.get(cap)), NotFoundError)
+        assert isinstance(await circle.attempt("cat", lambda client: client.get(cap)), NotFoundError)
 
     simulate(main, 1)
 
@@ -231,7 +231,7 @@ def test_a_holder_that_was_too_slow_for_a_moment_gets_all_that_was_put_meanwhile
             await circle.put("ann", {f"{number}": world.chance.randbytes(1_000)})
         ann.lag_seconds = 0.0
         await asyncio.sleep(5 * TIMING.transfer)
-        status = await circle.run("ann", lambda desk: desk.link.ask(Status(), StatusReply))
+        status = await circle.run("ann", lambda client: client.link.ask(Status(), StatusReply))
         assert status.underreplicated == 0
 
     simulate(main, seed)

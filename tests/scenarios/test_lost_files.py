@@ -16,7 +16,7 @@ pytestmark = pytest.mark.full
 
 
 async def status_of(circle, name):
-    return await circle.run(name, lambda desk: desk.link.ask(Status(), StatusReply))
+    return await circle.run(name, lambda client: client.link.ask(Status(), StatusReply))
 
 
 async def restart(circle, name):
@@ -76,7 +76,7 @@ def test_a_home_whose_files_were_replaced_reports_no_success(name):
         await circle.put("ann", {"old": b"old"})
         disk = circle.host("ann").disk
         disk.replace(name, disk.contents())
-        failed = await circle.attempt("ann", lambda desk: desk.put({"new": b"new"}))
+        failed = await circle.attempt("ann", lambda client: client.put({"new": b"new"}))
         assert isinstance(failed, DiskError)
         assert "replaced" in failed.message
         await asyncio.sleep(120)

@@ -9,7 +9,7 @@ import pytest
 from capsa.client.members import publish
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.members.statements import revoke
-from capsa.testing.world.members import PEER_PORT, Circle, Desk
+from capsa.testing.world.members import PEER_PORT, Circle, SimulatedClient
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 
@@ -86,7 +86,7 @@ def test_a_given_address_at_which_a_revoked_member_answers_is_left_in_peace() ->
         await circle.gather()
         ann, eve = circle.members["ann"].keys, circle.members["eve"].keys
         revocation = revoke(ann.signing, circle.network, subject=eve.owner, created=int(START))
-        await circle.run("ann", lambda desk: publish(desk.link, [revocation]))
+        await circle.run("ann", lambda client: publish(client.link, [revocation]))
         await asyncio.sleep(5)
         await circle.host("ben").stop()
         circle.change("ben", bootstrap=(f"sim://eve:{PEER_PORT}",))
@@ -127,9 +127,9 @@ def test_an_invite_admits_one_owner(seed: int) -> None:
         await circle.met("ann", "ben", "cat", "dan")
         circle.start("eve")
         await asyncio.sleep(20)
-        told = await circle.run("eve", greet)
-        assert not told.admitted
-        assert told.refusal
+        reply = await circle.run("eve", greet)
+        assert not reply.admitted
+        assert reply.refusal
         assert (await circle.run("ann", greet)).members == 4
 
     simulate(main, seed)
@@ -161,5 +161,5 @@ async def keeps_dialling(world: World, source: str, target: str) -> bool:
     return any(f"dial {source} {target}:" in event for event in world.trace.events[before - len(world.trace) :])
 
 
-async def greet(desk: Desk) -> Greeted:
-    return await desk.link.ask(Greet(), Greeted)
+async def greet(client: SimulatedClient) -> Greeted:
+    return await client.link.ask(Greet(), Greeted)

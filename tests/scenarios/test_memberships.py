@@ -11,7 +11,7 @@ from capsa.client.members import publish, read_roster
 from capsa.core.members.statements import name_follower, take_over
 from capsa.testing.swarm.members.plans import Does
 from capsa.testing.swarm.members.watched import until
-from capsa.testing.world.members import Desk
+from capsa.testing.world.members import SimulatedClient
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.town import Town, town
@@ -53,14 +53,14 @@ def test_founder_is_gone_for_ever_and_another_follows() -> None:
         witnesses = tuple(town.cast.owner(name) for name in ("cat", "dan", "eve"))
         network = town.cast.circle.network
         naming = name_follower(ann.signing, network, follower=ben.owner, witnesses=witnesses, created=int(START))
-        await town.cast.circle.run("ann", lambda desk: publish(desk.link, [naming]))
+        await town.cast.circle.run("ann", lambda client: publish(client.link, [naming]))
         await town.cast.host("ann").stop()
         await town.invites("cat", "gus")
 
-        async def follow(desk: Desk) -> None:
-            known = (await read_roster(desk.link, network)).succession.naming
+        async def follow(client: SimulatedClient) -> None:
+            known = (await read_roster(client.link, network)).succession.naming
             assert known is not None
-            await publish(desk.link, [take_over(ben.signing, network, naming=known.digest, created=int(START))])
+            await publish(client.link, [take_over(ben.signing, network, naming=known.digest, created=int(START))])
 
         await town.cast.circle.run("ben", follow)
         assert await until(lambda: town.roster("ben").leader == ben.owner, within=60)

@@ -13,7 +13,7 @@ from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import PutOptions, ignore_progress
 from capsa.client.puts.mounts import Borders
 from capsa.core.files.mirror import MirrorLimit
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.scenarios.test_devices import agree, settle_again
 
@@ -21,12 +21,12 @@ from tests.scenarios.test_devices import agree, settle_again
 async def mirror(circle: Circle, name: str, folder: Path) -> list[str]:
     """Store a folder of a device under `shared`, and take out what is no longer there; the keys that went."""
 
-    async def work(desk: Desk) -> list[str]:
+    async def work(client: SimulatedClient) -> list[str]:
         sources = PutSources([str(folder)], "shared", Exclusions((), [str(folder)]), Borders())
         run = PutRun(sources, PutOptions(new_version=True))
-        async for _ in run.put(desk.files, ignore_progress):
+        async for _ in run.put(client.files, ignore_progress):
             pass
-        removals = Mirror(desk.files, sources, MirrorLimit()).carry_out(no_snapshot)
+        removals = Mirror(client.files, sources, MirrorLimit()).carry_out(no_snapshot)
         return [removed.key async for removed in removals]
 
     return await circle.run(name, work)

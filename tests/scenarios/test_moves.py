@@ -27,15 +27,15 @@ DATA = b"".join(number.to_bytes(2, "big") for number in range(3_500))
 
 
 def carrying(source, target, *, move=True, **options):
-    async def work(desk):
-        return [one async for one in desk.files.mover.carry(Route(source, target, move, **options))]
+    async def work(client):
+        return [one async for one in client.files.mover.carry(Route(source, target, move, **options))]
 
     return work
 
 
 def removing(key):
-    async def work(desk):
-        assert [one.error async for one in desk.files.remover.remove([key])] == [None]
+    async def work(client):
+        assert [one.error async for one in client.files.remover.remove([key])] == [None]
 
     return work
 
@@ -53,23 +53,23 @@ async def gathered(world, names="ann ben cat", *, copies=1, laptop=False):
 async def empty_bins(circle):
     await asyncio.sleep(10)  # releases have arrived
     for name in circle.members:
-        await circle.run(name, lambda desk: desk.link.ask(c.EmptyBin(), c.BinEmptied))
+        await circle.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
 
 
 async def look(circle, key, name="ann"):
     """The copies of a file, its root page, and whether it is private."""
 
-    async def work(desk):
-        version = (await (await desk.files.catalog.contents()).look_up(key)).current
-        [copies] = await ask_copies(desk.link, [version], home=circle.members[name].device.node)
-        root = parse_root(unseal(version.root_key, Label.SEAL_PAGE, await desk.link.fetch(version.root)), SHAPE)
+    async def work(client):
+        version = (await (await client.files.catalog.contents()).look_up(key)).current
+        [copies] = await ask_copies(client.link, [version], home=circle.members[name].device.node)
+        root = parse_root(unseal(version.root_key, Label.SEAL_PAGE, await client.link.fetch(version.root)), SHAPE)
         return copies, root, seal_page(circle.members[name].keys.convergence, root).id != version.root
 
     return await circle.run(name, work)
 
 
 async def sizes(circle):
-    told = [await circle.run(name, lambda desk: desk.link.ask(Status(), StatusReply)) for name in circle.members]
+    told = [await circle.run(name, lambda client: client.link.ask(Status(), StatusReply)) for name in circle.members]
     return [one.size_bytes for one in told]
 
 
@@ -111,7 +111,7 @@ def test_caps_outlast_renames_on_two_computers_and_end_with_the_file(data):
         await circle.run("ann", removing("c"))
         await empty_bins(circle)
         for cap in caps:
-            assert isinstance(await circle.attempt("cat", lambda desk, cap=cap: desk.get(cap)), NotFoundError)
+            assert isinstance(await circle.attempt("cat", lambda client, cap=cap: client.get(cap)), NotFoundError)
 
     simulate(main, 0)
 
@@ -123,9 +123,9 @@ def test_an_offloaded_file_stays_offloaded_and_is_not_moved_while_its_holders_ar
         await circle.put("ann", {"film": DATA * 3})
 
         def offloading(key, undo):
-            async def work(desk):
-                contents, home = await desk.files.catalog.contents(), circle.members["ann"].device.node
-                offloader = FileOffloader(desk.link, contents, home=home, undo=undo, small=PAGE_SIZE)
+            async def work(client):
+                contents, home = await client.files.catalog.contents(), circle.members["ann"].device.node
+                offloader = FileOffloader(client.link, contents, home=home, undo=undo, small=PAGE_SIZE)
                 assert [one.error async for one in offloader.offload([key])] == [None]
 
             return work
@@ -159,7 +159,7 @@ def test_a_holder_that_is_off_keeps_its_copy_until_the_new_claim_has_all():
         await circle.cut_power("cat")
         [moved] = await circle.run("ann", carrying("a", "b"))
         assert (moved.stored.durable, moved.stored.wanted) == (2, 3)
-        kept = await circle.run("ann", lambda desk: desk.link.ask(c.Copies((claim,)), c.CopiesReply))
+        kept = await circle.run("ann", lambda client: client.link.ask(c.Copies((claim,)), c.CopiesReply))
         assert kept.durable == (3,)
         circle.start("cat")
         await circle.completed("ann", within=120)
@@ -202,9 +202,9 @@ def test_of_two_moves_at_once_one_wins_and_a_version_that_comes_meanwhile_is_not
         assert any(isinstance(one, list) for one in outcomes[:2])
         await empty_bins(circle)
 
-        async def read_all(desk):
-            contents = await desk.files.catalog.contents()
-            return [await desk.get(one.cap) async for view in contents.scan() for one in view.versions]
+        async def read_all(client):
+            contents = await client.files.catalog.contents()
+            return [await client.get(one.cap) async for view in contents.scan() for one in view.versions]
 
         assert sorted(await circle.run("ann", read_all)) == [DATA, b"later"]
 
@@ -326,8 +326,8 @@ def test_a_new_version_is_protected_as_the_one_before_unless_told_otherwise(opti
 
 
 async def versions_of(circle, key):
-    async def work(desk):
-        return (await (await desk.files.catalog.contents()).look_up(key)).versions
+    async def work(client):
+        return (await (await client.files.catalog.contents()).look_up(key)).versions
 
     return await circle.run("ann", work)
 

@@ -19,42 +19,42 @@ from capsa.core.ids import BlockId
 from capsa.errors import UnreachableError
 from capsa.stores.segments import SegmentStore
 from capsa.testing.world.inspection import lose_store
-from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle, Desk
+from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle, SimulatedClient
 from capsa.testing.world.world import Host, World, simulate
 
 NAMES = ["ann", "ben", "cat", "dan", "eve"]
 QUICK = replace(TIMING, repair_after=60.0, confirm=60.0, collect=60.0, mend=10.0)
 
 
-async def offload_at(desk: Desk, circle: Circle, *keys: str, undo: bool = False) -> list[Offloaded]:
-    contents, home = await desk.files.catalog.contents(), circle.members["ann"].device.node
-    offloader = FileOffloader(desk.link, contents, home=home, undo=undo, small=PAGE_SIZE)
+async def offload_at(client: SimulatedClient, circle: Circle, *keys: str, undo: bool = False) -> list[Offloaded]:
+    contents, home = await client.files.catalog.contents(), circle.members["ann"].device.node
+    offloader = FileOffloader(client.link, contents, home=home, undo=undo, small=PAGE_SIZE)
     return [one async for one in offloader.offload(keys)]
 
 
 async def offload(circle: Circle, *keys: str, undo: bool = False) -> list[Offloaded]:
     """What `offload` says of each key, at ann's home."""
-    return await circle.run("ann", lambda desk: offload_at(desk, circle, *keys, undo=undo))
+    return await circle.run("ann", lambda client: offload_at(client, circle, *keys, undo=undo))
 
 
 async def ask(circle: Circle, key: str) -> VersionCopies:
     """The copies of a file as `info` tells them."""
 
-    async def work(desk: Desk) -> VersionCopies:
-        view = await (await desk.files.catalog.contents()).look_up(key)
-        [found] = await ask_copies(desk.link, view.versions, home=circle.members["ann"].device.node)
+    async def work(client: SimulatedClient) -> VersionCopies:
+        view = await (await client.files.catalog.contents()).look_up(key)
+        [found] = await ask_copies(client.link, view.versions, home=circle.members["ann"].device.node)
         return found
 
     return await circle.run("ann", work)
 
 
 async def status(circle: Circle, name: str = "ann") -> StatusReply:
-    return await circle.run(name, lambda desk: desk.link.ask(Status(), StatusReply))
+    return await circle.run(name, lambda client: client.link.ask(Status(), StatusReply))
 
 
 async def verify(circle: Circle, *, deep: bool = False, repair: bool = False) -> CopyReport:
-    async def work(desk: Desk) -> CopyReport:
-        return await verify_copies(desk.files.recorder, deep=deep, repair=repair, shape=SHAPE)
+    async def work(client: SimulatedClient) -> CopyReport:
+        return await verify_copies(client.files.recorder, deep=deep, repair=repair, shape=SHAPE)
 
     return await circle.run("ann", work)
 
@@ -223,12 +223,12 @@ def test_an_owner_who_is_evicted_elsewhere_loses_no_copy_of_what_is_offloaded(
         await circle.put("ann", {"film": film})
         ann = circle.members["ann"].keys.owner
 
-        async def evict(desk: Desk) -> Evicted:
-            return await desk.link.ask(Evict((ann,)), Evicted)
+        async def evict(client: SimulatedClient) -> Evicted:
+            return await client.link.ask(Evict((ann,)), Evicted)
 
         async def is_left(name: str) -> bool:
-            told = await circle.run(name, lambda desk: desk.link.ask(Evict(), Evicted))
-            return told.owners[0].size_bytes > 0
+            reply = await circle.run(name, lambda client: client.link.ask(Evict(), Evicted))
+            return reply.owners[0].size_bytes > 0
 
         async with asyncio.timeout(400):
             async with asyncio.TaskGroup() as group:
@@ -265,7 +265,7 @@ def test_a_home_that_dies_while_it_offloads_loses_nothing_and_ends_it_later(
         await circle.put("ann", {"film": film})
         before = (await status(circle)).size_bytes
         circle.host("ann").fail_power_after(world.chance.randrange(1, 12))
-        await circle.attempt("ann", lambda desk: offload_at(desk, circle, "film"))
+        await circle.attempt("ann", lambda client: offload_at(client, circle, "film"))
         await circle.cut_power("ann")
         await circle.host("ann").restart()
         await circle.met()

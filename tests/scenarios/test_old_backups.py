@@ -42,7 +42,7 @@ async def restore(circle: Circle, backup: SimDisk, seconds: float) -> None:
     circle.host("ann").disk = backup
     circle.start("ann")
     await asyncio.sleep(seconds)
-    assert not (await circle.run("ann", lambda desk: desk.link.ask(Status(), StatusReply))).underreplicated
+    assert not (await circle.run("ann", lambda client: client.link.ask(Status(), StatusReply))).underreplicated
 
 
 async def stop(circle: Circle) -> None:
@@ -70,7 +70,7 @@ def test_what_was_removed_or_offloaded_after_the_backup_is_not_fetched() -> None
     async def main(world: World) -> None:
         circle, backup = await begin(world)
         await circle.put("ann", {key: world.chance.randbytes(9_000) for key in ("kept", "removed", "offloaded")})
-        await circle.run("ann", lambda desk: remove(desk, "removed"))
+        await circle.run("ann", lambda client: remove(client, "removed"))
         await offload(circle, "offloaded")
         await asyncio.sleep(10)
         await circle.host("ann").stop()
@@ -87,7 +87,7 @@ def test_what_was_removed_or_offloaded_after_the_backup_is_not_fetched() -> None
 def test_what_the_backup_has_and_was_removed_since_is_counted_no_more() -> None:
     async def main(world: World) -> None:
         circle, backup = await begin(world, "kept", "removed")
-        await circle.run("ann", lambda desk: remove(desk, "removed"))
+        await circle.run("ann", lambda client: remove(client, "removed"))
         await asyncio.sleep(10)
         await restore(circle, backup, 600)
         await stop(circle)

@@ -27,14 +27,14 @@ def _no_allowance(monkeypatch):
 
 async def line_of(circle: Circle, owner: str, *, at: str) -> BalanceLine:
     """What a node tells of an owner."""
-    told = await circle.run(at, lambda desk: desk.link.ask(Balance(), BalanceReply))
-    return next(line for line in told.owners if line.owner == circle.members[owner].keys.owner)
+    reply = await circle.run(at, lambda client: client.link.ask(Balance(), BalanceReply))
+    return next(line for line in reply.owners if line.owner == circle.members[owner].keys.owner)
 
 
 async def refusing(circle: Circle, name: str) -> set[str]:
     """The nodes that keep no more for a member, as its own node tells."""
-    told = await circle.run(name, lambda desk: desk.link.ask(Status(), StatusReply))
-    return {one.name for one in told.refusing}
+    reply = await circle.run(name, lambda client: client.link.ask(Status(), StatusReply))
+    return {one.name for one in reply.refusing}
 
 
 async def restart(circle: Circle, name: str, **settings: object) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from capsa.client.puts.jobs import Stored
 from capsa.errors import CapsaError
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import Host, World, simulate
 from tests.variants import few
 
@@ -41,9 +41,9 @@ class Run:
         """Begin the put; returns the host of its command."""
         return self.circle.command("ann", self._put)
 
-    async def _put(self, desk: Desk) -> None:
+    async def _put(self, client: SimulatedClient) -> None:
         try:
-            async for stored in desk.put_each(NEW):
+            async for stored in client.put_each(NEW):
                 self.acknowledged.append(stored)
         except CapsaError as error:
             self.error = error

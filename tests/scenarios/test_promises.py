@@ -10,7 +10,7 @@ import pytest
 
 from capsa.client.puts.jobs import Stored
 from capsa.testing.world.inspection import copies
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.variants import few
 
@@ -29,8 +29,8 @@ def test_at_acknowledgement_every_block_is_on_as_many_disks_as_it_says(seed: int
         content = world.chance.randbytes(world.chance.choice([100, 5_000, 60_000]))
         acknowledged: list[Stored] = []
 
-        async def put(desk: Desk) -> None:
-            async for stored in desk.put_each({"key": content}):
+        async def put(client: SimulatedClient) -> None:
+            async for stored in client.put_each({"key": content}):
                 acknowledged.append(stored)
                 for name in NAMES:
                     circle.host(name).power_off()

@@ -55,7 +55,7 @@ def test_files_of_every_shape_come_back_exactly(seed: int) -> None:
         stored = await circle.put("ann", files)
         assert sorted(stored) == sorted(files)
         caps = [cap for key in files if (cap := stored[key].cap) is not None]
-        assert await circle.run("cat", lambda desk: gather(*map(desk.get, caps))) == list(files.values())
-        assert await circle.run("ann", lambda desk: gather(*map(desk.get_key, files))) == list(files.values())
+        assert await circle.run("cat", lambda client: gather(*map(client.get, caps))) == list(files.values())
+        assert await circle.run("ann", lambda client: gather(*map(client.get_key, files))) == list(files.values())
 
     simulate(main, seed)

@@ -18,22 +18,22 @@ from capsa.core.ids import ClaimId
 from capsa.errors import CapsaError, LostConnectionError, NotFoundError
 from capsa.node.state.tables import State
 from capsa.testing.world.inspection import copy_disk, holdings
-from capsa.testing.world.members import TIMING, Circle, Desk
+from capsa.testing.world.members import TIMING, Circle, SimulatedClient
 from capsa.testing.world.world import Host, World, simulate
 
 NAMES = ["ann", "ben", "cat"]
 DATA = bytes(range(256)) * 20
 
 
-async def remove(desk: Desk, *keys: str) -> Removed:
+async def remove(client: SimulatedClient, *keys: str) -> Removed:
     """Remove keys; what became of the last."""
-    outcomes = [removed async for removed in desk.files.remover.remove(keys)]
+    outcomes = [removed async for removed in client.files.remover.remove(keys)]
     return outcomes[-1]
 
 
 async def view_of(circle: Circle, name: str, key: str) -> KeyView:
-    async def work(desk: Desk) -> KeyView:
-        return await (await desk.files.catalog.contents()).look_up(key)
+    async def work(client: SimulatedClient) -> KeyView:
+        return await (await client.files.catalog.contents()).look_up(key)
 
     return await circle.run(name, work)
 
@@ -84,7 +84,7 @@ def test_a_power_failure_at_any_step_leaves_no_entry_without_blocks(step: int) -
         claim = await claim_of(circle, "ann", "sea")
         ann = circle.host("ann")
         ann.fail_power_after(step)
-        outcome = await circle.attempt("ann", lambda desk: remove(desk, "sea"))
+        outcome = await circle.attempt("ann", lambda client: remove(client, "sea"))
         if ann.running:
             assert isinstance(outcome, Removed) and outcome.error is None, "the steps go on beyond the end"
             ann.power_off()
@@ -96,7 +96,7 @@ def test_a_power_failure_at_any_step_leaves_no_entry_without_blocks(step: int) -
                 assert await newest_head_at(circle, name) >= 2, f"{name} lists what it was let go of"
         circle.start()
         await circle.met()
-        again = await circle.run("ann", lambda desk: remove(desk, "sea"))
+        again = await circle.run("ann", lambda client: remove(client, "sea"))
         assert again.error is None or isinstance(again.error, NotFoundError)
         assert not (await view_of(circle, "ann", "sea")).versions
         assert await circle.get_key("ann", "song") == b"la"
@@ -116,7 +116,7 @@ def test_a_command_that_is_killed_needs_no_second_one(moment: float) -> None:
         await circle.gather()
         await circle.put("ann", {"sea": DATA})
         claim = await claim_of(circle, "ann", "sea")
-        command = circle.command("ann", lambda desk: remove(desk, "sea"))
+        command = circle.command("ann", lambda client: remove(client, "sea"))
         await asyncio.sleep(moment)
         command.power_off()
         await command.ended()
@@ -142,7 +142,7 @@ def test_nothing_is_let_go_of_until_somebody_else_knows() -> None:
         for name in ("ben", "cat"):
             await circle.cut_power(name)
         await asyncio.sleep(60)
-        removed = await circle.run("ann", lambda desk: remove(desk, "sea"))
+        removed = await circle.run("ann", lambda client: remove(client, "sea"))
         assert (removed.error, removed.versions, removed.withheld) == (None, 1, True)
         await asyncio.sleep(10)
         await circle.cut_power("ann")
@@ -171,7 +171,7 @@ def test_what_another_device_adds_meanwhile_stays() -> None:
         await asyncio.sleep(5)
         old = await claim_of(circle, "desk", "sea")
         world.network.partition(["ann"], ["desk", "ben", "cat"])
-        removed = await circle.run("ann", lambda desk: remove(desk, "sea"))
+        removed = await circle.run("ann", lambda client: remove(client, "sea"))
         assert removed.versions == 1
 
         await circle.put("desk", {"sea": b"another"}, PutOptions(new_version=True))
@@ -199,12 +199,12 @@ def test_what_another_device_removes_is_not_short_any_more() -> None:
         await circle.put("ann", {"sea": DATA}, PutOptions(copies=9))
         claim = await claim_of(circle, "ann", "sea")
 
-        async def short(desk: Desk) -> bool:
-            return (await desk.link.ask(Copies((claim,)), CopiesReply)).wanted != (0,)
+        async def short(client: SimulatedClient) -> bool:
+            return (await client.link.ask(Copies((claim,)), CopiesReply)).wanted != (0,)
 
         assert await circle.run("ann", short)
         await asyncio.sleep(5)
-        await circle.run("desk", lambda desk: remove(desk, "sea"))
+        await circle.run("desk", lambda client: remove(client, "sea"))
         await asyncio.sleep(10)
         assert not await circle.run("ann", short)
 
@@ -220,12 +220,12 @@ def test_a_home_put_back_from_an_old_copy_uses_no_claim_a_second_time() -> None:
         circle.change("ann", timing=replace(TIMING, pending=60.0))
         await circle.gather()
 
-        async def put_and_die(desk: Desk) -> None:
+        async def put_and_die(client: SimulatedClient) -> None:
             async def die(versions: Sequence[NewVersion]) -> dict[str, CapsaError]:
                 raise LostConnectionError("Killed before the version was recorded.")
 
-            desk.files.catalog.add = die  # type: ignore[method-assign, assignment]
-            await desk.put({"sea": DATA})
+            client.files.catalog.add = die  # type: ignore[method-assign, assignment]
+            await client.put({"sea": DATA})
 
         assert isinstance(await circle.attempt("ann", put_and_die), LostConnectionError)
         await circle.cut_power("ann")
@@ -233,7 +233,7 @@ def test_a_home_put_back_from_an_old_copy_uses_no_claim_a_second_time() -> None:
         circle.start("ann")
         await circle.met()
         await circle.put("ann", {"sea": DATA})
-        removed = await circle.run("ann", lambda desk: remove(desk, "sea"))
+        removed = await circle.run("ann", lambda client: remove(client, "sea"))
         assert removed.error is None
         await asyncio.sleep(10)
         await circle.cut_power("ann")

@@ -21,7 +21,7 @@ def test_what_was_removed_is_not_sent_again_and_again(full: bool) -> None:
         await members.circle.gather()
         await members.circle.put("ann", {"film": world.chance.randbytes(60_000)})
         await members.circle.cut_power("dan")
-        await members.circle.run("ann", lambda desk: remove(desk, "film"))
+        await members.circle.run("ann", lambda client: remove(client, "film"))
         await asyncio.sleep(30)  # the others are told
         await members.leave("ann")
         if full:

@@ -63,7 +63,7 @@ def test_an_old_claim_stays_as_long_as_the_new_one_is_short() -> None:
             assert new in await claims_at(circle, name)
         circle.start()
         await circle.met()
-        removed = await circle.run("ann", lambda desk: remove(desk, "sea"))
+        removed = await circle.run("ann", lambda client: remove(client, "sea"))
         assert removed.error is None
         await asyncio.sleep(10)
         for name in NAMES:  # where it is, while nothing else keeps the blocks

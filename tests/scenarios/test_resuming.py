@@ -9,7 +9,7 @@ import pytest
 from capsa.client.catalog.writer import NewVersion
 from capsa.errors import CapsaError, LostConnectionError
 from capsa.testing.world.inspection import copies
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 pytestmark = pytest.mark.full
@@ -22,12 +22,12 @@ def test_a_repeat_sends_nothing_twice(size: int) -> None:
         await circle.gather()
         content = world.chance.randbytes(size)
 
-        async def put_and_die(desk: Desk) -> None:
+        async def put_and_die(client: SimulatedClient) -> None:
             async def die(versions: Sequence[NewVersion]) -> dict[str, CapsaError]:
                 raise LostConnectionError("Killed before the version was recorded.")
 
-            desk.files.catalog.add = die  # type: ignore[method-assign, assignment]
-            await desk.put({"key": content})
+            client.files.catalog.add = die  # type: ignore[method-assign, assignment]
+            await client.put({"key": content})
 
         assert isinstance(await circle.attempt("ann", put_and_die), LostConnectionError)
         stored = await circle.put("ann", {"key": content})

@@ -31,7 +31,7 @@ async def put_and_release(members: Members) -> set[bytes]:
         bytes(block) for promise in members.promises.claimed() if promise.claim == claim for block in promise.blocks
     }
     note = make_release(ann.keys.signing, members.circle.network, [claim])
-    await members.circle.run("ann", lambda desk: desk.link.ask(EndClaims(note.signed), Done))
+    await members.circle.run("ann", lambda client: client.link.ask(EndClaims(note.signed), Done))
     await asyncio.sleep(30)  # the others are told
     return blocks
 

@@ -11,7 +11,7 @@ import pytest
 from capsa.core.control.commands import Fetch, HeadLockTaken, Keep, Kept, TakeHeadLock
 from capsa.core.ids import block_id
 from capsa.errors import DeadlineError
-from capsa.testing.world.members import TIMING, Circle, Desk
+from capsa.testing.world.members import TIMING, Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 NAMES = ["ann", "ben", "cat", "dan"]
@@ -103,9 +103,9 @@ def test_bulk_is_waited_for_while_it_moves_and_no_longer() -> None:
         data = world.chance.randbytes(2**20)
         fetch = Fetch(block_id(data))
 
-        async def work(desk: Desk) -> None:
-            await desk.link.ask(Keep(bytes(16), 0, (fetch.id,), (len(data),)), Kept, [data])
-            session, clock = desk.link.session, asyncio.get_running_loop().time
+        async def work(client: SimulatedClient) -> None:
+            await client.link.ask(Keep(bytes(16), 0, (fetch.id,), (len(data),)), Kept, [data])
+            session, clock = client.link.session, asyncio.get_running_loop().time
             assert session is not None
             world.network.narrow("ann", [world.hosts[-1].name], 100_000)
             with pytest.raises(DeadlineError):
@@ -130,15 +130,15 @@ def test_an_answer_is_not_waited_for_because_others_come() -> None:
         data = world.chance.randbytes(2**16)
         fetch = Fetch(block_id(data))
 
-        async def work(desk: Desk) -> None:
-            await desk.link.ask(Keep(bytes(16), 0, (fetch.id,), (len(data),)), Kept, [data])
-            session, clock = desk.link.session, asyncio.get_running_loop().time
+        async def work(client: SimulatedClient) -> None:
+            await client.link.ask(Keep(bytes(16), 0, (fetch.id,), (len(data),)), Kept, [data])
+            session, clock = client.link.session, asyncio.get_running_loop().time
             assert session is not None
 
             async def read_on() -> None:
                 while True:
-                    await desk.link.fetch(block_id(data))
-                    await desk.link.ask(Keep(bytes(16), 0, (fetch.id,), (len(data),)), Kept, [data])
+                    await client.link.fetch(block_id(data))
+                    await client.link.ask(Keep(bytes(16), 0, (fetch.id,), (len(data),)), Kept, [data])
                     await asyncio.sleep(1.0)
 
             reading = asyncio.create_task(read_on())
@@ -148,8 +148,8 @@ def test_an_answer_is_not_waited_for_because_others_come() -> None:
             assert clock() - begun < 8.0
             reading.cancel()
 
-        async def work_beside(desk: Desk) -> None:
-            await desk.link.ask(TakeHeadLock(), HeadLockTaken)
+        async def work_beside(client: SimulatedClient) -> None:
+            await client.link.ask(TakeHeadLock(), HeadLockTaken)
             await circle.run("ann", work)
 
         await circle.run("ann", work_beside)

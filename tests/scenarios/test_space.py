@@ -17,7 +17,7 @@ pytestmark = pytest.mark.full
 
 
 async def ask(circle, name, message, reply):
-    return await circle.run(name, lambda desk: desk.link.ask(message, reply))
+    return await circle.run(name, lambda client: client.link.ask(message, reply))
 
 
 async def stored_at(circle, name):
@@ -45,8 +45,8 @@ def test_the_blocks_of_removed_files_go_though_they_came_together(size, wait, em
         await circle.completed("ann", within=60)
         first, *others = files
 
-        async def remove(desk):
-            return [removed async for removed in desk.files.remover.remove(others)]
+        async def remove(client):
+            return [removed async for removed in client.files.remover.remove(others)]
 
         await circle.run("ann", remove)
         await asyncio.sleep(3 if emptied else 60)

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from capsa.api.copies.verification import CopyReport, verify_copies
 from capsa.testing.world.inspection import lose_disk
-from capsa.testing.world.members import SHAPE, TIMING, Circle, Desk
+from capsa.testing.world.members import SHAPE, TIMING, Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 NAMES = ["ann", "ben", "cat", "dan", "eve"]
@@ -18,8 +18,8 @@ NAMES = ["ann", "ben", "cat", "dan", "eve"]
 async def verify(circle: Circle, name: str, *, deep: bool = False, repair: bool = False) -> CopyReport:
     """What `verify` or `repair` finds at a member's home."""
 
-    async def work(desk: Desk) -> CopyReport:
-        return await verify_copies(desk.files.recorder, deep=deep, repair=repair, shape=SHAPE)
+    async def work(client: SimulatedClient) -> CopyReport:
+        return await verify_copies(client.files.recorder, deep=deep, repair=repair, shape=SHAPE)
 
     return await circle.run(name, work)
 

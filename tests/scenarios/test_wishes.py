@@ -11,7 +11,7 @@ from capsa.client.catalog.writer import NewVersion
 from capsa.client.puts.jobs import PutOptions, Stored
 from capsa.errors import CapsaError, LostConnectionError, RefusedError
 from capsa.testing.world.inspection import copies
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 
 pytestmark = pytest.mark.full
@@ -22,12 +22,12 @@ PRIVATE = PutOptions(private=True)
 async def put_and_die(circle: Circle, contents: dict[str, bytes], wish: PutOptions) -> None:
     """A put that ends after its last claim and before the catalog."""
 
-    async def work(desk: Desk) -> None:
+    async def work(client: SimulatedClient) -> None:
         async def die(versions: Sequence[NewVersion]) -> dict[str, CapsaError]:
             raise LostConnectionError("Killed before the version was recorded.")
 
-        desk.files.catalog.add = die  # type: ignore[method-assign, assignment]
-        await desk.put(contents, wish)
+        client.files.catalog.add = die  # type: ignore[method-assign, assignment]
+        await client.put(contents, wish)
 
     assert isinstance(await circle.attempt("ann", work), LostConnectionError)
 
@@ -36,8 +36,8 @@ async def put_together(circle: Circle, puts: Sequence[tuple[str, bytes]], wish: 
     """Put each with a command of its own, all at once."""
     outcomes: dict[int, Stored] = {}
 
-    async def put(number: int, key: str, content: bytes, desk: Desk) -> None:
-        [outcomes[number]] = await desk.put({key: content}, wish)
+    async def put(number: int, key: str, content: bytes, client: SimulatedClient) -> None:
+        [outcomes[number]] = await client.put({key: content}, wish)
 
     commands = [circle.command("ann", partial(put, number, *one)) for number, one in enumerate(puts)]
     for command in commands:
@@ -124,9 +124,9 @@ def test_of_two_further_versions_at_once_both_stand(seed: int) -> None:
         stored = await put_together(circle, [("key", content) for content in contents], PutOptions(new_version=True))
         assert [one.error for one in stored] == [None, None]
 
-        async def versions(desk: Desk) -> list[bytes]:
-            view = await (await desk.files.catalog.contents()).look_up("key")
-            return [await desk.get(version.cap) for version in view.versions]
+        async def versions(client: SimulatedClient) -> list[bytes]:
+            view = await (await client.files.catalog.contents()).look_up("key")
+            return [await client.get(version.cap) for version in view.versions]
 
         found = await circle.run("ann", versions)
         assert sorted(found[:2]) == sorted(contents)

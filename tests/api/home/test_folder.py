@@ -21,6 +21,7 @@ from capsa.core.keystore.key_file import Hardness, SealedKeystore
 from capsa.errors import CapsaError, HomeError, HomeInUseError, LockedError, RefusedError
 from capsa.stores.disk import SystemDisk
 from capsa.stores.durable_files import sync_file
+from tests.homes import owner_keys
 
 NEW = HomeContents(
     NetworkId(b"n" * 32), b"s" * 32, b"e" * 32, b"d" * 32, "ann", Credentials((b"founding",), ("tcp://a:1",))
@@ -33,7 +34,7 @@ def test_a_home_opens_as_it_was_made(tmp_path: Path) -> None:
     assert opened == made and opened.name == "ann" and opened.network == NEW.network
     assert opened.node == DeviceKey(NEW.device_seed).node == opened.device().node
     assert opened.secret() == NEW.secret and opened.credentials() == NEW.credentials
-    assert opened.owner_keys().owner == opened.owner == OwnerKeys.from_entropy(NEW.entropy).owner
+    assert owner_keys(opened).owner == opened.owner == OwnerKeys.from_entropy(NEW.entropy).owner
 
 
 def test_nobody_else_can_look_into_a_home(tmp_path: Path) -> None:
@@ -140,7 +141,7 @@ def test_a_damaged_file_of_a_home_says_so(tmp_path: Path, name: str, content: by
     read = {
         "keys/device": home.device,
         "keys/network": home.secret,
-        "keys/owner.json": home.owner_keys,
+        "keys/owner.json": lambda: owner_keys(home),
         "papers": home.credentials,
     }
     with pytest.raises(CapsaError) as caught:
@@ -152,7 +153,7 @@ def test_a_keystore_sealed_otherwise_is_locked(tmp_path: Path) -> None:
     home = Home.create(tmp_path, NEW)
     (tmp_path / "keys" / "owner.json").write_text('{"version": 1, "kdf": "scrypt"}')
     with pytest.raises(LockedError):
-        home.owner_keys()
+        owner_keys(home)
 
 
 LIGHT = Hardness(memory_kib=8, passes=1, lanes=1)
@@ -165,10 +166,10 @@ def sealed_under(passphrase: str) -> SealedKeystore:
 
 def test_a_home_with_a_passphrase_keeps_the_entropy_nowhere(tmp_path: Path) -> None:
     home = Home.create(tmp_path, replace(NEW, sealed=sealed_under("open sesame")))
-    assert home.owner_keys("open sesame").owner == home.owner
+    assert owner_keys(home, "open sesame").owner == home.owner
     for passphrase in (None, "open barley"):
         with pytest.raises(LockedError):
-            home.owner_keys(passphrase)
+            owner_keys(home, passphrase)
     for path in tmp_path.rglob("*"):
         if path.is_file():
             assert NEW.entropy not in path.read_bytes() and to_base32(NEW.entropy).encode() not in path.read_bytes()
@@ -237,7 +238,7 @@ def test_what_a_killed_replacement_left_goes_with_the_next_start(tmp_path: Path,
     draft.write_bytes(home.keystore().encode())
     with home.locked():
         assert not draft.exists()
-    assert home.owner_keys().owner == home.owner
+    assert owner_keys(home).owner == home.owner
 
 
 def test_another_owners_keystore_is_not_taken(tmp_path: Path) -> None:
@@ -245,7 +246,7 @@ def test_another_owners_keystore_is_not_taken(tmp_path: Path) -> None:
     Home.create(tmp_path / "b", replace(NEW, entropy=b"x" * 32))
     (tmp_path / "b" / "keys" / "owner.json").replace(tmp_path / "a" / "keys" / "owner.json")
     with pytest.raises(HomeError, match="another owner"):
-        home.owner_keys()
+        owner_keys(home)
 
 
 def test_one_process_holds_a_home(tmp_path: Path) -> None:

@@ -23,7 +23,7 @@ from capsa.core.control.status import Status, StatusReply
 from capsa.core.files.caps import Cap
 from capsa.core.ids import BlockId, ClaimId, format_block_id
 from capsa.errors import IntegrityError, NotFoundError, RefusedError, UnreachableError
-from capsa.testing.world.members import SHAPE, TIMING, Circle, Desk
+from capsa.testing.world.members import SHAPE, TIMING, Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.variants import few
 
@@ -49,8 +49,8 @@ class Bench:
         return stored
 
     async def remove(self, *keys: str, at: str = "ann") -> None:
-        async def work(desk: Desk) -> None:
-            async for removed in desk.files.remover.remove(keys):
+        async def work(client: SimulatedClient) -> None:
+            async for removed in client.files.remover.remove(keys):
                 assert removed.error is None, removed.error
 
         await self.circle.run(at, work)
@@ -59,19 +59,21 @@ class Bench:
         """What the bin has, told so many seconds later."""
         now = self.now() + later
 
-        async def work(desk: Desk) -> list[BinnedVersion]:
-            contents = await desk.files.catalog.contents()
-            return [one async for one in list_binned(desk.link, contents, prefix, now=now, shape=SHAPE)]
+        async def work(client: SimulatedClient) -> list[BinnedVersion]:
+            contents = await client.files.catalog.contents()
+            return [one async for one in list_binned(client.link, contents, prefix, now=now, shape=SHAPE)]
 
         return await self.circle.run("ann", work)
 
-    def restoring(self, *keys: str, to: str | None = None) -> Callable[[Desk], Awaitable[Stored]]:
+    def restoring(self, *keys: str, to: str | None = None) -> Callable[[SimulatedClient], Awaitable[Stored]]:
         """Bring the newest removed versions back; what became of the last."""
 
-        async def work(desk: Desk) -> Stored:
-            contents = await desk.files.catalog.contents()
+        async def work(client: SimulatedClient) -> Stored:
+            contents = await client.files.catalog.contents()
             versions = [pick_removed(await contents.look_up(key), None) for key in keys]
-            self.outcomes = await desk.files.restorer.restore([RestoreRequest(one, to or one.key) for one in versions])
+            self.outcomes = await client.files.restorer.restore(
+                [RestoreRequest(one, to or one.key) for one in versions]
+            )
             return self.outcomes[-1]
 
         return work
@@ -87,27 +89,27 @@ class Bench:
         """Claim blocks that are at home once more."""
         member = self.circle.members["ann"]
 
-        async def work(desk: Desk) -> None:
-            sizes = tuple([len(await desk.link.fetch(block)) for block in blocks])
+        async def work(client: SimulatedClient) -> None:
+            sizes = tuple([len(await client.link.fetch(block)) for block in blocks])
             item = ClaimItem(ClaimId(bytes(15) + b"!"), 0, 0, tuple(blocks), sizes)
             part = make_part(member.keys.signing, self.circle.network, member.device.node, 0, [item])
-            await desk.link.ask(c.Commit(part.signed), c.Committed)
+            await client.link.ask(c.Commit(part.signed), c.Committed)
 
         await self.circle.run("ann", work)
 
     async def status(self) -> StatusReply:
-        return await self.circle.run("ann", lambda desk: desk.link.ask(Status(), StatusReply))
+        return await self.circle.run("ann", lambda client: client.link.ask(Status(), StatusReply))
 
     def now(self) -> float:
         return self.circle.host("ann").clock.now()
 
     async def empty(self, *names: str) -> None:
         for name in names or self.names:
-            await self.circle.run(name, lambda desk: desk.link.ask(c.EmptyBin(), c.BinEmptied))
+            await self.circle.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
 
     async def view(self, key: str) -> KeyView:
-        async def work(desk: Desk) -> KeyView:
-            return await (await desk.files.catalog.contents()).look_up(key)
+        async def work(client: SimulatedClient) -> KeyView:
+            return await (await client.files.catalog.contents()).look_up(key)
 
         return await self.circle.run("ann", work)
 
@@ -115,8 +117,8 @@ class Bench:
         return (await self.view(key)).current
 
     async def blocks(self, cap: Cap, *, at: str = "ann") -> list[BlockId]:
-        async def work(desk: Desk) -> list[BlockId]:
-            return [block async for block in block_ids(desk.link, cap, shape=SHAPE)]
+        async def work(client: SimulatedClient) -> list[BlockId]:
+            return [block async for block in block_ids(client.link, cap, shape=SHAPE)]
 
         return await self.circle.run(at, work)
 

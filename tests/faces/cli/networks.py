@@ -8,8 +8,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from capsa.faces.cli.demo.processes import NodeProcess, stop_all
+from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import run_well
+from tests.homes import stop_all
 
 PATIENCE_SECONDS = 60.0
 OTHERS = ("ben", "cleo", "eve")

@@ -14,6 +14,7 @@ from capsa.core.members.cards import Invite, format_card, format_invite, make_ca
 from capsa.core.members.statements import found, invite, network_id
 from capsa.faces.cli import main
 from tests.faces.cli.inprocess import Capsa
+from tests.homes import owner_keys
 
 COMMANDS = (*(["invite"], ["card"], ["up"], ["put", "x"], ["get", "x"], ["ls"], ["info", "x"], ["peers"], ["status"]),)
 
@@ -40,7 +41,7 @@ def test_init_makes_a_home_and_tells_its_phrase(capsa: Capsa) -> None:
     assert len(told["phrase"].split()) == 24
     assert phrase.check(told["phrase"])
     entropy = bytes(phrase.to_entropy(told["phrase"]))
-    assert OwnerKeys.from_entropy(entropy).owner == home.owner == home.owner_keys().owner
+    assert OwnerKeys.from_entropy(entropy).owner == home.owner == owner_keys(home).owner
     assert {*told} >= {"owner", "network", "node", "phrase"}
 
 

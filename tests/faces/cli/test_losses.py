@@ -7,9 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli.demo.processes import NodeProcess, stop_all
+from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import start, until_alive
+from tests.homes import stop_all
 from tests.node.network import noise
 
 pytestmark = pytest.mark.full

@@ -16,8 +16,8 @@ NODE = NodeId(bytes([1]) * 32)
 
 
 async def tallies(client: Client) -> dict[NodeId, q.NodeTransfers]:
-    told = await client.link.ask(q.Transfers(), q.TransfersReply)
-    return {NodeId(line.node): line for line in told.nodes}
+    reply = await client.link.ask(q.Transfers(), q.TransfersReply)
+    return {NodeId(line.node): line for line in reply.nodes}
 
 
 @pytest.mark.full
@@ -25,8 +25,8 @@ async def test_a_put_counts_the_copies_that_arrived_and_the_receipts(tmp_path: P
     async with live(tmp_path, "ann bob cid", copies=2) as network, network.client("ann") as ann:
         stored = await ann.put(write(tmp_path / "film.bin", noise(SIZE)), "film.bin")
         assert stored.durable == 3
-        told = await tallies(ann)
-        home, *others = (told[network.node(name)] for name in ("ann", "bob", "cid"))
+        reply = await tallies(ann)
+        home, *others = (reply[network.node(name)] for name in ("ann", "bob", "cid"))
         assert home.copies >= stored.blocks
         for line in others:
             assert (line.copies, line.copies_size) == (home.copies, home.copies_size)

@@ -20,6 +20,7 @@ from capsa.core.control.claims import (
 from capsa.core.control.commands import Committed, Copies, CopiesReply, Done, EndClaims
 from capsa.core.control.status import Transfers, TransfersReply
 from capsa.core.ids import BlockId, ClaimId
+from tests.homes import owner_keys
 from tests.node.copies.test_offload import offload, restart, timed
 from tests.node.liar import lying
 from tests.node.network import Client, Network, job_of, live, noise, until, write
@@ -57,12 +58,12 @@ def claim_again(network: Network, name: str, covered: Iterable[list[tuple[BlockI
         )
         for number, blocks in enumerate(covered)
     ]
-    return make_part(home.owner_keys().signing, home.network, home.node, 0, items)
+    return make_part(owner_keys(home).signing, home.network, home.node, 0, items)
 
 
 async def release(network: Network, client: Client, name: str, claims: Sequence[ClaimId]) -> None:
     home = network.home(name)
-    note = make_release(home.owner_keys().signing, home.network, claims)
+    note = make_release(owner_keys(home).signing, home.network, claims)
     await client.link.ask(EndClaims(note.signed), Done)
 
 

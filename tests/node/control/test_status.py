@@ -10,7 +10,7 @@ import pytest
 
 from capsa.core.control import status as q
 from capsa.node.peers import routes
-from capsa.testing.world.members import Circle, Desk
+from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
 from tests.node.network import Network, live
 
@@ -53,12 +53,12 @@ async def test_where_a_node_is_found_and_what_it_keeps(tmp_path: Path) -> None:
         await network.up("cat", listen=("tcp://127.0.0.1:0",), advertise=("tcp://127.0.0.1:1",), capacity=1000)
         await network.acquainted("ann", "ben", "cat")
         async with network.client("cat") as client:
-            told = await client.link.ask(q.Examine(), q.Examined)
-        assert told.listening == (network.address("cat"),)
-        assert told.advertised == ("tcp://127.0.0.1:1",)
-        assert (told.capacity, told.used, told.copies, told.owners, told.duplicate) == (1000, 0, 1, 3, False)
-        assert len(told.clocks_ahead) == 2
-        assert all(abs(ahead) < 60 for ahead in told.clocks_ahead)
+            reply = await client.link.ask(q.Examine(), q.Examined)
+        assert reply.listening == (network.address("cat"),)
+        assert reply.advertised == ("tcp://127.0.0.1:1",)
+        assert (reply.capacity, reply.used, reply.copies, reply.owners, reply.duplicate) == (1000, 0, 1, 3, False)
+        assert len(reply.clocks_ahead) == 2
+        assert all(abs(ahead) < 60 for ahead in reply.clocks_ahead)
 
 
 @pytest.mark.gate
@@ -68,8 +68,8 @@ def test_how_far_clocks_of_members_are_ahead() -> None:
         circle.host("ben").clock.offset = 7200.0
         await circle.gather()
 
-        async def ask(desk: Desk) -> tuple[float, ...]:
-            return (await desk.link.ask(q.Examine(), q.Examined)).clocks_ahead
+        async def ask(client: SimulatedClient) -> tuple[float, ...]:
+            return (await client.link.ask(q.Examine(), q.Examined)).clocks_ahead
 
         assert sorted(round(ahead, -1) for ahead in await circle.run("ann", ask)) == [0.0, 7200.0]
         assert sorted(round(ahead, -1) for ahead in await circle.run("ben", ask)) == [-7200.0, -7200.0]

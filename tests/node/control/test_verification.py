@@ -23,6 +23,7 @@ from capsa.node.control.verification import Verifier
 from capsa.node.copies.replicator import Replicator
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.node.state.copies import HeldBlocks
+from tests.homes import owner_keys
 from tests.node.liar import lying
 from tests.node.network import SMALL, Client, Network, live, noise, until, write
 
@@ -34,7 +35,7 @@ async def verify(
 ) -> tuple[list[VerifiedVersion], CopyVerifier]:
     """What is found of all of Ann's files, and the verifier."""
     home = network.home("ann")
-    contents = await read_contents(client.link, Owner(home.owner_keys(), home.network, home.node, 0))
+    contents = await read_contents(client.link, Owner(owner_keys(home), home.network, home.node, 0))
 
     async def versions() -> AsyncIterator[VersionEntry]:
         async for view in contents.scan():

@@ -93,5 +93,5 @@ async def test_holders_are_asked_at_once(tmp_path: Path) -> None:
     ):
         await network.acquainted("ann", "bob", "cid")
         async with network.client("ann") as ann:
-            told = await ann.link.ask(q.Holders((bytes(32),)), q.HoldersReply)
-        assert {line.node for line in told.nodes} == {bob.node, cid.node}
+            reply = await ann.link.ask(q.Holders((bytes(32),)), q.HoldersReply)
+        assert {line.node for line in reply.nodes} == {bob.node, cid.node}

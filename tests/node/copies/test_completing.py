@@ -15,6 +15,7 @@ from capsa.core.messages import Claim, Message, Put
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from tests.client.puts.test_upload import Counting
+from tests.homes import owner_keys
 from tests.node.liar import Liar, lying
 from tests.node.network import FAST, SILENT_SECONDS, Client, job_of, live, noise, until, write
 
@@ -36,7 +37,7 @@ async def test_a_released_claim_in_a_short_part_is_not_short_for_ever(tmp_path: 
         ended = (await (await ann.files.catalog.contents()).look_up("ended")).current
         assert ended is not None
         home = network.home("ann")
-        note = make_release(home.owner_keys().signing, home.network, [ended.claim])
+        note = make_release(owner_keys(home).signing, home.network, [ended.claim])
         await ann.link.ask(EndClaims(note.signed), Done)
         assert (await ann.status()).underreplicated
         await network.up("cid")

@@ -44,8 +44,8 @@ async def test_a_short_put_is_completed_after_the_command_is_gone(tmp_path: Path
         await network.acquainted("ann", "bob", "cid")
         async with network.client("ann") as ann:
             await settled(ann)
-            told = await ann.put(source, "film.bin")
-            assert told.unchanged and (told.durable, told.wanted) == (3, 3)
+            reply = await ann.put(source, "film.bin")
+            assert reply.unchanged and (reply.durable, reply.wanted) == (3, 3)
         blocks = await blocks_claimed(eye, "ann")
         assert await eye.proven("cid", blocks) == len(blocks)
 
@@ -196,8 +196,8 @@ async def test_a_copy_on_a_node_that_is_full_by_now_still_counts(tmp_path: Path)
             disks[0].used_percent = 97
 
             async def told_that_it_is_full() -> bool:
-                told = await ann.link.ask(q.Peers(), q.PeersReply)
-                return any(line.name == "bob" and 20 * line.free < line.capacity for line in told.nodes)
+                reply = await ann.link.ask(q.Peers(), q.PeersReply)
+                return any(line.name == "bob" and 20 * line.free < line.capacity for line in reply.nodes)
 
             await until(told_that_it_is_full)
             await network.up("cid")

@@ -79,15 +79,15 @@ async def test_an_invite_used_twice_and_a_fork_are_told_once(tmp_path: Path, cap
 
 async def test_status_counts_them(tmp_path: Path) -> None:
     async with live(tmp_path, "ann") as network, network.client("ann") as ann:
-        told = await ann.status()
-        assert (told.alarms, told.forks) == (0, 0)
-        _, before = judge_health(told)
-        _, reasons = judge_health(replace(told, alarms=1, forks=1))
+        reply = await ann.status()
+        assert (reply.alarms, reply.forks) == (0, 0)
+        _, before = judge_health(reply)
+        _, reasons = judge_health(replace(reply, alarms=1, forks=1))
         assert [reason for reason in reasons if reason not in before] == [
             "1 invite was used by several people (see 'capsa doctor')",
             "the keys of 1 device may be in use in two places (see 'capsa doctor')",
         ]
-        _, reasons = judge_health(replace(told, forks=1, joining=True))
+        _, reasons = judge_health(replace(reply, forks=1, joining=True))
         assert [reason for reason in reasons if reason not in before] == [
             "two copies of this home were in use: the next 'capsa put' joins what both stored"
         ]

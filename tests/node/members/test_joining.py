@@ -24,9 +24,9 @@ async def refusal_of(network: Network, name: str) -> str:
             return bool((await client.link.ask(c.Greet(), c.Greeted)).refusal)
 
         await until(refused)
-        told = await client.link.ask(c.Greet(), c.Greeted)
-        assert not told.admitted
-        return told.refusal
+        reply = await client.link.ask(c.Greet(), c.Greeted)
+        assert not reply.admitted
+        return reply.refusal
 
 
 async def become_member(network: Network, name: str) -> None:

@@ -41,6 +41,6 @@ class Node:
 async def test_all_nodes_are_listed_however_many_there_are(count: int, addresses: int, gone: int) -> None:
     here, others = line(5000, addresses), [line(number, addresses) for number in range(100, 99 + count)]
     node = Node([here, *others], gone)
-    told = await ask_peers(node)  # type: ignore[arg-type]
-    assert [one.node for one in told] == [one.node for one in (here, *others)]
+    reply = await ask_peers(node)  # type: ignore[arg-type]
+    assert [one.node for one in reply] == [one.node for one in (here, *others)]
     assert node.asked > 1 or count == 1

@@ -61,9 +61,9 @@ async def finish(network: Network, name: str) -> SecretChanged:
     """End the time of older secrets, as `capsa rotate --finish` does."""
     home = network.home(name)
     async with network.client(name) as client:
-        told = await client.link.ask(ChangeSecret(), SecretChanged)
-        commitment = commit(home.network, told.secret)
-        said = SecretChange(told.number, commitment, commitment, int(time.time()), final=True)
+        reply = await client.link.ask(ChangeSecret(), SecretChanged)
+        commitment = commit(home.network, reply.secret)
+        said = SecretChange(reply.number, commitment, commitment, int(time.time()), final=True)
         signed = change_secret(network.owner(name).signing, home.network, said)
         return await client.link.ask(ChangeSecret(encode_signed(signed)), SecretChanged)
 
@@ -86,8 +86,8 @@ async def all_have(network: Network, secret: str, *names: str) -> None:
 @pytest.mark.gate
 async def test_all_connected_members_take_a_new_secret_and_use_it(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben cleo") as network:
-        told = await change(network, "ben", "second")
-        assert (told.secret, told.taken, told.outdated) == (secret_of("second"), 2, ())
+        reply = await change(network, "ben", "second")
+        assert (reply.secret, reply.taken, reply.outdated) == (secret_of("second"), 2, ())
         await all_have(network, "second", "ann", "ben", "cleo")
 
         # It lasts, and what was made with it finds the others.
@@ -153,8 +153,8 @@ async def test_two_changes_at_once_leave_one_newest_secret(tmp_path: Path) -> No
 @pytest.mark.gate
 async def test_a_node_of_an_older_version_takes_part_until_that_is_finished(tmp_path: Path) -> None:
     async with live(tmp_path, "ann ben") as network, lying(network, "eve") as eve:  # she names no features
-        told = await change(network, "ann", "second")
-        assert (told.taken, [one.name for one in told.outdated]) == (1, ["eve"])
+        reply = await change(network, "ann", "second")
+        assert (reply.taken, [one.name for one in reply.outdated]) == (1, ["eve"])
 
         # They find her with the old secret, and she them: in turn, since of two dials at once one session ends.
         for session in list(eve.pool.sessions.values()):

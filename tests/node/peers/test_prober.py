@@ -67,9 +67,9 @@ async def test_a_node_is_probed_for_others_whatever_its_version(tmp_path: Path) 
     async with live(tmp_path, "ann bob") as network, lying(network, "old") as old, lying(network, "eye") as eye:
         await old.ask("ann", Ping(), Pong)
         nonce = bytes(16)
-        told = await eye.ask("ann", ProbeFor(network.node("bob"), nonce), ProbedFor)
-        assert told.reached
-        assert is_there(network.node("bob"), eye.config.network, nonce, told.proof)
+        reply = await eye.ask("ann", ProbeFor(network.node("bob"), nonce), ProbedFor)
+        assert reply.reached
+        assert is_there(network.node("bob"), eye.config.network, nonce, reply.proof)
         assert await eye.ask("ann", ProbeFor(old.node, nonce), ProbedFor) == ProbedFor(True)
         await network.down("bob")
         assert await eye.ask("ann", ProbeFor(network.node("bob"), nonce), ProbedFor) == ProbedFor(False)
@@ -84,5 +84,5 @@ async def test_what_another_did_not_sign_is_not_passed_on(tmp_path: Path) -> Non
         marks = (await eye.ask("ann", Sync(), Sync)).record_marks
         (incarnation,) = (mark.incarnation for mark in marks if mark.node == network.node("bob"))
         forged = [Rumour(network.node("bob"), incarnation, network.node(name), bytes(64)) for name in ("cid", "dan")]
-        told = await eye.ask("ann", ProbePing(tuple(forged)), ProbePong)
-        assert not set(forged) & set(told.rumours)
+        reply = await eye.ask("ann", ProbePing(tuple(forged)), ProbePong)
+        assert not set(forged) & set(reply.rumours)

@@ -36,8 +36,8 @@ async def test_a_node_that_does_not_listen_is_known_to_all(tmp_path: Path) -> No
         await network.up("hid", listen=())
         await network.acquainted("ann", "bob", "hid")
         async with network.client("bob") as bob:
-            told = await bob.link.ask(q.Peers(), q.PeersReply)
-            assert [line.addresses for line in told.nodes if line.name == "hid"] == [()]
+            reply = await bob.link.ask(q.Peers(), q.PeersReply)
+            assert [line.addresses for line in reply.nodes if line.name == "hid"] == [()]
         async with network.client("hid") as hid:
             assert (await hid.status()).reachable == "no"
 
@@ -73,8 +73,8 @@ async def test_a_command_that_runs_without_up_is_no_node_of_the_network(tmp_path
 @pytest.mark.gate
 async def test_addresses_go_on_the_contact_card(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob") as network, network.client("bob") as bob:
-        told = await bob.link.ask(q.Contacts(), q.ContactsReply)
-        assert {line.addresses for line in told.contacts} == {(network.address("ann"),), (network.address("bob"),)}
+        reply = await bob.link.ask(q.Contacts(), q.ContactsReply)
+        assert {line.addresses for line in reply.contacts} == {(network.address("ann"),), (network.address("bob"),)}
 
 
 @pytest.mark.gate
@@ -84,8 +84,8 @@ async def test_a_node_that_is_ready_has_said_where_it_listens(tmp_path: Path) ->
         await network.down("ann")
         ready = await network.up("ann")
         async with network.client("ann") as ann:
-            told = await ann.link.ask(q.Contacts(), q.ContactsReply)
-        assert [line.addresses for line in told.contacts] == [ready.listen]
+            reply = await ann.link.ask(q.Contacts(), q.ContactsReply)
+        assert [line.addresses for line in reply.contacts] == [ready.listen]
 
 
 async def test_a_node_that_is_ending_is_no_node_to_wait_for(tmp_path: Path) -> None:

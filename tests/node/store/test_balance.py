@@ -12,8 +12,8 @@ from tests.node.network import Network, live, noise, write
 
 async def balance_of(network: Network, name: str) -> dict[bytes, tuple[int, int]]:
     async with network.client(name) as client:
-        told = await client.link.ask(Balance(), BalanceReply)
-    return {line.owner: (line.kept_for, line.kept_by) for line in told.owners}
+        reply = await client.link.ask(Balance(), BalanceReply)
+    return {line.owner: (line.kept_for, line.kept_by) for line in reply.owners}
 
 
 @pytest.mark.gate

@@ -39,7 +39,6 @@ from capsa.errors import (
     FormatError,
     HomeError,
     HomeInUseError,
-    LockedError,
     NoSpaceError,
     RefusedError,
     UsageError,
@@ -182,15 +181,6 @@ class Home(Struct, frozen=True):
             raise HomeError(
                 f"The keystore {self.root / _KEYSTORE} cannot be read: {error.strerror}.", _RESTORE
             ) from None
-
-    def owner_keys(self, passphrase: str | None = None) -> OwnerKeys:
-        """The owner's keys; `LockedError` if they need another passphrase. Takes a while where they need one."""
-        keystore = self.keystore()
-        if isinstance(keystore, OpenKeystore):
-            return OwnerKeys.from_entropy(keystore.reveal(self.owner))
-        if passphrase is None:
-            raise LockedError("The keys of this home are locked.", "Give the passphrase.")
-        return OwnerKeys.from_entropy(keystore.reveal(self.owner, passphrase))
 
     def replace_keystore(self, before: Keystore, after: Keystore) -> None:
         """Put `after` in the place of `before`, durably: whatever happens, one of them lies there, whole.

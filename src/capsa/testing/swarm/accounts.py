@@ -52,11 +52,11 @@ def account_for(
     with watched_ciphers(), listening(reached):
         try:
             simulate(live, seed)
-        except Exception as error:  # noqa: BLE001 (whatever ends a world is told)
+        except Exception as error:  # noqa: BLE001 (whatever ends a world is reported)
             cause = _leading(error)
             invariant = cause.invariant if isinstance(cause, ViolationError) else Invariant.ALIVE
-            told = str(cause) if isinstance(cause, ViolationError | WorldError) else repr(cause)
-            found = "\n".join([told, *getattr(error, "__notes__", ())])
+            message = str(cause) if isinstance(cause, ViolationError | WorldError) else repr(cause)
+            found = "\n".join([message, *getattr(error, "__notes__", ())])
     if world is not None:
         schedule = world.trace.digest
     spent = time.process_time() - begun

@@ -21,7 +21,7 @@ from capsa.testing.swarm.sometimes import Reached, Sometimes
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.inspection import Holding, holdings
 from capsa.testing.world.lying.lies import Lie
-from capsa.testing.world.members import Desk
+from capsa.testing.world.members import SimulatedClient
 from capsa.testing.world.sources import START
 
 HEALING_SECONDS: Final = 900.0
@@ -77,10 +77,10 @@ class InvariantChecker:
             if not promises or not cluster.host(name).running:
                 continue
             ask = Copies(tuple(promise.claim for promise in promises))
-            told = await cluster.circle.attempt(name, partial(_copies, ask))
-            if not isinstance(told, CopiesReply):
+            reply = await cluster.circle.attempt(name, partial(_copies, ask))
+            if not isinstance(reply, CopiesReply):
                 continue
-            for promise, durable, offline in zip(promises, told.durable, told.offline, strict=True):
+            for promise, durable, offline in zip(promises, reply.durable, reply.offline, strict=True):
                 if (present := durable - offline) > (found := min(map(cluster.found, promise.blocks))):
                     counted = f"{name} counts {present} copies of {promise.claim.hex()[:8]}, and {found} are there"
                     violated(Invariant.COPIES_COUNTED, counted)
@@ -97,10 +97,10 @@ class InvariantChecker:
         if not liars or home is None:
             return
         here = sorted(cluster.platters.records(cluster.host(home)) & cluster.promises.blocks)[:_PROVEN_MAX]
-        told = await cluster.circle.attempt(home, lambda desk: desk.link.ask(Holders(tuple(here)), HoldersReply))
-        if not isinstance(told, HoldersReply):
+        reply = await cluster.circle.attempt(home, lambda client: client.link.ask(Holders(tuple(here)), HoldersReply))
+        if not isinstance(reply, HoldersReply):
             return
-        lines = {line.node: set(line.indexes) for line in told.nodes}
+        lines = {line.node: set(line.indexes) for line in reply.nodes}
         own = lines.get(cluster.circle.members[home].device.node, set())  # of the rest it cannot check a proof
         for node, liar in liars.items():
             there = cluster.platters.records(liar)
@@ -126,12 +126,12 @@ class InvariantChecker:
         if not self._cluster.host(name).running:
             return None
 
-        async def ask(desk: Desk) -> set[BlockId]:
+        async def ask(client: SimulatedClient) -> set[BlockId]:
             held: set[BlockId] = set()
             for start in range(0, len(blocks), _ASKED_MAX):
                 some = blocks[start : start + _ASKED_MAX]
-                told = await desk.link.ask(Holders(tuple(some), here_only=True), HoldersReply)
-                held.update(some[index] for line in told.nodes for index in line.indexes)
+                reply = await client.link.ask(Holders(tuple(some), here_only=True), HoldersReply)
+                held.update(some[index] for line in reply.nodes for index in line.indexes)
             return held
 
         outcome = await self._cluster.circle.attempt(name, ask)
@@ -195,7 +195,7 @@ class InvariantChecker:
         And a home whose record of a release was damaged may miss copies that others dropped rightly.
         """
         for name in self._cluster.homes:
-            status, care = await self._cluster.circle.run(name, _asked)
+            status, maintenance = await self._cluster.circle.run(name, _asked)
             short = 0 if at_last and name in self._cluster.robbed else status.underreplicated
             damaged = 0 if at_last and name in self._cluster.deafened else status.damaged
             if short or damaged or status.full or status.failure:
@@ -203,17 +203,17 @@ class InvariantChecker:
                     f"{name} has {status.underreplicated} claims short and {status.damaged} blocks damaged"
                     f"{', a full disk' * status.full} {status.failure}"
                 )
-            if care.hindrance:
-                return f"{name} collects nothing: {care.hindrance}"
+            if maintenance.hindrance:
+                return f"{name} collects nothing: {maintenance.hindrance}"
         return ""
 
-    async def _reads(self, name: str, desk: Desk) -> None:
+    async def _reads(self, name: str, client: SimulatedClient) -> None:
         """Check that every version of every owner is there and reads back."""
         ledger = self._owners.ledgers[self._cluster.owner_of(name)]
         try:
-            views = await (await desk.files.catalog.contents()).look_up_all(ledger.keys)
+            views = await (await client.files.catalog.contents()).look_up_all(ledger.keys)
             for key, view in views.items():
-                ledger.check(key, [await desk.get(version.cap) for version in view.versions], name)
+                ledger.check(key, [await client.get(version.cap) for version in view.versions], name)
         except CapsaError as error:
             violated(Invariant.READS_BACK, f"{name} cannot read what it has: {error!r}")
 
@@ -224,13 +224,15 @@ class InvariantChecker:
         self._cluster.start(_NEWCOMER)
         await circle.met(_NEWCOMER)
 
-        async def come(desk: Desk) -> None:
+        async def come(client: SimulatedClient) -> None:
             member = circle.members[_NEWCOMER]
-            await recover(desk.link, Owner(member.keys, circle.network, member.device.node, self._cluster.plan.copies))
+            await recover(
+                client.link, Owner(member.keys, circle.network, member.device.node, self._cluster.plan.copies)
+            )
             ledger = self._owners.ledgers[first]
-            views = await (await desk.files.catalog.contents()).look_up_all(ledger.keys)
+            views = await (await client.files.catalog.contents()).look_up_all(ledger.keys)
             for key, view in views.items():
-                ledger.check(key, [await desk.get(version.cap) for version in view.versions], "a new device")
+                ledger.check(key, [await client.get(version.cap) for version in view.versions], "a new device")
 
         await circle.run(_NEWCOMER, come)
         self._reached.note(Sometimes.RECOVERED)
@@ -284,9 +286,9 @@ class InvariantChecker:
             violated(Invariant.INDEX_REBUILT, found)
 
 
-async def _copies(ask: Copies, desk: Desk) -> CopiesReply:
-    return await desk.link.ask(ask, CopiesReply)
+async def _copies(ask: Copies, client: SimulatedClient) -> CopiesReply:
+    return await client.link.ask(ask, CopiesReply)
 
 
-async def _asked(desk: Desk) -> tuple[StatusReply, CareReply]:
-    return await desk.link.ask(Status(), StatusReply), await desk.link.ask(Care(), CareReply)
+async def _asked(client: SimulatedClient) -> tuple[StatusReply, CareReply]:
+    return await client.link.ask(Status(), StatusReply), await client.link.ask(Care(), CareReply)

@@ -44,18 +44,18 @@ HEALED: Final = replace(TROUBLED, scrub=10.0, mend=5.0)
 _GOOD: Final = Link(0.01)
 
 
-Road = Callable[[Transport], Transport]
+TransportWrapper = Callable[[Transport], Transport]
 """Makes a transport of a simulated one, with the same addresses."""
 
 
 class Cluster:
     """The homes of a plan."""
 
-    def __init__(self, world: World, plan: Plan, reached: Reached, road: Road | None = None) -> None:
+    def __init__(self, world: World, plan: Plan, reached: Reached, wrap: TransportWrapper | None = None) -> None:
         self.world = world
         self.plan = plan
         self._reached = reached
-        self._road = road
+        self._wrap = wrap
         devices = dict(plan.devices)
         names = [name for name in plan.homes if name not in devices]
         self.circle = Circle(world, names, bare=plan.bare, copies=plan.copies)
@@ -108,8 +108,8 @@ class Cluster:
         return self.circle.host(name)
 
     def add(self, member: Member) -> None:
-        """List a member, whose node uses the same road as all others."""
-        self.circle.add(_by_road(self._road, member) if self._road else member)
+        """List a member, whose node wraps its transports as all others do."""
+        self.circle.add(_with_wrapper(self._wrap, member) if self._wrap else member)
 
     def start(self, name: str) -> None:
         """Start a node; one whose disk does not let it go on ends, and is started again some day."""
@@ -203,12 +203,12 @@ class Cluster:
         return [self.host(name) for name in self.homes]
 
 
-def _by_road(road: Road, member: Member) -> Member:
-    """Return a member whose node uses its transports by a road."""
+def _with_wrapper(wrap: TransportWrapper, member: Member) -> Member:
+    """Return a member whose node wraps its transports."""
 
     def make_node(config: NodeConfig, *, transports: Mapping[str, Transport], **more: Any) -> Node:
-        roads = {scheme: road(transport) for scheme, transport in transports.items()}
-        return member.make_node(config, transports=roads, **more)
+        wrapped = {scheme: wrap(transport) for scheme, transport in transports.items()}
+        return member.make_node(config, transports=wrapped, **more)
 
     return copy(member, make_node=make_node)
 

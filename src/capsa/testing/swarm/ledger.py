@@ -37,7 +37,7 @@ class Put:
     begun: float
     retained_until: float = 0.0
     ended: float = float("inf")
-    standing: PutStatus = PutStatus.OPEN
+    status: PutStatus = PutStatus.OPEN
 
 
 @dataclass(slots=True)
@@ -73,15 +73,15 @@ class Ledger:
         removals = self._removals[key]
         # What another device removed may be what this one found unchanged: it need not have heard of that yet.
         if all(removal.ended and not (unchanged and removal.device != put.device) for removal in removals):
-            put.standing = PutStatus.STORED
+            put.status = PutStatus.STORED
 
     def begin_removal(self, device: str, key: str) -> Removal:
         """Note that a command begins to remove all versions that it finds under a key."""
         puts = self._puts[key]
-        known = [put for put in puts if put.standing is PutStatus.STORED and put.device == device]
+        known = [put for put in puts if put.status is PutStatus.STORED and put.device == device]
         for put in puts:
-            if put.standing is PutStatus.STORED:
-                put.standing = PutStatus.OPEN
+            if put.status is PutStatus.STORED:
+                put.status = PutStatus.OPEN
         removal = Removal(device, known)
         self._removals[key].append(removal)
         return removal
@@ -92,19 +92,19 @@ class Ledger:
         for put in removal.before:
             if put.retained_until > now:
                 violated(Invariant.NOTHING_DROPPED, f"{_show(put.content)} was removed, and retained for longer")
-            put.standing = PutStatus.REMOVED
+            put.status = PutStatus.REMOVED
 
     def check(self, key: str, found: Iterable[bytes], where: str) -> None:
         """Raise a `ViolationError` unless a device that has heard of all may find these versions of a key."""
         puts, versions = self._puts[key], list(found)
-        possible = {put.content for put in puts if put.standing is not PutStatus.REMOVED}
+        possible = {put.content for put in puts if put.status is not PutStatus.REMOVED}
         for content in versions:
             if content not in {put.content for put in puts}:
                 violated(Invariant.RIGHT_BYTES, f"{key} at {where} is {_show(content)}, which nobody put there")
             if content not in possible:
                 violated(Invariant.READS_BACK, f"{key} at {where} was removed, and came back")
         for put in puts:
-            if put.standing is PutStatus.STORED and put.content not in versions:
+            if put.status is PutStatus.STORED and put.content not in versions:
                 violated(Invariant.READS_BACK, f"{key} at {where} has lost {_show(put.content)} of {put.begun:.3f} s")
 
     def check_read(self, key: str, content: bytes | None, begun: float, device: str) -> None:
@@ -112,7 +112,7 @@ class Ledger:
         puts = self._puts[key]
         if content is not None and content not in {put.content for put in puts}:
             violated(Invariant.RIGHT_BYTES, f"{key} at {device} is {_show(content)}, which nobody put there")
-        sure = [put for put in puts if put.standing is PutStatus.STORED and put.device == device and put.ended < begun]
+        sure = [put for put in puts if put.status is PutStatus.STORED and put.device == device and put.ended < begun]
         if not sure:
             return
         if content is None:

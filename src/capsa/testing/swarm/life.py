@@ -7,7 +7,7 @@ from collections import Counter
 
 from capsa.testing.swarm.accounts import Account, account_for
 from capsa.testing.swarm.checking import InvariantChecker
-from capsa.testing.swarm.cluster import Cluster, Road
+from capsa.testing.swarm.cluster import Cluster, TransportWrapper
 from capsa.testing.swarm.contents import CANARY
 from capsa.testing.swarm.leaving import check_repair
 from capsa.testing.swarm.owners import Owners
@@ -21,12 +21,14 @@ from capsa.testing.world.world import World
 class Life:
     """A plan, carried out in a world."""
 
-    def __init__(self, world: World, plan: Plan, reached: Reached, troubles: Counter[str], road: Road | None) -> None:
+    def __init__(
+        self, world: World, plan: Plan, reached: Reached, troubles: Counter[str], wrap: TransportWrapper | None
+    ) -> None:
         self._world = world
         self._plan = plan
         self._troubles = troubles
         self._reached = reached
-        self._cluster = Cluster(world, plan, reached, road)
+        self._cluster = Cluster(world, plan, reached, wrap)
         self._owners = Owners(self._cluster, reached)
         self._judge = InvariantChecker(self._cluster, self._owners, reached)
         world.network.tap = _look_for_plaintext
@@ -73,10 +75,10 @@ def _look_for_plaintext(source: str, target: str, data: bytes) -> None:
         violated(Invariant.NO_PLAINTEXT, f"from {source} to {target}")
 
 
-def live(plan: Plan, road: Road | None = None) -> Account:
-    """Live a plan from its beginning to its end. Nodes talk to each other over `road`, if one is given."""
+def live(plan: Plan, wrap: TransportWrapper | None = None) -> Account:
+    """Live a plan from its beginning to its end. Nodes use their transports through `wrap`, if it is given."""
 
     async def main(world: World, reached: Reached, troubles: Counter[str]) -> None:
-        await Life(world, plan, reached, troubles, road).live()
+        await Life(world, plan, reached, troubles, wrap).live()
 
     return account_for(plan.seed, len(plan.homes), (str(deed.does) for deed in plan.deeds), main)

@@ -17,7 +17,7 @@ from capsa.testing.swarm.ledger import Ledger
 from capsa.testing.swarm.plans import Deed, Does
 from capsa.testing.swarm.sometimes import Reached, Sometimes
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.world.members import Desk
+from capsa.testing.world.members import SimulatedClient
 from capsa.testing.world.sources import START
 
 T = TypeVar("T")
@@ -45,15 +45,15 @@ class Owners:
                 files = {f"{deed.key}/kanarie {n}": content(deed.content + n, deed.size) for n in range(_FOLDER_FILES)}
                 await self._put(deed, files)
             case Does.GET:
-                await self._command(deed, lambda desk: self._get(desk, home, deed.key))
+                await self._command(deed, lambda client: self._get(client, home, deed.key))
             case Does.RANGE:
-                await self._command(deed, lambda desk: self._get_range(desk, deed))
+                await self._command(deed, lambda client: self._get_range(client, deed))
             case Does.GET_BY_CAP:
-                await self._command(deed, lambda desk: self._get_by_cap(desk, deed.content))
+                await self._command(deed, lambda client: self._get_by_cap(client, deed.content))
             case Does.REMOVE:
-                await self._command(deed, lambda desk: self._remove(desk, home, deed.key))
+                await self._command(deed, lambda client: self._remove(client, home, deed.key))
 
-    async def _command(self, deed: Deed, work: Callable[[Desk], Awaitable[T]]) -> None:
+    async def _command(self, deed: Deed, work: Callable[[SimulatedClient], Awaitable[T]]) -> None:
         """Run one command, which may be killed on the way."""
         outcomes: list[CapsaError] = []
         host = self._cluster.circle.command(deed.home, work, failed=outcomes.append)
@@ -79,10 +79,10 @@ class Owners:
             retain_until=int(START + loop.time()) + deed.retain if deed.retain else 0,
         )
 
-        async def put(desk: Desk) -> None:
+        async def put(client: SimulatedClient) -> None:
             until = options.retain_until - START
             puts = {key: ledger.begin_put(deed.home, key, data, loop.time(), until) for key, data in contents.items()}
-            async for stored in desk.put_each(contents, options):
+            async for stored in client.put_each(contents, options):
                 if stored.error is None:
                     ledger.acknowledge(stored.key, puts[stored.key], loop.time(), unchanged=stored.unchanged)
                 self._note(stored, contents[stored.key])
@@ -104,41 +104,41 @@ class Owners:
 
     # --- gets
 
-    async def _get(self, desk: Desk, home: str, key: str) -> None:
+    async def _get(self, client: SimulatedClient, home: str, key: str) -> None:
         begun = asyncio.get_running_loop().time()
-        contents = await desk.files.catalog.contents()
+        contents = await client.files.catalog.contents()
         contents.check_whole("The read is not judged")  # a command ends with 6
         view = await contents.look_up(key)
-        found = None if view.current is None else await desk.get(view.current.cap)
+        found = None if view.current is None else await client.get(view.current.cap)
         self._ledger(home).check_read(key, found, begun, home)
         if view.current is not None and self._cluster.is_rare(view.current.cap.root):
             self._reached.note(Sometimes.LAST_COPY)
 
-    async def _get_range(self, desk: Desk, deed: Deed) -> None:
+    async def _get_range(self, client: SimulatedClient, deed: Deed) -> None:
         """Fetch some bytes from the middle of a stored file."""
-        view = await (await desk.files.catalog.contents()).look_up(deed.key)
+        view = await (await client.files.catalog.contents()).look_up(deed.key)
         if view.current is None:
             return
-        root = await desk.reader.open(view.current.cap)
+        root = await client.reader.open(view.current.cap)
         start = min(deed.size, root.size) // 3
         out = io.BytesIO()
-        await desk.reader.read(root, out, start=start, stop=start + 1_500)
+        await client.reader.read(root, out, start=start, stop=start + 1_500)
         if (whole := self.caps.get(view.current.cap)) is not None and out.getvalue() != whole[start : start + 1_500]:
             violated(Invariant.RIGHT_BYTES, f"a range of {deed.key} at {deed.home}")
 
-    async def _get_by_cap(self, desk: Desk, number: int) -> None:
+    async def _get_by_cap(self, client: SimulatedClient, number: int) -> None:
         if not self.caps:
             return
         cap, data = list(self.caps.items())[number % len(self.caps)]
-        if await desk.get(cap) != data:
+        if await client.get(cap) != data:
             violated(Invariant.RIGHT_BYTES, "a file that was read by its cap")
 
     # --- removals
 
-    async def _remove(self, desk: Desk, home: str, key: str) -> None:
+    async def _remove(self, client: SimulatedClient, home: str, key: str) -> None:
         ledger = self._ledger(home)
         removal = ledger.begin_removal(home, key)
-        async for removed in desk.files.remover.remove([key]):
+        async for removed in client.files.remover.remove([key]):
             if removed.error is None:
                 ledger.acknowledge_removal(removal, asyncio.get_running_loop().time())
             elif isinstance(removed.error, RefusedError):

@@ -90,7 +90,7 @@ class Member:
 
 
 @dataclass(frozen=True, slots=True)
-class Desk:
+class SimulatedClient:
     """The tools of a command: its link and its files."""
 
     link: HomeLink
@@ -117,7 +117,7 @@ class Desk:
         return None if view.current is None else await self.get(view.current.cap)
 
 
-Work = Callable[[Desk], Awaitable[T]]
+Work = Callable[[SimulatedClient], Awaitable[T]]
 
 
 class CommandObserver(Protocol):
@@ -260,11 +260,11 @@ class Circle:
         begun = loop.time()
         wanted = {bytes(self.members[name].device.node) for name in names}
 
-        async def see(desk: Desk) -> None:
+        async def see(client: SimulatedClient) -> None:
             async with asyncio.timeout(_MEETING_SECONDS_MAX):
                 while True:
-                    told = await desk.link.ask(Peers(), PeersReply)
-                    if wanted <= {line.node for line in told.nodes if line.state == "alive"}:
+                    reply = await client.link.ask(Peers(), PeersReply)
+                    if wanted <= {line.node for line in reply.nodes if line.state == "alive"}:
                         return
                     await asyncio.sleep(_POLL_SECONDS)
 
@@ -280,10 +280,10 @@ class Circle:
     async def completed(self, name: str, *, within: float) -> None:
         """Wait until a node counts nothing that is short of copies; `TimeoutError`."""
 
-        async def watch(desk: Desk) -> None:
+        async def watch(client: SimulatedClient) -> None:
             async with asyncio.timeout(within):
                 while True:
-                    if not (await desk.link.ask(Status(), StatusReply)).underreplicated:
+                    if not (await client.link.ask(Status(), StatusReply)).underreplicated:
                         return
                     await asyncio.sleep(_POLL_SECONDS)
 
@@ -314,7 +314,7 @@ class Circle:
                 facts = await link.ask(Greet(), Greeted)
                 owner = Owner(member.keys, self._network, member.device.node, facts.copies)
                 files = Files(link, owner, workers=host.workers, clock=host.clock, entropy=host.entropy, shape=SHAPE)
-                await work(Desk(link, files, FileReader(link, workers=host.workers, shape=SHAPE)))
+                await work(SimulatedClient(link, files, FileReader(link, workers=host.workers, shape=SHAPE)))
             except CapsaError as error:
                 if failed is None:
                     raise
@@ -329,8 +329,8 @@ class Circle:
         """Run a command to its end; what it returns."""
         results: list[T] = []
 
-        async def main(desk: Desk) -> None:
-            results.append(await work(desk))
+        async def main(client: SimulatedClient) -> None:
+            results.append(await work(client))
 
         await self.command(name, main).ended()
         return results[0]
@@ -339,24 +339,24 @@ class Circle:
         """Run a command that may fail, or be killed on the way: what it returns, its error, or None."""
         outcomes: list[T | CapsaError] = []
 
-        async def main(desk: Desk) -> None:
-            outcomes.append(await work(desk))
+        async def main(client: SimulatedClient) -> None:
+            outcomes.append(await work(client))
 
         await self.command(name, main, failed=outcomes.append).ended()
         return outcomes[0] if outcomes else None
 
     async def put(self, name: str, contents: Mapping[str, bytes], options: PutOptions = _PLAIN) -> dict[str, Stored]:
         """Put bytes under keys from a member's home; what became of each key."""
-        stored = await self.run(name, lambda desk: desk.put(contents, options))
+        stored = await self.run(name, lambda client: client.put(contents, options))
         return {one.key: one for one in stored}
 
     async def get(self, name: str, cap: Cap) -> bytes:
         """Read a file by its cap at a member's home."""
-        return await self.run(name, lambda desk: desk.get(cap))
+        return await self.run(name, lambda client: client.get(cap))
 
     async def get_key(self, name: str, key: str) -> bytes | None:
         """Read a file by its key at its owner's home; None if the catalog has no such key."""
-        return await self.run(name, lambda desk: desk.get_key(key))
+        return await self.run(name, lambda client: client.get_key(key))
 
     async def cut_power(self, name: str) -> None:
         """Cut the power of a home's machine: its node and its commands end at once."""

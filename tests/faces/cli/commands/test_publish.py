@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli.demo.processes import stop_all
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network, start, until, until_alive
+from tests.homes import stop_all
 
 
 def put(network: Network, folder: Path, files: dict[str, str]) -> None:

@@ -10,9 +10,10 @@ from pathlib import Path
 import pytest
 
 from capsa.core.members.cards import Contact, format_card, make_card, parse_card
-from capsa.faces.cli.demo.processes import NodeProcess, Outcome, stop_all
+from capsa.faces.cli.demo.processes import NodeProcess, Outcome
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network, start, until_alive
+from tests.homes import stop_all
 from tests.node.network import noise
 
 OTHERS = ("ben", "cleo", "dan")

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from capsa import Client
-from capsa.faces.cli.demo.processes import stop_all
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network, running_network, start, until, until_alive
 from tests.faces.cli.terminals import AtTerminal
+from tests.homes import stop_all
 
 pytestmark = pytest.mark.steady
 

@@ -16,6 +16,7 @@ from capsa.core.keystore.key_file import STANDARD, SealedKeystore
 from capsa.errors import HomeError
 from capsa.faces.cli import main
 from tests.faces.cli.lockers import LIGHT, make_locked
+from tests.homes import owner_keys
 
 SECRET = "correct horse"
 GOOD, BAD = "good", "bad"
@@ -84,7 +85,7 @@ def test_keys_are_made_with_the_passphrase_that_was_given_first(
     _set(monkeypatch, variable)
     assert run(capsys, "init", *options)[0] == 0
     home = Home.open(folder / "home")
-    assert home.owner_keys(opens_with).owner == home.owner
+    assert owner_keys(home, opens_with).owner == home.owner
 
 
 @pytest.mark.parametrize(
@@ -209,7 +210,7 @@ def test_a_file_holds_what_a_person_would_type(folder: Path, capsys: pytest.Capt
     Path("f").write_bytes(data)
     assert run(capsys, "init", "--passphrase-file", "f")[0] == 0
     home = Home.open(folder / "home")
-    assert home.owner_keys(SECRET).owner == home.owner
+    assert owner_keys(home, SECRET).owner == home.owner
 
 
 @pytest.mark.parametrize("odd", [f"\ufeff{SECRET}", f"{SECRET}\n", f"{SECRET} ", "two\nlines"])
@@ -254,7 +255,7 @@ def test_a_passphrase_is_changed_or_removed_by_who_knows_it(
     code, document, _ = run(capsys, "passphrase", *options, "--passphrase-file", GOOD)
     assert (code, document) == (0, {"passphrase": opens_with is not None})
     home = Home.open(locked)
-    assert home.owner_keys(opens_with).owner == home.owner
+    assert owner_keys(home, opens_with).owner == home.owner
 
 
 @pytest.mark.full
@@ -263,7 +264,7 @@ def test_an_open_home_gets_a_passphrase_that_is_slow_to_guess(folder: Path, caps
     assert run(capsys, "passphrase", "--remove")[0] == 0
     assert run(capsys, "passphrase", "--new-passphrase-file", GOOD)[:2] == (0, {"passphrase": True})
     home = Home.open(folder / "home")
-    assert home.owner_keys(SECRET).owner == home.owner
+    assert owner_keys(home, SECRET).owner == home.owner
     keystore = home.keystore()
     assert isinstance(keystore, SealedKeystore) and keystore.hardness == STANDARD
 

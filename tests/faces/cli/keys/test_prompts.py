@@ -13,6 +13,7 @@ from tests.core.cast import seed
 from tests.core.genuine import CARD
 from tests.faces.cli.lockers import make_locked
 from tests.faces.cli.terminals import AtTerminal
+from tests.homes import owner_keys
 
 HERE = tuple(Contact(seed(f"node {n}"), seed("owner"), (f"tcp://127.0.0.1:9?{'x' * 90}",)) for n in range(CONTACTS_MAX))
 CARD_TEXT = format_card(make_card(CARD.founding_statement, CARD.secret, HERE))
@@ -44,7 +45,7 @@ def test_a_new_passphrase_is_typed_twice_alike_and_then_asked_for(tmp_path: Path
         assert terminal.echoes()
         assert SECRET not in terminal.shown
         assert "something else" not in terminal.shown
-    assert Home.open(home).owner_keys(SECRET).owner == Home.open(home).owner
+    assert owner_keys(Home.open(home), SECRET).owner == Home.open(home).owner
     with AtTerminal(home, "ls") as terminal:
         terminal.expect(f"Passphrase of {home}: ")
         terminal.type("wrong")
@@ -110,7 +111,7 @@ def test_a_changed_passphrase_is_asked_for_old_and_new(locked: Path) -> None:
             terminal.expect(prompt)
             terminal.type("another one")
         assert terminal.end() == 0
-    assert Home.open(locked).owner_keys("another one").owner == Home.open(locked).owner
+    assert owner_keys(Home.open(locked), "another one").owner == Home.open(locked).owner
 
 
 @pytest.mark.steady

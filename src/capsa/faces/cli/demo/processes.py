@@ -9,7 +9,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, Self
@@ -200,14 +200,6 @@ class NodeProcess:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self.stop()
-
-
-def stop_all(nodes: Sequence[NodeProcess]) -> None:
-    """Stop several nodes, all at once."""
-    for node in nodes:
-        node._signal(signal.SIGTERM)
-    for node in nodes:
-        node.stop()
 
 
 def _environment(more: Mapping[str, str] | None) -> dict[str, str]:

@@ -19,7 +19,7 @@ from capsa.testing.swarm.members.plans import Act, Does
 from capsa.testing.swarm.members.revoking import Revoking
 from capsa.testing.swarm.members.watched import until
 from capsa.testing.world.inspection import copy_disk
-from capsa.testing.world.members import PEER_PORT, Desk
+from capsa.testing.world.members import PEER_PORT, SimulatedClient
 
 _DAY: Final = 86400.0
 _JOINING_SECONDS: Final = 15.0
@@ -107,8 +107,8 @@ class Acts:
         member = cast.circle.another(act.new, of=act.home, via=act.other)
         cast.enter(member, via=act.other)
 
-        async def come(desk: Desk) -> None:
-            await recover(desk.link, Owner(member.keys, cast.circle.network, member.device.node, cast.plan.copies))
+        async def come(client: SimulatedClient) -> None:
+            await recover(client.link, Owner(member.keys, cast.circle.network, member.device.node, cast.plan.copies))
 
         await asyncio.sleep(_JOINING_SECONDS)
         if cast.runs(act.new):

@@ -19,7 +19,7 @@ from capsa.testing.swarm.members.cast import Cast, NewSecret
 from capsa.testing.swarm.members.files import Files
 from capsa.testing.swarm.members.plans import Act
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.world.members import Desk
+from capsa.testing.world.members import SimulatedClient
 from capsa.testing.world.sources import SeededEntropy
 
 _SIZE: Final = 3_000
@@ -111,20 +111,20 @@ class Commands:
         member, host, number = cast.circle.members[home], cast.host(home), next(self._numbers)
         done = False
 
-        async def connect(desk: Desk) -> None:
+        async def connect(client: SimulatedClient) -> None:
             nonlocal done
             place: Any = SimpleNamespace(network=cast.circle.network, owner=member.keys.owner, node=member.device.node)
-            facts = await desk.link.ask(Greet(), Greeted)
+            facts = await client.link.ask(Greet(), Greeted)
             entropy: Any = SeededEntropy(cast.world.seed, f"command {number}")
             clock: Any = host.clock
             workers: Any = host.workers
             async with asyncio.timeout(_PATIENCE_SECONDS):
-                await work(HomeConnection(place, desk.link, facts, workers, member.keys, clock, entropy, workers))
+                await work(HomeConnection(place, client.link, facts, workers, member.keys, clock, entropy, workers))
             done = True
 
-        async def attempt(desk: Desk) -> None:
+        async def attempt(client: SimulatedClient) -> None:
             with suppress(TimeoutError):  # as a user who has waited long enough
-                await connect(desk)
+                await connect(client)
 
         await cast.circle.attempt(home, attempt)
         return done

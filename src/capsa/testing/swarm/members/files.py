@@ -14,7 +14,7 @@ from capsa.errors import CapsaError
 from capsa.testing.swarm.contents import content
 from capsa.testing.swarm.members.cast import Cast
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.world.members import Desk
+from capsa.testing.world.members import SimulatedClient
 
 _OPTIONS: Final = PutOptions(wait=False)
 
@@ -42,9 +42,9 @@ class Files:
             return False
         key, data, done = f"{home} kanarie {number}", content(number, size), False
 
-        async def work(desk: Desk) -> None:
+        async def work(client: SimulatedClient) -> None:
             nonlocal done
-            [stored] = await desk.put({key: data}, _OPTIONS)
+            [stored] = await client.put({key: data}, _OPTIONS)
             if stored.error is None:
                 done = True
                 sequence = cast.promises.newest_of(cast.device(home))
@@ -60,15 +60,15 @@ class Files:
         """
         files = self.stored[self._cast.owner(home)]
 
-        async def work(desk: Desk) -> None:
-            views = await (await desk.files.catalog.contents()).look_up_all(sorted(files))
+        async def work(client: SimulatedClient) -> None:
+            views = await (await client.files.catalog.contents()).look_up_all(sorted(files))
             for key, file in files.items():
                 if file.sequence > seen_by_all.get(file.home, file.sequence):
                     continue
                 current = views[key].current if key in views else None
                 if current is None:
                     violated(Invariant.READS_BACK, f"{home} does not find {key}")
-                if await desk.get(current.cap) != file.data:
+                if await client.get(current.cap) != file.data:
                     violated(Invariant.RIGHT_BYTES, f"{key} at {home}")
 
         outcome = await self._cast.circle.attempt(home, work)

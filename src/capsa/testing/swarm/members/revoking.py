@@ -17,7 +17,7 @@ from capsa.core.signatures import Signed
 from capsa.errors import CapsaError, NotFoundError, RefusedError
 from capsa.testing.swarm.members.cast import Cast
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.world.members import Desk
+from capsa.testing.world.members import SimulatedClient
 from capsa.testing.world.sources import START
 
 _LATER: Final = 10
@@ -38,8 +38,8 @@ class Revoking:
         if subject == revoker or not cast.runs(home) or not cast.can_lose(homes):
             return False
 
-        async def work(desk: Desk) -> None:
-            before = await read_roster(desk.link, cast.circle.network)
+        async def work(client: SimulatedClient) -> None:
+            before = await read_roster(client.link, cast.circle.network)
             statements = self._sign(home, subject, before, with_invitees=with_invitees)
             expected = set(before.members)
             if subject != cast.leader and (revoker == cast.leader or cast.inviters[subject] == {revoker}):
@@ -48,7 +48,7 @@ class Revoking:
             after = _with(before, statements)
             if before.is_member(revoker) and after.members != expected:
                 _tell(f"{home} revoked {other}", len(after.members - expected), len(expected - after.members))
-            await self._publish(desk, home, statements)
+            await self._publish(client, home, statements)
 
         return not isinstance(await cast.circle.attempt(home, work), CapsaError)
 
@@ -59,8 +59,8 @@ class Revoking:
         if home == other or not cast.runs(home) or not cast.can_lose([other]):
             return False
 
-        async def work(desk: Desk) -> None:
-            before = await read_roster(desk.link, cast.circle.network)
+        async def work(client: SimulatedClient) -> None:
+            before = await read_roster(client.link, cast.circle.network)
             statements = self._sign(home, device, before)
             expected = set(before.nodes)
             if cast.owner(other) == cast.owner(home):
@@ -70,7 +70,7 @@ class Revoking:
             if after.members != before.members or after.nodes.keys() != expected:
                 kept, lost = len(after.nodes.keys() - expected), len(expected - after.nodes.keys())
                 _tell(f"{home} revoked the device of {other}", kept, lost)
-            await self._publish(desk, home, statements)
+            await self._publish(client, home, statements)
 
         return not isinstance(await cast.circle.attempt(home, work), CapsaError)
 
@@ -89,9 +89,9 @@ class Revoking:
         except (NotFoundError, RefusedError):
             return (revoke(member.keys.signing, roster.network, subject=subject, created=now + _LATER),)
 
-    async def _publish(self, desk: Desk, home: str, statements: tuple[Signed, ...]) -> None:
+    async def _publish(self, client: SimulatedClient, home: str, statements: tuple[Signed, ...]) -> None:
         if statements:
-            await publish(desk.link, statements)
+            await publish(client.link, statements)
             self._cast.published += [(home, statement) for statement in statements]
 
     def _invited_by(self, subject: OwnerId) -> set[OwnerId]:

@@ -18,7 +18,7 @@ from capsa.testing.swarm.snapshots.book import Book
 from capsa.testing.swarm.snapshots.cast import DISK_SIZE, Cast
 from capsa.testing.swarm.snapshots.plans import KEYS, PREFIXES, Act, Does
 from capsa.testing.world.inspection import copy_disk, lose_store
-from capsa.testing.world.members import Desk
+from capsa.testing.world.members import SimulatedClient
 
 _SIZES: Final = (100, 700, 3_000, 9_000)
 _WEEK: Final = 7 * 86400.0
@@ -68,9 +68,9 @@ class Acts:
         keys = chance.sample(KEYS, chance.randint(1, 6))
         files = {key: book.know(content(chance.randrange(100), chance.choice(_SIZES))) for key in keys}
 
-        async def work(desk: Desk) -> None:
+        async def work(client: SimulatedClient) -> None:
             puts = {key: book.ledger.begin_put(act.home, key, data, now()) for key, data in files.items()}
-            async for stored in desk.put_each(files, PutOptions(new_version=True, wait=chance.random() < 0.7)):
+            async for stored in client.put_each(files, PutOptions(new_version=True, wait=chance.random() < 0.7)):
                 if stored.error is None:
                     book.ledger.acknowledge(stored.key, puts[stored.key], now(), unchanged=stored.unchanged)
 
@@ -79,9 +79,9 @@ class Acts:
     async def _remove(self, act: Act, chance: random.Random) -> bool:
         ledger, keys = self._book.ledger, chance.sample(KEYS, chance.randint(1, 9))
 
-        async def work(desk: Desk) -> None:
+        async def work(client: SimulatedClient) -> None:
             removals = {key: ledger.begin_removal(act.home, key) for key in keys}
-            async for removed in desk.files.remover.remove(keys):
+            async for removed in client.files.remover.remove(keys):
                 if removed.error is None:
                     ledger.acknowledge_removal(removals[removed.key], asyncio.get_running_loop().time())
 
@@ -90,14 +90,14 @@ class Acts:
     async def _bring_back(self, act: Act, chance: random.Random) -> bool:
         book, now = self._book, asyncio.get_running_loop().time
 
-        async def work(desk: Desk) -> None:
-            views = [view async for view in (await desk.files.catalog.contents()).scan_removed() if not view.versions]
+        async def work(client: SimulatedClient) -> None:
+            views = [view async for view in (await client.files.catalog.contents()).scan_removed() if not view.versions]
             wanted = [RestoreRequest(view.removed[0], view.key) for view in views[:5]]
             puts = {
                 one.key: book.ledger.begin_put(act.home, one.key, book.contents[one.version.digest], now())
                 for one in wanted
             }
-            for stored in await desk.files.restorer.restore(wanted):
+            for stored in await client.files.restorer.restore(wanted):
                 if stored.error is None:
                     book.ledger.acknowledge(stored.key, puts[stored.key], now(), unchanged=stored.unchanged)
 
@@ -112,16 +112,16 @@ class Acts:
         """Make a snapshot with a new name; whether it is whole."""
         cast, book, name = self._cast, self._book, f"s{next(self._numbers)}"
 
-        async def work(desk: Desk) -> None:
+        async def work(client: SimulatedClient) -> None:
             begun = asyncio.get_running_loop().time()
             book.begun.add(name)
-            marks = await read_snapshots(desk.link, await desk.files.catalog.contents(), SnapshotState.RELEASED)
-            if any(mark.device == desk.files.recorder.owner.device for mark in marks):
+            marks = await read_snapshots(client.link, await client.files.catalog.contents(), SnapshotState.RELEASED)
+            if any(mark.device == client.files.recorder.owner.device for mark in marks):
                 book.released.add(home)  # it claims anew what its snapshots show, and releases what kept that
-            made = await cast.snapshots(home, desk).make(prefix, name)
-            await book.renew(home, desk)
+            made = await cast.snapshots(home, client).make(prefix, name)
+            await book.renew(home, client)
             book.released.discard(home)
-            await book.note(home, desk, made, begun, sure=home not in cast.restored and not cast.was_apart)
+            await book.note(home, client, made, begun, sure=home not in cast.restored and not cast.was_apart)
 
         async with cast.turns[home]:
             self.failure = await cast.run(home, work, steps=steps)
@@ -145,13 +145,13 @@ class Acts:
     ) -> bool:
         cast, book, done = self._cast, self._book, False
 
-        async def work(desk: Desk) -> None:
+        async def work(client: SimulatedClient) -> None:
             nonlocal done
-            found = await read_snapshots(desk.link, await desk.files.catalog.contents())
+            found = await read_snapshots(client.link, await client.files.catalog.contents())
             chosen = choose(found) if found else []
             names = {one.name for one in chosen}
             book.forgotten |= names
-            await cast.snapshots(home, desk, gone).forget(chosen)
+            await cast.snapshots(home, client, gone).forget(chosen)
             book.surely_forgotten |= names
             done = bool(names)
 
@@ -163,8 +163,8 @@ class Acts:
         """Finish what others began to forget, and what makers left; whether the command came to its end."""
         cast = self._cast
 
-        async def work(desk: Desk) -> bool:
-            await cast.snapshots(home, desk).forget([])
+        async def work(client: SimulatedClient) -> bool:
+            await cast.snapshots(home, client).forget([])
             return True
 
         async with cast.turns[home]:

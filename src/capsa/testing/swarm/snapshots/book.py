@@ -17,7 +17,7 @@ from capsa.errors import CapsaError
 from capsa.testing.swarm.ledger import Ledger
 from capsa.testing.swarm.snapshots.cast import Cast
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.world.members import Desk
+from capsa.testing.world.members import SimulatedClient
 
 _NAME_SIZE: Final = 8
 
@@ -66,24 +66,24 @@ class Book(Struct):
         """Return the snapshots that nobody began to forget."""
         return {name: one for name, one in self.shown.items() if name not in self.forgotten}
 
-    async def note(self, home: str, desk: Desk, made: StoredSnapshot, begun: float, *, sure: bool) -> None:
+    async def note(self, home: str, client: SimulatedClient, made: StoredSnapshot, begun: float, *, sure: bool) -> None:
         """Note a new snapshot, and check that it shows what its home had stored by then."""
-        entries, claims = await read_listing(desk, made)
+        entries, claims = await read_listing(client, made)
         self.shown[made.name] = Shown(home, _roots(entries), made.record.lacking == 0, claims)
         if made.record.files != sum(not entry.is_folder_metadata for entry in entries):
             violated(Invariant.READS_BACK, f"{made.name} of {home} counts {made.record.files} files")
-        if sure and not desk.link.gaps.since():
+        if sure and not client.link.gaps.since():
             found = {entry.key: self.contents[entry.digest] for entry in entries}
             selection = Selection(made.prefix)
             for key in self.ledger.keys:
                 if key == selection.key or key.startswith(selection.prefix):
                     self.ledger.check_read(key, found.get(key), begun, home)
 
-    async def renew(self, home: str, desk: Desk) -> None:
+    async def renew(self, home: str, client: SimulatedClient) -> None:
         """Note which claims keep the earlier snapshots of a home now: it may have claimed them anew."""
-        for one in await read_snapshots(desk.link, await desk.files.catalog.contents()):
+        for one in await read_snapshots(client.link, await client.files.catalog.contents()):
             if (known := self.shown.get(one.name)) is not None and known.home == home:
-                entries, known.claims = await read_listing(desk, one)
+                entries, known.claims = await read_listing(client, one)
                 known.whole = one.record.lacking == 0
                 if _roots(entries) != known.files:
                     violated(Invariant.RIGHT_BYTES, f"{one.name} of {home} shows something else than when it was made")
@@ -101,23 +101,25 @@ def _roots(entries: list[VersionEntry]) -> dict[str, bytes]:
     return {entry.key: entry.root for entry in entries}
 
 
-async def read_listing(desk: Desk, snapshot: StoredSnapshot) -> tuple[list[VersionEntry], frozenset[ClaimId]]:
+async def read_listing(
+    client: SimulatedClient, snapshot: StoredSnapshot
+) -> tuple[list[VersionEntry], frozenset[ClaimId]]:
     """Return the files that a snapshot shows, and all claims that keep it."""
-    contents = open_snapshot(desk.link, snapshot)
+    contents = open_snapshot(client.link, snapshot)
     _, pages = await contents.drive(pages_of(snapshot.record.listing))
     entries = [one async for view in contents.scan_all() for one in (*view.versions, *view.metadata)]
     claims = [*(one.claim for one in entries), *(page.claim for page in pages.values())]
     return entries, frozenset(map(ClaimId, claims))
 
 
-async def read_all(desk: Desk, book: Book, snapshot: StoredSnapshot, read: dict[bytes, bytes]) -> None:
+async def read_all(client: SimulatedClient, book: Book, snapshot: StoredSnapshot, read: dict[bytes, bytes]) -> None:
     """Check that all files of a snapshot read back; `read` are those that were read before."""
-    for entry in (await read_listing(desk, snapshot))[0]:
+    for entry in (await read_listing(client, snapshot))[0]:
         if entry.is_folder_metadata:
             continue
         if entry.root not in read:
             try:
-                read[entry.root] = await desk.get(entry.cap)
+                read[entry.root] = await client.get(entry.cap)
             except CapsaError as error:
                 violated(Invariant.SNAPSHOTS_KEPT, f"{entry.key} of {snapshot.name} cannot be read: {error!r}")
         if read[entry.root] != book.contents[entry.digest]:

@@ -16,7 +16,7 @@ from capsa.testing.swarm.platters import Platters
 from capsa.testing.swarm.promises import Promises
 from capsa.testing.swarm.snapshots.plans import SnapshotsPlan
 from capsa.testing.world.disk import SimDisk
-from capsa.testing.world.members import SHAPE, TIMING, Circle, Desk
+from capsa.testing.world.members import SHAPE, TIMING, Circle, SimulatedClient
 from capsa.testing.world.world import Host, World
 
 T = TypeVar("T")
@@ -143,16 +143,18 @@ class Cast:
         others = [self.platters.records(host) for host in self.hosts() if host.name != home]
         return self.platters.records(self.host(home)) <= set[bytes]().union(*others)
 
-    async def run(self, home: str, work: Callable[[Desk], Awaitable[T]], *, steps: int = 0) -> T | CapsaError | None:
+    async def run(
+        self, home: str, work: Callable[[SimulatedClient], Awaitable[T]], *, steps: int = 0
+    ) -> T | CapsaError | None:
         """Run a command that may fail, or is killed after so many steps: what it returns, its error, or None."""
         if not self.host(home).running:
             return None
         outcomes: list[T | CapsaError] = []
 
-        async def main(desk: Desk) -> None:
+        async def main(client: SimulatedClient) -> None:
             try:
                 async with asyncio.timeout(_PATIENCE_SECONDS):
-                    outcomes.append(await work(desk))
+                    outcomes.append(await work(client))
             except TimeoutError:
                 pass  # as a user who has waited long enough
 
@@ -163,7 +165,7 @@ class Cast:
         self.promises.kill.pop(home, None)
         return outcomes[0] if outcomes else None
 
-    def snapshots(self, home: str, desk: Desk, gone: Collection[str] = ()) -> SnapshotService:
+    def snapshots(self, home: str, client: SimulatedClient, gone: Collection[str] = ()) -> SnapshotService:
         """Return what makes and forgets snapshots at a home that takes some devices for `gone`."""
         nodes = {self.circle.members[name].device.node for name in gone}
-        return SnapshotService(desk.files, self.notes[home], is_gone=nodes.__contains__, shape=SHAPE)
+        return SnapshotService(client.files, self.notes[home], is_gone=nodes.__contains__, shape=SHAPE)

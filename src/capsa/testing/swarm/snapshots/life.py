@@ -19,7 +19,7 @@ from capsa.testing.swarm.snapshots.cast import COPIES, DISK_SIZE, Cast
 from capsa.testing.swarm.snapshots.plans import SECONDS, Act, SnapshotsPlan
 from capsa.testing.swarm.sometimes import Reached
 from capsa.testing.swarm.violations import Invariant, violated
-from capsa.testing.world.members import Desk
+from capsa.testing.world.members import SimulatedClient
 from capsa.testing.world.world import World
 
 _LOOK_SECONDS: Final = 1.0
@@ -97,10 +97,10 @@ class SnapshotsLife:
         if not await until(lambda: not self._short(), within=_AGREEING_SECONDS * 5, every=5.0):
             violated(Invariant.REPLICATED, self._short())
 
-    async def _read(self, home: str, desk: Desk) -> frozenset[str]:
+    async def _read(self, home: str, client: SimulatedClient) -> frozenset[str]:
         """Check that a device has all snapshots, and can read them; return their names."""
         book, read = self._book, dict[bytes, bytes]()
-        found = {one.name: one for one in await self._snapshots(desk)}
+        found = {one.name: one for one in await self._snapshots(client)}
         for name, shown in book.kept.items():
             if name not in found and not shown.unsure:
                 violated(Invariant.SNAPSHOTS_KEPT, f"{home} does not find {name}, which nobody forgot")
@@ -108,20 +108,20 @@ class SnapshotsLife:
             violated(Invariant.AGREED, f"{home} finds {min(back)}, which was forgotten")
         for one in found.values():
             if not one.record.lacking:
-                await read_all(desk, book, one, read)
+                await read_all(client, book, one, read)
         return frozenset(found)
 
-    async def _snapshots(self, desk: Desk) -> list[StoredSnapshot]:
-        return await read_snapshots(desk.link, await desk.files.catalog.contents())
+    async def _snapshots(self, client: SimulatedClient) -> list[StoredSnapshot]:
+        return await read_snapshots(client.link, await client.files.catalog.contents())
 
-    async def _leaks(self, desk: Desk) -> None:
+    async def _leaks(self, client: SimulatedClient) -> None:
         """Check that nothing is claimed for snapshots that nobody sees."""
         cast = self._cast
         if cast.restored:
             return  # what such a home had claimed, it may not know
         live = set[bytes]()
-        for one in await self._snapshots(desk):
-            live |= (await read_listing(desk, one))[1]
+        for one in await self._snapshots(client):
+            live |= (await read_listing(client, one))[1]
         batches = cast.promises.batches
         claimed = {promise.claim for promise in cast.promises.claimed() if promise.claim[:8] in batches}
         if lost := claimed - live:

@@ -85,7 +85,7 @@ class Answers:
         lie = self._liar.choose(*lies, *([Lie.WRONG_BLOCK] if others else []), *_ABOUT_ALL)
         if lie is None:
             return await honest(session, message, payload)
-        self._liar.told(lie)
+        self._liar.on_lie(lie)
         if lie in lies:
             return lies[lie](message)
         if lie is Lie.WRONG_BLOCK:

@@ -42,10 +42,10 @@ class Heads:
         keys = self._liar.keys
         lie = self._liar.choose(*([Lie.OLD_HEAD] if self._oldest else []), *([Lie.FORKED_HEAD] if keys else []))
         if lie is Lie.OLD_HEAD:
-            self._liar.told(lie)
+            self._liar.on_lie(lie)
             return replace(sync, heads=tuple(head.signed for head in self._oldest.values()))
         if lie is Lie.FORKED_HEAD and keys is not None:
-            self._liar.told(lie)
+            self._liar.on_lie(lie)
             own = self._own or self._first(keys)
             return replace(sync, heads=(*sync.heads, own.signed, self._fork(own, keys).signed)[-LIST_MAX:])
         return sync

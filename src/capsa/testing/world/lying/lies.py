@@ -38,7 +38,7 @@ class Lie(StrEnum):
 
 @dataclass(slots=True)
 class Liar:
-    """The state of a lying node. `told` is called for each lie.
+    """The state of a lying node. `on_lie` is called for each lie.
 
     `keys` are its own owner's, which it needs to fork heads.
     """
@@ -47,7 +47,7 @@ class Liar:
     keys: OwnerKeys | None
     lies: Container[Lie]
     chance: random.Random
-    told: Callable[[Lie], None]
+    on_lie: Callable[[Lie], None]
     kept_waiting: set[str] = field(default_factory=set)
     """Addresses that get longer messages very slowly, until their session ends."""
 

@@ -40,7 +40,7 @@ def _nothing(lie: Lie) -> None: ...
 class LyingNode(Node):
     """A node that tells `lies`, which may be changed at any time; without any, it is honest.
 
-    `told` is called for each lie; `keys` are its owner's, needed to fork heads.
+    `on_lie` is called for each lie; `keys` are its owner's, needed to fork heads.
     """
 
     def __init__(
@@ -49,7 +49,7 @@ class LyingNode(Node):
         *,
         lies: Container[Lie],
         chance: random.Random,
-        told: Callable[[Lie], None] = _nothing,
+        on_lie: Callable[[Lie], None] = _nothing,
         keys: OwnerKeys | None = None,
         disk: Disk,
         transports: Mapping[str, Transport],
@@ -67,7 +67,7 @@ class LyingNode(Node):
             workers=workers,
             discovery=discovery,
         )
-        self._liar = Liar(config, keys, lies, chance, told)
+        self._liar = Liar(config, keys, lies, chance, on_lie)
         self._answers = Answers(self._liar)
         self._heads = Heads(self._liar)
 
@@ -135,7 +135,7 @@ class _LyingSession(Session):
         if isinstance(message, Sync):
             self._heads.hear(message)
             if self._liar.choose(Lie.SLOW_DRIP, Lie.OLD_HEAD, Lie.FORKED_HEAD) is Lie.SLOW_DRIP:
-                self._liar.told(Lie.SLOW_DRIP)
+                self._liar.on_lie(Lie.SLOW_DRIP)
                 await asyncio.sleep(self._liar.chance.uniform(*_DEAF_SECONDS))
         body, content = await self._answers.answer(self._honest, session, message, payload)
         return self._heads.distort(body) if isinstance(body, Sync) else body, content
@@ -147,7 +147,7 @@ class _LyingSession(Session):
             lie = self._liar.choose(Lie.FLOOD, Lie.OVERSIZED)
             if lie is None:
                 continue
-            self._liar.told(lie)
+            self._liar.on_lie(lie)
             try:
                 if lie is Lie.FLOOD:
                     await flood(self, self._liar)
@@ -158,7 +158,7 @@ class _LyingSession(Session):
 
 
 def lying(
-    member: Member, lies: Container[Lie], chance: random.Random, told: Callable[[Lie], None] = _nothing
+    member: Member, lies: Container[Lie], chance: random.Random, on_lie: Callable[[Lie], None] = _nothing
 ) -> Member:
     """Return the same member, whose node tells `lies` from its next start on, as long as there are any."""
-    return replace(member, make_node=partial(LyingNode, lies=lies, chance=chance, told=told, keys=member.keys))
+    return replace(member, make_node=partial(LyingNode, lies=lies, chance=chance, on_lie=on_lie, keys=member.keys))

@@ -1,0 +1,30 @@
+"""Shortcuts that only tests take to a home's keys and to its node's process."""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Sequence
+
+from capsa.api.home.folder import Home
+from capsa.core.keys import OwnerKeys
+from capsa.core.keystore.key_file import OpenKeystore
+from capsa.errors import LockedError
+from capsa.faces.cli.demo.processes import NodeProcess
+
+
+def owner_keys(home: Home, passphrase: str | None = None) -> OwnerKeys:
+    """Return the owner's keys; `LockedError` if they need another passphrase."""
+    keystore = home.keystore()
+    if isinstance(keystore, OpenKeystore):
+        return OwnerKeys.from_entropy(keystore.reveal(home.owner))
+    if passphrase is None:
+        raise LockedError("The keys of this home are locked.", "Give the passphrase.")
+    return OwnerKeys.from_entropy(keystore.reveal(home.owner, passphrase))
+
+
+def stop_all(nodes: Sequence[NodeProcess]) -> None:
+    """Stop several nodes, all at once."""
+    for node in nodes:
+        node._signal(signal.SIGTERM)
+    for node in nodes:
+        node.stop()
