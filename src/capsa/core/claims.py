@@ -118,6 +118,11 @@ class ClaimPart:
             (block, size, item) for item in self.items for block, size in zip(item.ids, item.sizes, strict=True)
         )
 
+    @cached_property
+    def ids(self) -> tuple[BlockId, ...]:
+        """Return the id of every block, by the same index."""
+        return tuple(block for item in self.items for block in item.ids)
+
     @property
     def is_of_pages(self) -> bool:
         """Whether it claims nothing but catalog pages, by its owner's word."""

@@ -60,7 +60,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         "a made-up proof of having a block is believed",
         {Invariant.COPIES_EXIST},
         Edit(
-            "node/blocks/prover.py",
+            "node/copies/survey.py",
             """
                 (held if await self._holds(proof, node, block, here, nonce) else differing).append(index)
 """,

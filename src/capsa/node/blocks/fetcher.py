@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from itertools import chain
 
@@ -134,7 +134,7 @@ class Fetcher:
         self, nodes: Iterable[NodeId], blocks: Sequence[BlockId], answered: set[NodeId]
     ) -> list[BlockId]:
         """Keep what these nodes have of some blocks, and return the rest; note who `answered` for all of these."""
-        finders = await self._find_several(nodes, blocks)
+        finders = await self.find(dict.fromkeys(nodes, blocks))
         answered.update(finders)
         left: list[BlockId] = []
 
@@ -159,7 +159,9 @@ class Fetcher:
         nodes, without = self._placement.readers(block), set[NodeId]()
         found = await self._get_first(nodes, block, size, without)
         if found is None:
-            found = await self._get_first(await self._find(block, set(nodes), without), block, size, without)
+            finders = await self.find({node: [block] for node in self._members.others() if node not in nodes})
+            without.update(node for node, has in finders.items() if not has)
+            found = await self._get_first([node for node, has in finders.items() if has], block, size, without)
         if found is not None:
             return found
         silent = len(set(self._members.others()) - without)
@@ -266,17 +268,11 @@ class Fetcher:
         self._links.distrust(node)
         session.close()
 
-    async def _find(self, block: BlockId, asked: set[NodeId], without: set[NodeId]) -> Sequence[NodeId]:
-        """Who says that they have it, among those that were not asked yet."""
-        finders = await self._find_several([node for node in self._members.others() if node not in asked], [block])
-        without.update(node for node, has in finders.items() if not has)
-        return [node for node, has in finders.items() if has]
-
-    async def _find_several(self, nodes: Iterable[NodeId], blocks: Sequence[BlockId]) -> dict[NodeId, set[BlockId]]:
-        """Which of these blocks each node says that it has, in the order of their answers."""
+    async def find(self, asked: Mapping[NodeId, Sequence[BlockId]]) -> dict[NodeId, set[BlockId]]:
+        """Return which of the blocks each node says that it has, in the order of the answers. That is no proof."""
         finders: dict[NodeId, set[BlockId]] = {}
 
-        async def ask(node: NodeId) -> None:
+        async def ask(node: NodeId, blocks: Sequence[BlockId]) -> None:
             try:
                 session = await self._links.session(node)
                 reply = await session.call(Find(tuple(blocks)), timeout=self._timing.ask)
@@ -286,6 +282,6 @@ class Fetcher:
                 finders[node] = {blocks[index] for index in reply.body.indexes if index < len(blocks)}
 
         async with asyncio.TaskGroup() as group:
-            for node in nodes:
-                group.create_task(ask(node))
+            for node, blocks in asked.items():
+                group.create_task(ask(node, blocks))
         return finders

@@ -13,7 +13,6 @@ from capsa.errors import CapsaError, NoSpaceError, ProtocolError
 from capsa.net.session import Session
 from capsa.node.blocks.answers import PartBlock
 from capsa.node.blocks.progress import CopyProgress
-from capsa.node.blocks.prover import NONCE_SIZE
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.settings import NodeConfig
 from capsa.runtime import Entropy
@@ -87,7 +86,7 @@ class Receipts:
         held: Callable[[Sequence[PartBlock]], None],
     ) -> list[PartBlock]:
         """Ask for a receipt, and check it; return the pieces that the node lacks."""
-        nonce = self._entropy.take(NONCE_SIZE)
+        nonce = self._entropy.take(16)
         ask = Claim(part.signed, tuple(piece.index for piece in pieces), nonce)
         reply = await session.call(ask, timeout=self._config.timing.transfer)
         if not isinstance(reply.body, Claimed):

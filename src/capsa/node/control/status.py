@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping
 from typing import Final
 
@@ -183,18 +182,12 @@ class StatusHandlers(Component):
         blocks = tuple(BlockId(block) for block in message.ids)
         here = set(await self._storage.segments.present(blocks))
         others = () if message.here_only else self._peers.links.within_reach()
-        async with asyncio.TaskGroup() as group:
-            asked = {node: group.create_task(self._held_by(node, blocks, here)) for node in others}
+        found = await self._replication.survey.prove(blocks, dict.fromkeys(range(len(blocks)), others), here=here)
         lines = [q.NodeHolds(self._config.node, tuple(i for i, block in enumerate(blocks) if block in here))]
-        lines += [q.NodeHolds(node, task.result()) for node, task in asked.items()]
+        lines += [
+            q.NodeHolds(node, tuple(i for i in range(len(blocks)) if node in found.holders[i])) for node in others
+        ]
         return q.HoldersReply(tuple(line for line in lines if line.indexes)), ()
-
-    async def _held_by(self, node: NodeId, blocks: tuple[BlockId, ...], here: set[BlockId]) -> tuple[int, ...]:
-        """Return the blocks that a node proves to hold; none if it does not answer."""
-        try:
-            return tuple(await self._replication.prover.held_by(node, blocks, here))
-        except CapsaError:
-            return ()
 
     async def _probe(self, session: Session, message: q.Probe, payload: memoryview) -> Answer:
         outcome, detail = await self._peers.routes.probe(message.address, NodeId(message.node))

@@ -13,17 +13,18 @@ from msgspec import Struct, field
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
 from capsa.core.control.copies import DEEP_MAX, Finding, Repairs, RepairsReply, Verified, Verify, VerifyBlocks
-from capsa.core.copies.holder_status import SILENT, HolderStatus, bits_of
+from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.copies.redundancy import CopyStatus, Redundancy, worst
 from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.members.features import REPAIR
 from capsa.core.messages import LIST_MAX, Message, RepairCopies
-from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError, UnknownKindError
+from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
+from capsa.node.copies.survey import Findings
 from capsa.node.peers.stack import PeerStack
 from capsa.node.state.copies import HeldBlocks, OpenQuestion, PartRange
 
@@ -74,7 +75,7 @@ class Verifier(Component):
         self._links = peers.links
         self._features = peers.features
         self._placement = replication.placement
-        self._prover = replication.prover
+        self._survey = replication.survey
         self._fetcher = replication.fetcher
         self._replicator = replication.replicator
         self._orphans = replication.orphans
@@ -133,58 +134,51 @@ class Verifier(Component):
         blocks = next(batched(known, LIST_MAX, size_max=size_max, size=lambda block: block.size), [])
         if len(blocks) < len(known):
             rest = [(known[len(blocks)].number, known[len(blocks)].index)]
-        asks = await self._holders(blocks)
+        asked = await self._holders(blocks)
         with self._copies.asking() as asking:
-            sampled = await self._ask(blocks, asks, deep=message.deep)
+            found = await self._ask(blocks, asked, deep=message.deep)
             # What this home lacks of its own files is fetched as damaged blocks are.
             if gone := [block.id for block in blocks if self._is_missing_here(block)]:
                 await self._store.quarantine(gone)
-            lacking = await self._note(blocks, asks, asking)
+            lacking = await self._note(blocks, found, asking)
         await self._seek(blocks, repair=message.repair)
         if message.repair:
             self._replicator.hurry(lacking)
-        return self._reply(blocks, sampled, unreadable, rest), ()
+        return self._reply(blocks, found.sampled, unreadable, rest), ()
 
     def _is_missing_here(self, block: _Block) -> bool:
         """Whether this home should have a block, and has not."""
         return bool(block.part) and not block.offloaded and self._config.node not in block.held
 
-    async def _holders(self, blocks: Sequence[_Block]) -> dict[NodeId, list[_Block]]:
-        """Return whom to ask for which blocks; note which are offline."""
-        statuses = self._liveness.holders()
-        asks: defaultdict[NodeId, list[_Block]] = defaultdict(list)
+    async def _holders(self, blocks: Sequence[_Block]) -> dict[int, list[NodeId]]:
+        """Return the nodes to ask for each block, by its place; note the holders that are offline."""
+        statuses, asked = self._liveness.holders(), dict[int, list[NodeId]]()
         held = {
             digest: await self._on_disk(self._copies.held, digest)
             for digest in dict.fromkeys(block.part for block in blocks)
         }
-        for block in blocks:
-            for node, bits in held[block.part].items():
-                if bits >> block.index & 1 and statuses.get(node) is HolderStatus.PRESENT:
-                    asks[node].append(block)
-                elif bits >> block.index & 1 and statuses.get(node) in SILENT:
-                    block.offline.add(node)
-        return asks
+        for place, block in enumerate(blocks):
+            holders = [node for node, bits in held[block.part].items() if bits >> block.index & 1]
+            asked[place] = [node for node in holders if statuses.get(node) is HolderStatus.PRESENT]
+            block.offline.update(node for node in holders if statuses.get(node) in SILENT)
+        return asked
 
-    async def _note(
-        self, blocks: Sequence[_Block], asks: Mapping[NodeId, Sequence[_Block]], asking: OpenQuestion
-    ) -> list[bytes]:
+    async def _note(self, blocks: Sequence[_Block], found: Findings, asking: OpenQuestion) -> list[bytes]:
         """Keep which nodes lack blocks; return the parts that have too few copies.
 
-        That is no audit (`Standings`): a node that lost its disk would fail many in one verification.
+        That is no audit (`Reputations`): a node that lost its disk would fail many in one verification.
         """
         answers: defaultdict[bytes, dict[NodeId, HeldBlocks]] = defaultdict(dict)
-        for node, asked in asks.items():
-            by_part: defaultdict[bytes, list[_Block]] = defaultdict(list)
-            for block in asked:
-                if node not in block.offline:
-                    by_part[block.part].append(block)
-            for digest, some in by_part.items():
-                if any(node not in block.held for block in some):
-                    held = bits_of(block.index for block in some if node in block.held)
-                    answers[digest][node] = HeldBlocks(bits_of(block.index for block in some), held, asking)
-        statuses, now = self._liveness.holders(), self._clock.now()
-        for digest, lines in answers.items():
-            await self._on_disk(self._copies.note, digest, lines, statuses, now)
+        for node, lacking in found.lacking.items():
+            asked, held = defaultdict[bytes, int](int), defaultdict[bytes, int](int)
+            for place in sorted(lacking):
+                asked[blocks[place].part] |= 1 << blocks[place].index
+            for block in blocks:
+                held[block.part] |= (node in block.held) << block.index
+            for digest, bits in asked.items():
+                answers[digest][node] = HeldBlocks(bits | held[digest], held[digest], asking)
+        for digest, some in answers.items():
+            await self._survey.record(digest, some)
         self._replicator.check(answers)
         return list(dict.fromkeys(block.part for block in blocks if block.copies.under_replicated))
 
@@ -193,42 +187,41 @@ class Verifier(Component):
     async def _verify_blocks(self, session: Session, message: VerifyBlocks, payload: memoryview) -> Answer:
         """Ask all nodes. A node that is offline counts for blocks that it should hold.
 
-        As many copies are wanted as holders keep (`Shortages`): if the device is lost, another node makes up for it.
+        As many copies are wanted as holders keep: if the device is lost, another node makes up for it.
         """
         if message.deep and len(message.ids) > DEEP_MAX:
             raise ProtocolError("These are too many blocks to be read at once.")
         statuses, device = self._liveness.holders(), NodeId(message.device)
         blocks = [_Block(BlockId(block), 0, Redundancy(message.copies).wanted) for block in dict.fromkeys(message.ids)]
         present = [node for node, status in statuses.items() if status is HolderStatus.PRESENT]
-        sampled = await self._ask(blocks, dict.fromkeys(present, blocks), deep=message.deep)
+        found = await self._ask(blocks, dict.fromkeys(range(len(blocks)), present), deep=message.deep)
         offline = {node for node, status in statuses.items() if status in SILENT}
         preferring = self._placement.preferring(device)
         for block in blocks if offline else ():
             block.offline |= offline & {device, *preferring(block.id, block.held | offline)[: message.copies]}
         await self._seek(blocks, repair=False)
         self._orphaned |= message.repair and any(block.copies.under_replicated for block in blocks)
-        return self._reply(blocks, sampled), ()
+        return self._reply(blocks, found.sampled), ()
 
     # --- both
 
-    async def _ask(
-        self, blocks: Sequence[_Block], asks: Mapping[NodeId, Sequence[_Block]], *, deep: bool
-    ) -> set[NodeId]:
-        """Have this node and others prove what they hold; return those that are too old to read whole blocks."""
+    async def _ask(self, blocks: Sequence[_Block], asked: Mapping[int, Sequence[NodeId]], *, deep: bool) -> Findings:
+        """Have this node and others prove what they hold. A node that does not answer counts as offline."""
         ids = list(dict.fromkeys(block.id for block in blocks))
         here = set(ids) - set(await self._store.missing(ids))
         damaged = {block for block in here if deep and not await self._is_whole(block)}
         here -= damaged
-        readable, sampled = here.copy(), set[NodeId]()
-        async with asyncio.TaskGroup() as group:
-            for node, asked in asks.items():
-                group.create_task(self._ask_node(node, asked, here, sampled if deep else None))
+        readable = here.copy()
+        found = await self._survey.prove([block.id for block in blocks], asked, here=here, deep=deep)
         damaged |= {block for block in readable - here if not await self._is_whole(block)}  # no sample could be read
-        for block in blocks:
-            block.damaged += block.id in damaged
-            if block.id in readable - damaged and not block.offloaded:
+        readable -= damaged
+        for place, block in enumerate(blocks):
+            block.held |= found.holders[place]
+            block.offline |= found.silent.intersection(asked[place])
+            block.damaged += found.damaged[place] + (block.id in damaged)
+            if block.id in readable and not block.offloaded:
                 block.held.add(self._config.node)
-        return sampled
+        return found
 
     async def _is_whole(self, block: BlockId) -> bool:
         """Whether a block here can be read, and is what its id says; the store takes it out of service otherwise."""
@@ -237,30 +230,6 @@ class Verifier(Component):
         except (IntegrityError, NotFoundError):
             return False
         return True
-
-    async def _ask_node(
-        self, node: NodeId, blocks: Sequence[_Block], here: set[BlockId], sampled: set[NodeId] | None
-    ) -> None:
-        """Note which blocks a node proves to hold; with `sampled`, it reads them whole. If silent, it is offline."""
-        for batch in batched(blocks, LIST_MAX):
-            ids = [block.id for block in batch]
-            try:
-                held, damaged = set[int](), set[int]()
-                if sampled is not None and node not in sampled:
-                    try:
-                        held, damaged = await self._prover.read_by(node, ids)
-                    except UnknownKindError:
-                        sampled.add(node)
-                if sampled is None or node in sampled:
-                    held = set(await self._prover.held_by(node, ids, here))
-            except CapsaError:
-                for block in batch:
-                    block.offline.add(node)
-                continue
-            for place, block in enumerate(batch):
-                if place in held:
-                    block.held.add(node)
-                block.damaged += place in damaged
 
     async def _seek(self, blocks: Sequence[_Block], *, repair: bool) -> None:
         """Look everywhere for blocks that no holder has. With `repair`, fetch also what this home alone lacks."""

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -18,15 +17,13 @@ from typing import Final
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import GONE, HolderStatus, bits_of, indexes_of
-from capsa.core.ids import BlockId, NodeId
-from capsa.core.messages import LIST_MAX
-from capsa.errors import CapsaError, IntegrityError, NotFoundError
+from capsa.core.ids import NodeId
+from capsa.errors import CapsaError
 from capsa.node.blocks.placement import Placement
-from capsa.node.blocks.prover import Prover
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inventories import InventoryComparer, list_parts
 from capsa.node.copies.replicator import Replicator
-from capsa.node.copies.shortages import SPARE
+from capsa.node.copies.survey import SPARE, Survey
 from capsa.node.peers.stack import PeerStack
 from capsa.node.state.copies import HeldBlocks, PartHeld
 
@@ -52,7 +49,7 @@ class Auditor(Component):
         context: NodeContext,
         peers: PeerStack,
         placement: Placement,
-        prover: Prover,
+        survey: Survey,
         replicator: Replicator,
         comparer: InventoryComparer,
     ) -> None:
@@ -63,7 +60,7 @@ class Auditor(Component):
         self._liveness = peers.liveness
         self._links = peers.links
         self._placement = placement
-        self._prover = prover
+        self._survey = survey
         self._reputations = peers.reputations
         self._released_in = context.storage.segments.released_in
         self._replicator = replicator
@@ -76,7 +73,7 @@ class Auditor(Component):
         """The nodes that are being asked: a loss that two audits find at the same time would count twice."""
 
     def met(self, node: NodeId) -> None:
-        """A session with a node opened: it may have come back without its copies."""
+        """Note that a session with a node opened: it may have come back without its copies."""
         self._met.add(node)
 
     async def run(self) -> None:
@@ -191,8 +188,7 @@ class Auditor(Component):
             with suppress(TimeoutError, CapsaError):  # what is not found now is sent again
                 async with asyncio.timeout(self._timing.ask / 2):  # the node waits for this
                     answers |= await self._find_others(node, part, indexes_of(given_up))
-            statuses, now = self._liveness.holders(), self._clock.now()
-            await self._on_disk(self._copies.note, part, answers, statuses, now)
+            await self._survey.record(part, answers)
         if at_once and (given_up or collecting):
             self._replicator.replace(node, part)
         elif given_up:
@@ -204,19 +200,12 @@ class Auditor(Component):
         statuses = self._liveness.holders()
         present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT} - {giver}
         preferring = self._placement.preferring(part.home, avoid={giver})
-        asked: defaultdict[NodeId, list[int]] = defaultdict(list)
-        for index in indexes:
-            block, _, item = part.blocks[index]
-            for node in preferring(block, present)[: item.copies + SPARE]:
-                if node in present:
-                    asked[node].append(index)
-        answers = {}
-        for node, some in asked.items():
-            ids = [BlockId(part.blocks[index][0]) for index in some]
-            with suppress(CapsaError):
-                proven = await self._prover.held_by(node, ids, set(ids))
-                answers[node] = HeldBlocks(0, bits_of(some[place] for place in proven))
-        return answers
+        likely = {
+            index: preferring(part.ids[index], present)[: part.blocks[index][2].copies + SPARE] for index in indexes
+        }
+        found = await self._survey.prove(part.ids, {index: present.intersection(likely[index]) for index in indexes})
+        proven = {node: bits_of(index for index in indexes if node in found.holders[index]) for node in present}
+        return {node: HeldBlocks(0, held) for node, held in proven.items() if held}
 
     # --- who still has them
 
@@ -261,7 +250,7 @@ class Auditor(Component):
         return ()
 
     async def _compare(self, node: NodeId, parts: Sequence[PartHeld]) -> None:
-        """Find blocks that a node lost, by its own word. That is no failed audit (`Standings`): it did not deceive."""
+        """Find blocks that a node lost, by its own word. That is no failed audit: it did not deceive."""
         known = {part.digest: part for part in parts}
 
         async def expected(part: ClaimPart) -> list[int]:
@@ -277,7 +266,7 @@ class Auditor(Component):
             await asyncio.sleep(self._timing.confirm_returned)
 
     def _sample(self, parts: Sequence[PartHeld]) -> list[PartHeld]:
-        """A few of the blocks that a node should have, drawn by lot."""
+        """Return a random few of the blocks that a node should have."""
         drawn = [parts[self._draw(len(parts))] for _ in range(_PARTS_SAMPLED if parts else 0)]
         sample = []
         for part in {part.digest: part for part in drawn}.values():
@@ -292,45 +281,39 @@ class Auditor(Component):
     async def _prove(self, node: NodeId, parts: Sequence[PartHeld]) -> int:
         """Have a node prove that it holds these blocks, and note what it lacks; how many of them it had confirmed."""
         missing = 0
-        for part in parts:
-            try:
-                blocks = (await self._storage.load_part(part.digest)).blocks
-            except (IntegrityError, NotFoundError):
-                continue  # not known here for now: there is nothing to ask by
-            asked = indexes_of(part.held)
-            ids = [BlockId(blocks[index][0]) for index in asked]
-            assert len(ids) <= LIST_MAX
+        for known in parts:
+            if (part := await self._storage.readable_part(known.digest)) is None:
+                continue
+            asked = indexes_of(known.held)
+            ids = [part.ids[index] for index in asked]
             here = set(ids) - set(await self._store.missing(ids))
             with self._copies.asking() as asking:
-                held = bits_of(asked[place] for place in await self._prover.held_by(node, ids, here))
-                if held != part.held or not part.confirmed:
-                    await self._note(part.digest, node, HeldBlocks(part.held, held, asking))
-            if held != part.held and part.confirmed:
+                held = bits_of(asked[place] for place in await self._survey.held_by(node, ids, here))
+                if held != known.held or not known.confirmed:
+                    await self._note(part.digest, node, HeldBlocks(known.held, held, asking))
+            if held != known.held and known.confirmed:
                 released = set(await self._released_in(part.digest))
-                missing += sum(blocks[index][2].claim not in released for index in indexes_of(part.held & ~held))
+                missing += sum(part.blocks[index][2].claim not in released for index in indexes_of(known.held & ~held))
         return missing
 
     async def _try_one(self, node: NodeId, parts: Sequence[PartHeld]) -> int:
         """Have a node send one of these blocks that is not here: no proof of it can be checked. 1 if it lacks it."""
-        for part in parts:
-            try:
-                blocks = (await self._storage.load_part(part.digest)).blocks
-            except (IntegrityError, NotFoundError):
+        for known in parts:
+            if (part := await self._storage.readable_part(known.digest)) is None:
                 continue
             ended = set(await self._released_in(part.digest))
-            asked = {blocks[index][0]: index for index in indexes_of(part.held) if blocks[index][2].claim not in ended}
+            asked = {part.ids[i]: i for i in indexes_of(known.held) if part.blocks[i][2].claim not in ended}
             if elsewhere := await self._store.missing(list(asked)):
                 block = elsewhere[self._draw(len(elsewhere))]
                 with self._copies.asking() as asking:
-                    if await self._prover.sends(node, block):
+                    if await self._survey.sends(node, block):
                         return 0
                     await self._note(part.digest, node, HeldBlocks(1 << asked[block], 0, asking))
-                return int(part.confirmed > 0)
+                return int(known.confirmed > 0)
         return 0
 
     async def _note(self, digest: bytes, node: NodeId, answer: HeldBlocks) -> None:
-        statuses, now = self._liveness.holders(), self._clock.now()
-        await self._on_disk(self._copies.note, digest, {node: answer}, statuses, now)
+        await self._survey.record(digest, {node: answer})
         if answer.held != answer.asked:
             self._replicator.check([digest])
 

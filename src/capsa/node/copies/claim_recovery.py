@@ -10,27 +10,23 @@ from collections.abc import AsyncIterator, Sequence, Set
 from contextlib import asynccontextmanager, suppress
 
 from capsa.core.claims import ClaimPart
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import ClaimId
 from capsa.errors import IntegrityError, NotFoundError
-from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
-from capsa.node.copies.holder_search import HolderFinder
-from capsa.node.copies.shortages import Shortages
+from capsa.node.copies.releases import PendingReleases
+from capsa.node.copies.survey import Survey
 from capsa.node.peers.stack import PeerStack
 
 
 class ClaimRecovery(Component):
     """Finds out what `state.db` would have said of a part: which claims are released, and which offloaded."""
 
-    def __init__(self, context: NodeContext, peers: PeerStack, placement: Placement, shortages: Shortages) -> None:
+    def __init__(self, context: NodeContext, peers: PeerStack, survey: Survey, releases: PendingReleases) -> None:
         super().__init__(context)
-        self._store = context.storage.store
-        self._released_in = context.storage.segments.released_in
-        self._members = peers.members
-        self._liveness = peers.liveness
-        self._links = peers.links
-        self._shortages = shortages
-        self._finder = HolderFinder(context.config, store=context.storage.store, peers=peers, placement=placement)
+        self._peers = peers
+        self._survey = survey
+        self._releases = releases
 
     @asynccontextmanager
     async def taking(self, part: ClaimPart) -> AsyncIterator[Set[ClaimId]]:
@@ -38,19 +34,19 @@ class ClaimRecovery(Component):
 
         Counting comes first: a refill that is interrupted does not return to a part that is in the store.
         """
-        if part.home != self._config.node or not self._members.chain.foreign:
+        if part.home != self._config.node or not self._peers.members.chain.foreign:
             yield frozenset()
             return
         released = await self._learn_releases(part)
         claims = {item.claim for item in part.items} - released
         unknown = await self._on_disk(self._state.copies.unknown, [part.digest])
         if claims and unknown:
-            offloaded, statuses = await self._find_offloaded(part, claims), self._liveness.holders()
+            offloaded, statuses = await self._find_offloaded(part, claims), self._peers.liveness.holders()
             await self._on_disk(self._state.copies.expect, part, statuses, released)
             await self._on_disk(self._state.offloaded.add, part.digest, offloaded, statuses)
         yield {item.claim for item in part.items if item.claim in released and not item.retain_until}
         # A command may have released claims that the other nodes did not know of yet.
-        await self._on_disk(self._state.claims.end, await self._released_in(part.digest))
+        await self._on_disk(self._state.claims.end, await self._storage.segments.released_in(part.digest))
 
     async def review(self) -> None:
         """Stop counting the claims that another copy of this home released, of the parts that are counted here."""
@@ -60,20 +56,20 @@ class ClaimRecovery(Component):
 
     async def _learn_releases(self, part: ClaimPart) -> set[ClaimId]:
         everything = set(range(len(part.blocks)))
-        return await self._shortages.learn_releases(part, dict.fromkeys(self._links.within_reach(), everything))
+        return await self._releases.learn(part, dict.fromkeys(self._peers.links.within_reach(), everything))
 
     async def _find_offloaded(self, part: ClaimPart, claims: Set[ClaimId]) -> dict[ClaimId, Sequence[int]]:
         """Return the claims whose missing blocks have the home's copy on another node, with the sizes of these blocks.
 
         They may not fit on this disk. Only nodes that answer count: a silent one may never have had a copy.
         """
-        missing = set(await self._store.missing([block for block, _, _ in part.blocks]))
-        having = await self._finder.find(part, claims)
+        missing = set(await self._storage.store.missing(part.ids))
+        having = await self._survey.find(part, claims)
         sizes: dict[ClaimId, list[int]] = {}
         at_home = set[ClaimId]()
         for index, (block, size, item) in enumerate(part.blocks):
             if item.claim in claims and block in missing and size > self._config.page_size:
                 sizes.setdefault(item.claim, []).append(size)
-                if len(having.get(index, ())) <= item.copies:
+                if not Redundancy(item.copies, at_home=False).may_drop(len(having.get(index, ()))):
                     at_home.add(item.claim)
         return {claim: some for claim, some in sizes.items() if claim not in at_home}

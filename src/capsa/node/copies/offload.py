@@ -24,10 +24,10 @@ from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
 from capsa.node.blocks.fetcher import Fetcher
-from capsa.node.blocks.prover import Prover
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.replicator import Replicator
+from capsa.node.copies.survey import Survey
 from capsa.node.peers.stack import PeerStack
 from capsa.node.state.copies import PartRange
 from capsa.node.state.tables import EMPTIED, REFILLING
@@ -45,7 +45,7 @@ class Offloader(Component):
         self,
         context: NodeContext,
         peers: PeerStack,
-        prover: Prover,
+        survey: Survey,
         fetcher: Fetcher,
         replicator: Replicator,
         auditor: Auditor,
@@ -56,7 +56,7 @@ class Offloader(Component):
         self._copies = self._state.copies
         self._offloaded = self._state.offloaded
         self._liveness = peers.liveness
-        self._prover = prover
+        self._survey = survey
         self._fetcher = fetcher
         self._replicator = replicator
         self._auditor = auditor
@@ -277,7 +277,7 @@ class Offloader(Component):
             blocks = [part.blocks[index][0] for index in some]
             try:
                 here = set(blocks) - set(await self._store.missing(blocks))
-                proven.update(some[place] for place in await self._prover.held_by(node, blocks, here))
+                proven.update(some[place] for place in await self._survey.held_by(node, blocks, here))
             except CapsaError as error:
                 _log.debug("node %s did not prove which blocks it holds: %s", node.hex()[:8], error.message)
 

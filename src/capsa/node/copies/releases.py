@@ -10,13 +10,15 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+from collections.abc import Mapping, Set
 
-from capsa.core.claims import ReleaseNote
+from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.copies.holder_status import SILENT
 from capsa.core.gossip.sync import Learned
-from capsa.core.ids import NodeId
-from capsa.core.messages import Release
-from capsa.errors import CapsaError, RefusedError
+from capsa.core.ids import ClaimId, NodeId, OwnerId
+from capsa.core.members.features import REPAIR
+from capsa.core.messages import RELEASES_MAX, GetReleases, Release, Releases
+from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.context import Component, NodeContext
 from capsa.node.peers.stack import PeerStack
@@ -34,10 +36,10 @@ class PendingReleases(Component):
         self._claims = self._state.claims
         self._members = peers.members
         self._links = peers.links
+        self._features = peers.features
         self._gossiper = peers.gossiper
         self._liveness = peers.liveness
         self._sender = sender
-        self._released = context.storage.released
         self._worker = PeriodicWorker(
             self._hand_on, pause=self._timing.replicate, log=_log, failure="releases postponed"
         )
@@ -101,9 +103,41 @@ class PendingReleases(Component):
 
     async def ended(self, note: ReleaseNote) -> None:
         """Take note of a release that another node sent, and that is in the store already."""
-        self._released.set()
+        self._storage.released.set()
         if note.owner == self._config.owner:  # another device may have released what this home claimed
             await self._on_disk(self._claims.end, note.claims)
+
+    async def learn(self, part: ClaimPart, lacking: Mapping[NodeId, Set[int]]) -> set[ClaimId]:
+        """Ask nodes that lack blocks whether their claims were released; keep the releases, and return the claims."""
+        ended = set[ClaimId]()
+        for node, indexes in lacking.items():
+            claims = {part.blocks[index][2].claim for index in indexes} - ended
+            if claims and self._features.can(node, REPAIR):
+                try:
+                    await self._ask(node, part.owner, claims, ended)
+                except CapsaError as error:
+                    _log.debug("node %s did not say which claims were released: %s", node.hex()[:8], error.message)
+        return ended
+
+    async def _ask(self, node: NodeId, owner: OwnerId, claims: Set[ClaimId], ended: set[ClaimId]) -> None:
+        """Add those of the claims to `ended` that a node has releases for, and keep these."""
+        session = await self._links.session(node)
+        while left := claims - ended:
+            reply = await session.call(GetReleases(owner, tuple(sorted(left))), timeout=self._timing.ask)
+            if not isinstance(reply.body, Releases):
+                raise ProtocolError("A node sent an unexpected answer when asked for releases.")
+            for signed in reply.body.releases:
+                note = ReleaseNote.parse(signed, self._config.network)
+                if note.owner != owner or left.isdisjoint(note.claims):
+                    raise ProtocolError("A node sent a release that was not asked for.")
+                ended |= left & set(note.claims)
+                try:
+                    await self._store.release(note)
+                    await self.ended(note)
+                except NoSpaceError:
+                    _log.debug("a release was not stored: the disk is full")
+            if len(reply.body.releases) < RELEASES_MAX:
+                return
 
     async def run(self) -> None:
         """Hand on releases, also those of an earlier start, until cancelled."""
@@ -137,5 +171,5 @@ class PendingReleases(Component):
 
     async def _release_here(self, note: ReleaseNote) -> None:
         await self._store.release(note)
-        self._released.set()
+        self._storage.released.set()
         await self._on_disk(self._claims.release_sent, note.digest, self._config.node)

@@ -31,7 +31,7 @@ from capsa.node.blocks.sender import BlockSender
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.fickle import FickleHolders
-from capsa.node.copies.holder_search import HolderFinder
+from capsa.node.copies.survey import Survey
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 
@@ -52,6 +52,7 @@ class Replicator(Component):
         sender: BlockSender,
         arrivals: Arrivals,
         transfers: TransferTotals,
+        survey: Survey,
     ) -> None:
         super().__init__(context)
         self._store = context.storage.puts
@@ -64,7 +65,7 @@ class Replicator(Component):
         self._sender = sender
         self._arrivals = arrivals
         self._transfers = transfers
-        self._finder = HolderFinder(context.config, store=context.storage.store, peers=peers, placement=placement)
+        self._survey = survey
         self._receipts = Receipts(context.config, sender=sender, entropy=context.entropy)
         self._worker = PeriodicWorker(
             self._complete, pause=self._timing.replicate, log=_log, failure="copying to other nodes postponed"
@@ -207,7 +208,7 @@ class Replicator(Component):
             for index, (_, _, item) in enumerate(part.blocks)
         }
         gave = self._gave.get(part.digest, set())
-        having = await self._finder.find(part, [claim for claim in offloaded if claim in claims])
+        having = await self._survey.find(part, [claim for claim in offloaded if claim in claims])
         wanted = [
             Redundancy(item.copies, item.claim not in offloaded).elsewhere if item.claim in claims else 0
             for _, _, item in part.blocks

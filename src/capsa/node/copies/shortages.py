@@ -13,18 +13,17 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.claims import ClaimItem, ClaimPart, ReleaseNote
+from capsa.core.claims import ClaimItem, ClaimPart
 from capsa.core.copies.holder_status import GONE, HolderStatus, counting_holders
 from capsa.core.copies.plan import Need, distinct_size, plan
 from capsa.core.copies.redundancy import Redundancy
-from capsa.core.ids import BlockId, ClaimId, NodeId, OwnerId
+from capsa.core.ids import BlockId, NodeId, OwnerId
 from capsa.core.members.features import GROWTH, REPAIR, RETENTION
-from capsa.core.messages import RELEASES_MAX, GetReleases, Releases
-from capsa.errors import CapsaError, NoSpaceError, ProtocolError
+from capsa.errors import CapsaError
 from capsa.node.blocks.placement import Placement
-from capsa.node.blocks.prover import Prover
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.releases import PendingReleases
+from capsa.node.copies.survey import Survey
 from capsa.node.peers.stack import PeerStack
 
 _log = logging.getLogger(__name__)
@@ -96,7 +95,7 @@ class Shortages(Component):
     """Compares what is here with what other holders prove."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, placement: Placement, prover: Prover, releases: PendingReleases
+        self, context: NodeContext, peers: PeerStack, placement: Placement, survey: Survey, releases: PendingReleases
     ) -> None:
         super().__init__(context)
         self._store = context.storage.store
@@ -107,7 +106,7 @@ class Shortages(Component):
         self._links = peers.links
         self._features = peers.features
         self._placement = placement
-        self._prover = prover
+        self._survey = survey
         self._releases = releases
 
     async def find(
@@ -141,7 +140,7 @@ class Shortages(Component):
         reach = {index: order[index][: wanted[index] + SPARE] for index in here}
         await self._ask(part, _among(reach, nodes.present), asked)
         unknown = {node: indexes.difference(retained) for node, indexes in asked.lacking.items()}
-        if ended := await self.learn_releases(part, unknown):
+        if ended := await self._releases.learn(part, unknown):
             gone = {index for index, (_, _, item) in enumerate(part.blocks) if item.claim in ended}
             here = [index for index in here if index not in gone]
             for lacking in asked.lacking.values():
@@ -328,7 +327,7 @@ class Shortages(Component):
     async def _ask_one(self, part: ClaimPart, node: NodeId, indexes: Sequence[int], asked: _Asked) -> None:
         blocks = [BlockId(part.blocks[index][0]) for index in indexes]
         try:
-            proven = set(await self._prover.held_by(node, blocks, set(blocks)))
+            proven = set(await self._survey.held_by(node, blocks, set(blocks)))
         except CapsaError as error:
             _log.debug("node %s did not say which blocks it holds: %s", node.hex()[:8], error.message)
             asked.silent.add(node)
@@ -338,38 +337,6 @@ class Shortages(Component):
                 asked.holders[index].add(node)
             else:
                 asked.lacking[node].add(index)
-
-    async def learn_releases(self, part: ClaimPart, lacking: Mapping[NodeId, Set[int]]) -> set[ClaimId]:
-        """Ask nodes that lack blocks which of the claims were released; keep the releases."""
-        ended = set[ClaimId]()
-        for node, indexes in lacking.items():
-            claims = {part.blocks[index][2].claim for index in indexes} - ended
-            if claims and self._features.can(node, REPAIR):
-                try:
-                    await self._ask_releases(node, part.owner, claims, ended)
-                except CapsaError as error:
-                    _log.debug("node %s did not say which claims were released: %s", node.hex()[:8], error.message)
-        return ended
-
-    async def _ask_releases(self, node: NodeId, owner: OwnerId, claims: Set[ClaimId], ended: set[ClaimId]) -> None:
-        """Add those of the claims to `ended` that a node has releases for, and keep these."""
-        session = await self._links.session(node)
-        while left := claims - ended:
-            reply = await session.call(GetReleases(owner, tuple(sorted(left))), timeout=self._timing.ask)
-            if not isinstance(reply.body, Releases):
-                raise ProtocolError("A node sent an unexpected answer when asked for releases.")
-            for signed in reply.body.releases:
-                note = ReleaseNote.parse(signed, self._config.network)
-                if note.owner != owner or left.isdisjoint(note.claims):
-                    raise ProtocolError("A node sent a release that was not asked for.")
-                ended |= left & set(note.claims)
-                try:
-                    await self._store.release(note)
-                    await self._releases.ended(note)
-                except NoSpaceError:
-                    _log.debug("a release was not stored: the disk is full")
-            if len(reply.body.releases) < RELEASES_MAX:
-                return
 
 
 def _among(nodes: Mapping[int, Sequence[NodeId]], some: Container[NodeId]) -> dict[int, list[NodeId]]:

@@ -9,7 +9,6 @@ from capsa.net.session import Session
 from capsa.node.blocks.arrivals import Arrivals
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.placement import Placement
-from capsa.node.blocks.prover import Prover
 from capsa.node.blocks.receipts import Receipts
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.blocks.transfers import TransferTotals
@@ -25,6 +24,7 @@ from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.shortages import Shortages
+from capsa.node.copies.survey import Survey
 from capsa.node.peers.stack import PeerStack
 
 
@@ -32,7 +32,8 @@ class ReplicationStack:
     """The parts that move blocks, and those that know where they are."""
 
     def __init__(self, context: NodeContext, peers: PeerStack) -> None:
-        config, storage, entropy = context.config, context.storage, context.entropy
+        config, storage = context.config, context.storage
+        entropy = context.entropy
         store, members, links = storage.store, peers.members, peers.links
         self.transfers = transfers = TransferTotals()
         self.placement = placement = Placement(members, links)
@@ -40,21 +41,19 @@ class ReplicationStack:
         self.uplink = Uplink(period_size=config.uplink_period)
         self.sender = sender = BlockSender(context, links, placement, peers.reputations, transfers, self.uplink)
         self.arrivals = Arrivals(config, storage=storage, sender=sender, transfers=transfers)
-        self.replicator = Replicator(context, peers, placement, fetcher, sender, self.arrivals, transfers)
-        self.prover = Prover(store=store, links=links, entropy=entropy, timing=config.timing)
+        self.survey = survey = Survey(context, peers, placement, fetcher)
+        self.replicator = Replicator(context, peers, placement, fetcher, sender, self.arrivals, transfers, survey)
         self.sums = InventorySums(context)
-        self.auditor = Auditor(
-            context, peers, placement, self.prover, self.replicator, InventoryComparer(context, peers)
-        )
-        self.offloader = Offloader(context, peers, self.prover, fetcher, self.replicator, self.auditor)
+        self.auditor = Auditor(context, peers, placement, survey, self.replicator, InventoryComparer(context, peers))
+        self.offloader = Offloader(context, peers, survey, fetcher, self.replicator, self.auditor)
         self.releases = PendingReleases(context, peers, sender)
-        shortages = Shortages(context, peers, placement, self.prover, self.releases)
+        shortages = Shortages(context, peers, placement, survey, self.releases)
         receipts = Receipts(config, sender=sender, entropy=entropy)
         self.orphans = OrphanRepair(context, peers, placement, sender, shortages, receipts)
         self._orphan_auditor = OrphanAuditor(context, peers, shortages, InventoryComparer(context, peers), self.orphans)
         self.rebalancer = Rebalancer(context, peers, placement, sender, shortages, receipts)
         self.last_copies = LastCopies(context, peers, placement, sender, shortages, receipts)
-        self.claim_recovery = ClaimRecovery(context, peers, placement, shortages)
+        self.claim_recovery = ClaimRecovery(context, peers, survey, self.releases)
         self._serving = config.serving
         self._listeners = peers.listeners
 

@@ -1,0 +1,308 @@
+"""Find out which nodes hold blocks, by asking them for proof (`capsa.core.copies.proofs`).
+
+Every job that counts copies asks here. `Survey.find` alone takes a node's word, and only to choose whom to ask next.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import Counter, defaultdict
+from collections.abc import Container, Iterable, Mapping, Sequence
+from typing import Final, TypeVar
+
+from capsa.core.claims import ClaimPart
+from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.copies.plan import Need
+from capsa.core.copies.proofs import SAMPLE_SIZE, proves, sample_offset
+from capsa.core.copies.redundancy import CopyStatus, Redundancy
+from capsa.core.ids import BlockId, ClaimId, NodeId, block_id
+from capsa.core.members.features import RETENTION
+from capsa.core.messages import Get, Got, Have, HaveWhole, Held, HeldWhole
+from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError, UnknownKindError
+from capsa.node.blocks.fetcher import Fetcher
+from capsa.node.blocks.placement import Placement, Preference
+from capsa.node.context import Component, NodeContext
+from capsa.node.peers.stack import PeerStack
+from capsa.node.state.copies import HeldBlocks
+
+NONCE_SIZE: Final = 16
+SPARE: Final = 2
+"""Nodes that are asked for a block beyond those that should hold it: they may have stood in for one that was away."""
+
+_K = TypeVar("_K")
+_log = logging.getLogger(__name__)
+
+
+class Findings:
+    """What other nodes answered about some blocks, which are named by their index."""
+
+    def __init__(self) -> None:
+        self.holders: defaultdict[int, set[NodeId]] = defaultdict(set)
+        self.lacking: defaultdict[NodeId, set[int]] = defaultdict(set)
+        self.silent = set[NodeId]()
+        self.damaged = Counter[int]()
+        """The damaged copies that a deep survey found."""
+        self.sampled = set[NodeId]()
+        """The nodes that are too old for a deep survey, and proved samples instead."""
+
+
+class Layout:
+    """Where the blocks of a part belong now, as a holder computes it: it has no receipts to go by."""
+
+    def __init__(
+        self, part: ClaimPart, statuses: Mapping[NodeId, HolderStatus], me: NodeId, preferring: Preference
+    ) -> None:
+        self.home = statuses.get(part.home, HolderStatus.LOST)
+        self.present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT}
+        self.statuses = {**statuses, me: HolderStatus.PRESENT}
+        self._part = part
+        self._preferring = preferring
+        self._orders: dict[int, list[NodeId]] = {}
+
+    def wanted(self, index: int) -> int:
+        """Return how many holders a block should have: they make up for the copy of a lost home."""
+        return Redundancy(self._part.blocks[index][2].copies, at_home=self.home is not HolderStatus.LOST).elsewhere
+
+    def order(self, index: int) -> list[NodeId]:
+        """Return all nodes that may hold a block, full ones included, its picks first."""
+        if index not in self._orders:
+            self._orders[index] = self._preferring(self._part.ids[index], self.statuses)
+        return self._orders[index]
+
+    def picks(self, index: int) -> list[NodeId]:
+        """Return the nodes that should hold a block."""
+        return self.order(index)[: self.wanted(index)]
+
+    def likely_holders(self, index: int, wanted: int) -> list[NodeId]:
+        """Return the nodes to ask for a block that so many should hold."""
+        return [node for node in self.order(index)[: wanted + SPARE] if node in self.present]
+
+    def need(self, index: int, wanted: int, holders: set[NodeId]) -> Need:
+        """Return what `plan` has to know of a block."""
+        return Need(wanted, holders, self._preferring(self._part.ids[index], holders))
+
+
+class Survey(Component):
+    """Asks for proofs, and checks them against the blocks that are here."""
+
+    def __init__(self, context: NodeContext, peers: PeerStack, placement: Placement, fetcher: Fetcher) -> None:
+        super().__init__(context)
+        self._store = context.storage.store
+        self._peers = peers
+        self._placement = placement
+        self._fetcher = fetcher
+
+    def layout(self, part: ClaimPart, *, retained: bool = False, without_me: bool = False) -> Layout:
+        """Return where a part's blocks belong: not on lost nodes, nor, if `retained`, on those too old to keep them."""
+        me, statuses = self._config.node, self._peers.liveness.holders()
+        avoid = {
+            node
+            for node, status in statuses.items()
+            if status is HolderStatus.LOST
+            or (retained and status is HolderStatus.PRESENT and self._peers.features.lacks(node, RETENTION))
+        }
+        return Layout(part, statuses, me, self._placement.preferring(part.home, avoid | {me} if without_me else avoid))
+
+    async def record(self, digest: bytes, answers: Mapping[NodeId, HeldBlocks]) -> dict[ClaimId, CopyStatus]:
+        """Keep what nodes confirmed of one of this home's parts; return the copies of its claims."""
+        statuses = self._peers.liveness.holders()
+        return await self._on_disk(self._state.copies.note, digest, answers, statuses, self._clock.now())
+
+    # --- this node
+
+    async def claimed_here(self, part: ClaimPart) -> list[int]:
+        """Return the indexes of the blocks that are here, and that the part still claims."""
+        released = set(await self._storage.segments.released_in(part.digest))
+        indexes = [index for index, (_, _, item) in enumerate(part.blocks) if item.claim not in released]
+        here = set(await self._store.claimed([part.ids[index] for index in indexes]))
+        return [index for index in indexes if part.ids[index] in here]
+
+    async def retained_here(self, part: ClaimPart) -> list[int]:
+        """Return the indexes of the blocks that are here only because the part retains them after a release."""
+        if not (claims := {item.claim for item in part.items if item.retain_until > self._clock.now()}):
+            return []
+        claims.intersection_update(await self._storage.segments.released_in(part.digest))
+        indexes = [index for index, (_, _, item) in enumerate(part.blocks) if item.claim in claims]
+        blocks = [part.ids[index] for index in indexes]
+        here = set(await self._storage.segments.retained(blocks)) - set(await self._store.claimed(blocks))
+        return [index for index in indexes if part.ids[index] in here]
+
+    # --- several nodes at once
+
+    async def prove(
+        self,
+        blocks: Sequence[BlockId],
+        asked: Mapping[int, Iterable[NodeId]],
+        found: Findings | None = None,
+        *,
+        here: set[BlockId] | None = None,
+        deep: bool = False,
+    ) -> Findings:
+        """Have nodes prove that they hold blocks; `asked` has the nodes for each index in `blocks`.
+
+        The answers are added to those `found` before, which are not asked for again. `here` is as in `held_by`; by
+        default every block is looked for here. With `deep`, the nodes read whole blocks.
+        """
+        found = found or Findings()
+
+        async def ask(node: NodeId, indexes: Sequence[int]) -> None:
+            ids, held = [blocks[index] for index in indexes], set[int]()
+            try:
+                if deep:
+                    try:
+                        held, damaged = await self._read_by(node, ids)
+                        found.damaged.update(indexes[place] for place in damaged)
+                    except UnknownKindError:
+                        found.sampled.add(node)
+                if not deep or node in found.sampled:
+                    held = await self.held_by(node, ids, set(ids) if here is None else here)
+            except CapsaError as error:
+                _log.debug("node %s did not prove which blocks it holds: %s", node.hex()[:8], error.message)
+                found.silent.add(node)
+                return
+            for place, index in enumerate(indexes):
+                if place in held:
+                    found.holders[index].add(node)
+                else:
+                    found.lacking[node].add(index)
+
+        new = {
+            index: [
+                node for node in nodes if node not in found.holders[index] and index not in found.lacking.get(node, ())
+            ]
+            for index, nodes in asked.items()
+        }
+        async with asyncio.TaskGroup() as group:
+            for node, indexes in _by_node(new).items():
+                group.create_task(ask(node, indexes))
+        return found
+
+    async def find(self, part: ClaimPart, claims: Container[ClaimId]) -> dict[int, set[NodeId]]:
+        """Return which nodes say that they have the blocks of these offloaded claims, whoever stored them, by index.
+
+        Blocks that neither they nor this home have are left out. Asked first are the likely holders, and the owner's
+        other nodes; all others only for blocks that too few of these have.
+        """
+        wanted: dict[BlockId, int] = {}
+        for block, _, item in part.blocks:
+            if item.claim in claims:
+                wanted[block] = max(wanted.get(block, 0), Redundancy(item.copies, at_home=False).elsewhere)
+        if not wanted:
+            return {}
+        others = self._peers.links.reachable() & set(self._peers.members.others())
+        own = {node for node in others if self._peers.members.roster.owner_of(node) == self._config.owner}
+        preferring = self._placement.preferring(self._config.node)
+        first = {
+            block: {*[node for node in preferring(block, others) if node in others][: copies + SPARE], *own}
+            for block, copies in wanted.items()
+        }
+        found: dict[BlockId, set[NodeId]] = {block: set() for block in wanted}
+
+        async def ask(asked: Mapping[BlockId, Iterable[NodeId]]) -> None:
+            for node, blocks in (await self._fetcher.find(_by_node(asked))).items():
+                for block in blocks:
+                    found[block].add(node)
+
+        await ask(first)
+        await ask({block: others - first[block] for block, copies in wanted.items() if len(found[block]) < copies})
+        missing = set(await self._store.missing(list(wanted)))
+        return {
+            index: found[block]
+            for index, (block, _, item) in enumerate(part.blocks)
+            if item.claim in claims and (found[block] or block not in missing)
+        }
+
+    # --- one node
+
+    async def held_by(self, node: NodeId, blocks: Sequence[BlockId], here: set[BlockId]) -> set[int]:
+        """Return the indexes of the blocks that a node proves to hold. Raises what keeps it from answering.
+
+        Its word alone counts for blocks that are not `here` to check the proof against; a block that cannot be read is
+        taken out of `here`. Where the samples differ, both nodes read the whole block: either copy may be damaged.
+        """
+        nonce = self._entropy.take(NONCE_SIZE)
+        session = await self._peers.links.session(node)
+        reply = await session.call(Have(tuple(blocks), nonce), timeout=self._timing.ask)
+        if not isinstance(reply.body, Held) or len(reply.body.proofs) != len(blocks):
+            raise ProtocolError("A node sent an unexpected answer when asked for proofs.")
+        held: list[int] = []
+        differing: list[int] = []
+        for index, (block, proof) in enumerate(zip(blocks, reply.body.proofs, strict=True)):
+            if proof:
+                (held if await self._holds(proof, node, block, here, nonce) else differing).append(index)
+        if differing:
+            whole = await self._read_both(node, [blocks[index] for index in differing], here)
+            held += [differing[place] for place in whole]
+        return set(held)
+
+    async def _read_both(self, node: NodeId, blocks: Sequence[BlockId], here: set[BlockId]) -> set[int]:
+        """Read blocks here and have the node read them, too; return the indexes of those that it has.
+
+        Each store takes out of service what it finds damaged, and gets it back from others.
+        """
+        for block in blocks:
+            try:
+                await self._store.get(block)
+            except CapsaError:
+                here.discard(block)
+        try:
+            held, _ = await self._read_by(node, blocks)
+        except CapsaError:  # it may be too old for this
+            return {index for index, block in enumerate(blocks) if block not in here}
+        return held
+
+    async def _read_by(self, node: NodeId, blocks: Sequence[BlockId]) -> tuple[set[int], set[int]]:
+        """Have a node read whole blocks; return the indexes of those that it has, and of damaged ones.
+
+        Raises what keeps it from answering, `UnknownKindError` if it is too old. Its word alone counts for blocks that
+        cannot be read here.
+        """
+        session = await self._peers.links.session(node)
+        held, damaged = set[int](), set[int]()
+        first = 0
+        while first < len(blocks):
+            nonce, asked = self._entropy.take(NONCE_SIZE), blocks[first:]
+            reply = await session.call(HaveWhole(tuple(asked), nonce), timeout=self._timing.transfer)
+            if not isinstance(reply.body, HeldWhole) or not 0 < len(reply.body.proofs) <= len(asked):
+                raise ProtocolError("A node sent an unexpected answer when asked to read blocks.")
+            damaged |= {first + index for index in reply.body.damaged if index < len(reply.body.proofs)}
+            for index, (block, proof) in enumerate(zip(asked, reply.body.proofs, strict=False), first):
+                if proof and index not in damaged:
+                    (held if await self._proves_whole(proof, node, block, nonce) else damaged).add(index)
+            first += len(reply.body.proofs)
+        return held, damaged
+
+    async def sends(self, node: NodeId, block: BlockId) -> bool:
+        """Whether a node can send a block, which proves that it has one that is not here. Raises as `held_by`."""
+        session = await self._peers.links.session(node)
+        try:
+            reply = await session.call(Get(block), timeout=self._timing.transfer, while_moving=True)
+        except (IntegrityError, NotFoundError):
+            return False
+        return isinstance(reply.body, Got) and block_id(reply.payload) == block
+
+    async def _proves_whole(self, proof: bytes, node: NodeId, block: BlockId, nonce: bytes) -> bool:
+        try:
+            data = await self._store.get(block)
+        except CapsaError:
+            return True
+        return proves(proof, nonce, node, block, data, len(data))
+
+    async def _holds(self, proof: bytes, node: NodeId, block: BlockId, here: set[BlockId], nonce: bytes) -> bool:
+        if block in here:
+            try:
+                sample, length = await self._store.sample(block, sample_offset(nonce, block), SAMPLE_SIZE)
+                return proves(proof, nonce, node, block, sample, length)
+            except CapsaError:
+                here.discard(block)
+        return True
+
+
+def _by_node(asked: Mapping[_K, Iterable[NodeId]]) -> dict[NodeId, list[_K]]:
+    """Turn the nodes to ask for each block into the blocks to ask each node for."""
+    by_node: dict[NodeId, list[_K]] = {}
+    for block, nodes in asked.items():
+        for node in nodes:
+            by_node.setdefault(node, []).append(block)
+    return by_node
