@@ -1,7 +1,7 @@
 """Decide which block of a claim part goes to which node.
 
 Facts go in (how many nodes should hold a block, who does, who takes blocks), a plan comes out;
-`capsa.node.copies.replicator` carries it out. Blocks are named by their index within the part (`ClaimPart.blocks`).
+`capsa.node.copies.copy_sender` carries it out. Blocks are named by their index within the part (`ClaimPart.blocks`).
 """
 
 from __future__ import annotations

@@ -181,7 +181,7 @@ class Auditor(Component):
         that nothing is sent in place of copies that exist. Unless `at_once`, missing copies are made a little later:
         the node still has the blocks, and may have to keep them.
         """
-        collecting = self._replicator.fickle.discount(node, part, indexes)
+        collecting = self._replicator.discount(node, part, indexes)
         held = await self._on_disk(self._copies.held, part)
         if given_up := held.get(node, 0) & bits_of(indexes):
             answers = {node: HeldBlocks(given_up, 0)}

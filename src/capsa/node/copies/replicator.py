@@ -1,72 +1,60 @@
-"""Copy blocks to other nodes: collect receipts, and make missing copies later.
+"""Bring this home's own blocks to their copies: when a claim part is signed, and whenever it is under-replicated.
 
-Most blocks have arrived ahead of their claim part (`capsa.node.blocks.arrivals`). `replicate` collects receipts for a
-part, and sends what a holder lacks, nothing else; `run` returns to the parts that are under-replicated.
+Most blocks have arrived ahead of their part (`capsa.node.blocks.arrivals`). `replicate` collects the receipts for it,
+and has sent what a holder lacks; `run` returns to the parts that `state.db` lists as under-replicated.
 """
 
 from __future__ import annotations
 
-import asyncio
 import logging
-from collections.abc import Collection, Container, Iterable, Mapping, Sequence
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping
 from typing import Final
 
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.holder_status import HolderStatus, counting_holders
-from capsa.core.copies.plan import Need, holders_first, missing_size, plan, room_first
+from capsa.core.copies.holder_status import HolderStatus, bits_of, counting_holders, indexes_of
+from capsa.core.copies.plan import Need, holders_first, missing_size, room_first
 from capsa.core.copies.redundancy import CopyStatus, Redundancy
 from capsa.core.ids import ClaimId, NodeId
 from capsa.errors import (
-    CapsaError,
     IntegrityError,
     NotFoundError,
 )
-from capsa.node.blocks.answers import Answers, PartBlock
 from capsa.node.blocks.arrivals import Arrivals
-from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.progress import CopyProgress
-from capsa.node.blocks.receipts import Receipts
 from capsa.node.blocks.sender import BlockSender
-from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
-from capsa.node.copies.fickle import FickleHolders
+from capsa.node.copies.copy_sender import CopySender, Delivery, Refusals
 from capsa.node.copies.survey import Survey
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)
-
-_LOST: Final = HolderStatus.LOST
+_GAVE_UP_SECONDS: Final = 24 * 3600.0
 
 
 class Replicator(Component):
-    """Brings blocks to their holders, and knows which parts are worth another attempt."""
+    """Knows which of this home's parts are worth another attempt, and what each of their blocks needs."""
 
     def __init__(
         self,
         context: NodeContext,
         peers: PeerStack,
         placement: Placement,
-        fetcher: Fetcher,
-        sender: BlockSender,
+        blocks: BlockSender,
         arrivals: Arrivals,
-        transfers: TransferTotals,
         survey: Survey,
+        sender: CopySender,
     ) -> None:
         super().__init__(context)
-        self._store = context.storage.puts
         self._copies = self._state.copies
         self._offloaded = self._state.offloaded
         self._liveness = peers.liveness
-        self._links = peers.links
         self._placement = placement
-        self._fetcher = fetcher
-        self._sender = sender
+        self._blocks = blocks
         self._arrivals = arrivals
-        self._transfers = transfers
         self._survey = survey
-        self._receipts = Receipts(context.config, sender=sender, entropy=context.entropy)
+        self._sender = sender
         self._worker = PeriodicWorker(
             self._complete, pause=self._timing.replicate, log=_log, failure="copying to other nodes postponed"
         )
@@ -77,7 +65,10 @@ class Replicator(Component):
         """By part: the nodes that gave a receipt for any of it. They are asked again, even if they are full now."""
         self._of_pages = set[bytes]()
         """The under-replicated parts that claim catalog pages: nodes without room take these, too."""
-        self.fickle = FickleHolders()
+        self._gave_up = Refusals(_GAVE_UP_SECONDS)
+        """By part: the nodes that gave up blocks of it. If they were sent these again, they would do so once more."""
+        self._deliveries: dict[bytes, Delivery] = {}
+        """By part: the receipts that are being collected, and not recorded yet."""
         self._hurried: dict[bytes, int] = {}
         """By part: how often `hurry` was called for it, until it was attended to since."""
         self.progress = CopyProgress()
@@ -93,15 +84,21 @@ class Replicator(Component):
         again."""
         for digest in parts:
             self._asked.pop(digest, None)
-            self.fickle.forget(digest)
+            self._gave_up.forget(digest)
         if at_once:
             self.wake()
 
     def replace(self, node: NodeId, digest: bytes) -> None:
         """Try a part again if it is under-replicated, without a node that gave up blocks of it."""
-        self.fickle.add(node, digest)
+        self._gave_up.add(node, digest)
         self._asked.pop(digest, None)
         self.wake()
+
+    def discount(self, node: NodeId, digest: bytes, indexes: Iterable[int]) -> bool:
+        """Take back a node's receipts for these blocks of a part; return whether any are being collected."""
+        if (delivery := self._deliveries.get(digest)) is not None:
+            delivery.held[node] &= ~bits_of(indexes)
+        return delivery is not None
 
     def hurry(self, parts: Iterable[bytes]) -> None:
         """Make the missing copies of these parts before all others, and as fast as the line allows."""
@@ -132,8 +129,8 @@ class Replicator(Component):
             await self._arrivals.wait(block for block, _, _ in part.blocks)
             await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders())
             self._asked[part.digest] = set()
-            copies = await self._replicate(part, dict.fromkeys(item.claim for item in part.items), {}, elsewhere)
-            return [min(copies[item.claim].durable, Redundancy(item.copies).wanted) for item in part.items]
+            copies = await self._replicate(part, {item.claim for item in part.items}, {}, elsewhere)
+            return [copies[item.claim].durable for item in part.items]
         finally:
             self._replicating.discard(part.digest)
 
@@ -165,111 +162,75 @@ class Replicator(Component):
         `held` are the blocks that nodes gave receipts for before. Those of nodes that are offline count: home machines
         sleep, and nothing is sent in their place. Of `offloaded` claims, one more node gets a copy.
         """
-        pages = part.is_of_pages
-        there, answers = self._placement.takers() | (self._placement.full() if pages else set()), Answers()
-        statuses = self._liveness.holders()
-        counting = {node: bits for node, bits in held.items() if statuses.get(node, _LOST) is not _LOST}
+        pages, digest = part.is_of_pages, part.digest
+        there = self._placement.takers() | (self._placement.full() if pages else set())
+        counting = self._without_lost(held)
         # What holders lost need not be made again in a hurry, while others have it.
-        in_a_hurry = part.digest in self._hurried or not 0 < len(counting) < len(held)
-        share = 1.0 if in_a_hurry else self._config.repair_share
-        with self.fickle.collecting(part.digest, answers):
-            asked = await self._collect_receipts(part, claims, counting, answers, share, offloaded)
-        copies = await self._on_disk(
-            self._copies.note, part.digest, answers.noted(), self._liveness.holders(), self._clock.now()
+        in_a_hurry = digest in self._hurried or not 0 < len(counting) < len(held)
+        delivery = self._deliveries[digest] = Delivery(
+            part,
+            share=1.0 if in_a_hurry else self._config.repair_share,
+            progress=None if digest in self._replicating else self.progress,
         )
-        still_there = self._sender.takers(pages=pages)
-        if part.digest in self._asked:  # else copies were lost meanwhile: everybody is asked again
-            self._asked[part.digest] = (there & asked & still_there) - answers.failed
-        self._gave[part.digest] = self._gave.get(part.digest, set()) | answers.holders
-        return {
-            item.claim: copies.get(item.claim, CopyStatus(1, Redundancy(item.copies).wanted)) for item in part.items
-        }
+        try:
+            asked = await self._collect_receipts(delivery, claims, counting, offloaded)
+        finally:
+            self._deliveries.pop(digest, None)
+        copies = await self._survey.record(digest, delivery.answers())
+        still_there = self._blocks.takers(pages=pages)
+        if digest in self._asked:  # else copies were lost meanwhile: all nodes are asked again
+            self._asked[digest] = (there & asked & still_there) - delivery.failed
+        self._gave[digest] = self._gave.get(digest, set()) | delivery.holders
+        return {item.claim: copies.get(item.claim, Redundancy(item.copies).status(0, 0)) for item in part.items}
 
     async def _collect_receipts(
-        self,
-        part: ClaimPart,
-        claims: Container[ClaimId],
-        held: Mapping[NodeId, int],
-        answers: Answers,
-        share: float,
-        offloaded: Collection[ClaimId],
+        self, delivery: Delivery, claims: Container[ClaimId], held: Mapping[NodeId, int], offloaded: Collection[ClaimId]
     ) -> set[NodeId]:
         """Ask until every block has the receipts it wants, or no node is left to ask.
 
         Returns the nodes that could be asked last, without those that came back later.
         """
-        statuses = self._liveness.holders()
-        holders = {
-            index: counting_holders(
-                [node for node, bits in held.items() if bits >> index & 1],
-                statuses,
-                at_home=item.claim not in offloaded,
-            )
+        part, statuses = delivery.part, self._liveness.holders()
+        wanted = {
+            index: Redundancy(item.copies, at_home=item.claim not in offloaded)
             for index, (_, _, item) in enumerate(part.blocks)
+            if item.claim in claims
+        }
+        holders = {
+            index: counting_holders((n for n, bits in held.items() if bits >> index & 1), statuses, at_home=one.at_home)
+            for index, one in wanted.items()
         }
         gave = self._gave.get(part.digest, set())
-        having = await self._survey.find(part, [claim for claim in offloaded if claim in claims])
-        wanted = [
-            Redundancy(item.copies, item.claim not in offloaded).elsewhere if item.claim in claims else 0
-            for _, _, item in part.blocks
-        ]
+        having = await self._survey.find(part, {claim for claim in offloaded if claim in claims})
+
+        def needs() -> Iterator[tuple[int, Need]]:
+            preferring, pages = self._placement.preferring(part.home), part.is_of_pages
+            full, refusing = (self._placement.full(), self._blocks.refusing()) if pages else (set(), set())
+            for index, redundancy in wanted.items():
+                block, there = part.ids[index], holders[index]
+                if index in having:
+                    preferred = holders_first(preferring(block, having[index] | there | gave), having[index] | there)
+                else:  # an offloaded block that no node has cannot be sent
+                    preferred = preferring(block, there | gave) if redundancy.at_home else []
+                    preferred = room_first(preferred, preferring(block, full), refusing - there) if pages else preferred
+                yield index, Need(redundancy.elsewhere, there, preferred)
+
         asked = set[NodeId]()
         # Where all have what they want, ask on only if a node came back meanwhile: it may be a better pick.
-        while (reachable := self._sender.willing() - answers.failed - self.fickle.of(part.digest)) - asked or any(
-            len(holders[index]) < copies for index, copies in enumerate(wanted)
+        while (takers := self._blocks.willing() - delivery.failed - self._gave_up.nodes(part.digest)) - asked or any(
+            len(holders[index]) < redundancy.elsewhere for index, redundancy in wanted.items()
         ):
-            asked = reachable
-            preferring = self._placement.preferring(part.home)
-            preferences = [
-                preferring(block, holders[index] | gave) if item.claim in claims and item.claim not in offloaded else ()
-                for index, (block, _, item) in enumerate(part.blocks)
-            ]
-            if part.is_of_pages:
-                full, refusing = self._placement.full(), self._sender.refusing()
-                preferences = [
-                    room_first(first, preferring(block, full), refusing - holders[index])
-                    if item.claim in claims
-                    else ()
-                    for index, (first, (block, _, item)) in enumerate(zip(preferences, part.blocks, strict=True))
-                ]
-            for index, having_it in having.items():
-                there = having_it | holders[index]
-                preferences[index] = holders_first(preferring(part.blocks[index][0], there | gave), there)
-            needs = {index: Need(copies, holders[index], preferences[index]) for index, copies in enumerate(wanted)}
-            pushes = plan(needs, reachable, hand_off=True)
-            if not pushes:
+            asked = takers
+            if not (planned := await self._sender.send_own(delivery, dict(needs()), takers)):
                 break
-            async with asyncio.TaskGroup() as group:
-                for node, indexes in pushes.items():
-                    pieces = [PartBlock.of(part, index) for index in indexes]
-                    group.create_task(self._ask(node, part, pieces, answers, share))
-            for node, indexes in pushes.items():
-                for index in answers.held_of(node, indexes):
+            for node, indexes in planned.items():
+                for index in indexes_of(delivery.held[node] & bits_of(indexes)):
                     holders[index].add(node)
         return asked
 
-    async def _ask(
-        self, node: NodeId, part: ClaimPart, pieces: Sequence[PartBlock], answers: Answers, share: float
-    ) -> None:
-        """Get one node's receipt for its blocks, sending it what it lacks; a node that fails is not asked again."""
-        indexes = [piece.index for piece in pieces]
-
-        def held(there: Sequence[PartBlock]) -> None:
-            answers.note(node, indexes, [piece.index for piece in there])
-            self._transfers.promised(node, [piece.size for piece in there])
-
-        progress = None if part.digest in self._replicating else self.progress
-        try:
-            session = await self._links.session(node)
-            await self._receipts.give(
-                session, part, pieces, read=self._fetcher.fetch, held=held, share=share, progress=progress
-            )
-        except NotFoundError:
-            answers.failed.add(node)
-        except CapsaError as error:
-            self._sender.notice_failure(node, error, pages=part.is_of_pages)
-            _log.debug("node %s gave no receipt: %s", node.hex()[:8], error.message)
-            answers.failed.add(node)
+    def _without_lost(self, held: Mapping[NodeId, int]) -> dict[NodeId, int]:
+        statuses, lost = self._liveness.holders(), HolderStatus.LOST
+        return {node: bits for node, bits in held.items() if statuses.get(node, lost) is not lost}
 
     # --- afterwards
 
@@ -289,7 +250,7 @@ class Replicator(Component):
             parts = [digest for digest in parts if digest in self._hurried or digest not in waiting]
         self._asked = {digest: self._asked[digest] for digest in parts if digest in self._asked}
         self._gave = {digest: self._gave[digest] for digest in parts if digest in self._gave}
-        self.fickle.forget_others(set(parts))
+        self._gave_up.clear(but=set(parts))
         for digest in hurried.keys() - set(parts):
             self._attended(digest, hurried[digest])
         self.progress.begin(sum([await self._missing_size(digest) for digest in parts if self._can_gain(digest)]))
@@ -311,9 +272,7 @@ class Replicator(Component):
         if (part := await self._storage.readable_part(digest)) is None:
             return 0
         claims = await self._on_disk(self._copies.under_replicated_claims, digest)
-        held = await self._on_disk(self._copies.held, digest)
-        statuses = self._liveness.holders()
-        counting = [bits for node, bits in held.items() if statuses.get(node, _LOST) is not _LOST]
+        counting = self._without_lost(await self._on_disk(self._copies.held, digest)).values()
         offloaded = await self._on_disk(self._offloaded.of_part, digest)
         return missing_size(part, claims, counting, takers=len(self._placement.takers()), offloaded=offloaded)
 
@@ -324,7 +283,7 @@ class Replicator(Component):
 
     def _can_gain(self, digest: bytes) -> bool:
         """Whether another attempt may make more copies of a part: a node is there that was not at the last one."""
-        takers = self._sender.takers(pages=digest in self._of_pages) - self.fickle.of(digest)
+        takers = self._blocks.takers(pages=digest in self._of_pages) - self._gave_up.nodes(digest)
         return digest not in self._replicating and bool(takers - self._asked.get(digest, set()))
 
     async def _complete_part(self, digest: bytes) -> None:
@@ -342,4 +301,4 @@ class Replicator(Component):
             await self._on_disk(self._copies.expect, part, self._liveness.holders(), released)
         held = await self._on_disk(self._copies.held, digest)
         offloaded = await self._on_disk(self._offloaded.of_part, digest)
-        await self._replicate(part, dict.fromkeys(claims), held, offloaded)
+        await self._replicate(part, set(claims), held, offloaded)

@@ -15,6 +15,7 @@ from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import NodeContext
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.claim_recovery import ClaimRecovery
+from capsa.node.copies.copy_sender import CopySender
 from capsa.node.copies.inventories import InventoryComparer, InventorySums
 from capsa.node.copies.last_copies import LastCopies
 from capsa.node.copies.offload import Offloader
@@ -42,7 +43,8 @@ class ReplicationStack:
         self.sender = sender = BlockSender(context, links, placement, peers.reputations, transfers, self.uplink)
         self.arrivals = Arrivals(config, storage=storage, sender=sender, transfers=transfers)
         self.survey = survey = Survey(context, peers, placement, fetcher)
-        self.replicator = Replicator(context, peers, placement, fetcher, sender, self.arrivals, transfers, survey)
+        copy_sender = CopySender(context, links, placement, fetcher, sender, transfers)
+        self.replicator = Replicator(context, peers, placement, sender, self.arrivals, survey, copy_sender)
         self.sums = InventorySums(context)
         self.auditor = Auditor(context, peers, placement, survey, self.replicator, InventoryComparer(context, peers))
         self.offloader = Offloader(context, peers, survey, fetcher, self.replicator, self.auditor)

@@ -1,0 +1,241 @@
+"""Make copies: choose the nodes that get a claim part's blocks, send what they lack, and check their receipts.
+
+Every job that makes copies sends them here. `capsa.node.blocks.sender` carries the bytes, and remembers the nodes that
+are silent or refuse this home's own blocks: puts pass over these, too.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections import defaultdict
+from collections.abc import Container, Iterable, Mapping, Sequence, Set
+from typing import Final
+
+from capsa.core.batches import batched
+from capsa.core.claims import ClaimPart, check_receipt
+from capsa.core.copies.holder_status import bits_of
+from capsa.core.copies.plan import Need, Plan, plan
+from capsa.core.ids import BlockId, NodeId, OwnerId
+from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX, Claim, Claimed
+from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
+from capsa.net.session import Session
+from capsa.node.blocks.fetcher import Fetcher
+from capsa.node.blocks.placement import Placement
+from capsa.node.blocks.progress import CopyProgress
+from capsa.node.blocks.sender import BlockSender
+from capsa.node.blocks.transfers import TransferTotals
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.survey import NONCE_SIZE
+from capsa.node.peers.links import Links
+from capsa.node.state.copies import HeldBlocks
+
+_EVERYTHING: Final = b""
+_log = logging.getLogger(__name__)
+
+
+class Refusals:
+    """The nodes that a job passes over for some `seconds`: for all blocks, or for those of an owner or a claim part.
+
+    Each job has its own, since each has its own time to try again.
+    """
+
+    def __init__(self, seconds: float = math.inf) -> None:
+        self._seconds = seconds
+        self._until: dict[bytes, dict[NodeId, float]] = {}
+
+    def add(self, node: NodeId, scope: bytes = _EVERYTHING, *, times: int = 1) -> None:
+        """Pass over a node for so many `times` the usual time; `scope` is an owner's id or a part's digest."""
+        self._until.setdefault(scope, {})[node] = asyncio.get_running_loop().time() + times * self._seconds
+
+    def nodes(self, scope: bytes | None = None) -> set[NodeId]:
+        """Return the nodes that are passed over now for this scope; without one, for any."""
+        now, scopes = asyncio.get_running_loop().time(), self._until if scope is None else (scope, _EVERYTHING)
+        return {node for one in scopes for node, until in self._until.get(one, {}).items() if until > now}
+
+    def forget(self, scope: bytes) -> None:
+        """Try all nodes again for this scope."""
+        self._until.pop(scope, None)
+
+    def clear(self, *, but: Container[bytes] = ()) -> None:
+        """Try all nodes again, but for some scopes."""
+        self._until = {scope: nodes for scope, nodes in self._until.items() if scope in but}
+
+
+class Delivery:
+    """An attempt to give nodes blocks of a part, and its result. It uses the line for a `share` of the time."""
+
+    def __init__(self, part: ClaimPart, *, share: float = 1.0, progress: CopyProgress | None = None) -> None:
+        self.part = part
+        self.share = share
+        self.progress = progress
+        self.size = 0
+        """The bytes sent to nodes that took all their blocks."""
+        self.failed = set[NodeId]()
+        """The nodes that did not confirm all their blocks."""
+        self.errors: dict[NodeId, CapsaError] = {}
+        """Those of them that are at fault. For the others, a block could not be read here: `unread` says why."""
+        self.unread: CapsaError | None = None
+        self.asked: defaultdict[NodeId, int] = defaultdict(int)
+        self.held: defaultdict[NodeId, int] = defaultdict(int)
+        """The blocks that each node gave a receipt for, of those that it was `asked` for, as bits by index."""
+
+    @property
+    def holders(self) -> set[NodeId]:
+        """Return the nodes that gave a receipt for anything."""
+        return {node for node, held in self.held.items() if held}
+
+    def answers(self) -> dict[NodeId, HeldBlocks]:
+        """Return what the nodes confirmed, for `Survey.record`."""
+        return {node: HeldBlocks(asked, self.held[node]) for node, asked in self.asked.items()}
+
+
+class CopySender(Component):
+    """Gives blocks to nodes under their signed claim. A copy counts only once its holder has given a receipt."""
+
+    def __init__(
+        self,
+        context: NodeContext,
+        links: Links,
+        placement: Placement,
+        fetcher: Fetcher,
+        blocks: BlockSender,
+        transfers: TransferTotals,
+    ) -> None:
+        super().__init__(context)
+        self._links = links
+        self._placement = placement
+        self._fetcher = fetcher
+        self._blocks = blocks
+        self._transfers = transfers
+
+    # --- as a holder
+
+    def takers(self, refusals: Refusals, owner: OwnerId | None = None) -> set[NodeId]:
+        """Return the nodes that take copies of an owner's blocks now; without an owner, of all blocks."""
+        return (self._placement.takers() & self._blocks.willing()) - refusals.nodes(owner)
+
+    def choose(
+        self, part: ClaimPart, needs: Mapping[int, Need], refusals: Refusals, without: Set[NodeId] = frozenset()
+    ) -> Plan:
+        """Return which blocks of a part go to which node."""
+        return plan(needs, self.takers(refusals, part.owner) - without)
+
+    async def send(self, delivery: Delivery, planned: Plan, refusals: Refusals) -> None:
+        """Send blocks of this store to one node after the other; add those that refuse the owner to `refusals`."""
+        for node, indexes in planned.items():
+            error = await self._deliver(delivery, node, indexes, as_home=False)
+            if isinstance(error, NoSpaceError | RefusedError):  # it may take other owners' blocks
+                refusals.add(node, delivery.part.owner)
+            elif error is not None:
+                self._blocks.notice_failure(node, error)
+
+    # --- as the home
+
+    async def send_own(self, delivery: Delivery, needs: Mapping[int, Need], takers: Container[NodeId]) -> Plan:
+        """Choose nodes for blocks of this home, and send to all of them at once; return what was planned.
+
+        Blocks that are not here are fetched. A pick gets its block even if another node stood in for it.
+        """
+
+        async def deliver(node: NodeId, indexes: Sequence[int]) -> None:
+            if (error := await self._deliver(delivery, node, indexes, as_home=True)) is not None:
+                self._blocks.notice_failure(node, error, pages=delivery.part.is_of_pages)
+
+        planned = plan(needs, takers, hand_off=True)
+        async with asyncio.TaskGroup() as group:
+            for node, indexes in planned.items():
+                group.create_task(deliver(node, indexes))
+        return planned
+
+    # --- to one node
+
+    async def _deliver(
+        self, delivery: Delivery, node: NodeId, indexes: Sequence[int], *, as_home: bool
+    ) -> CapsaError | None:
+        """Send a node the blocks that it lacks, and get its receipt for all; return the error if it is at fault."""
+        part, unread = delivery.part, dict[BlockId, CapsaError]()
+
+        async def ask(session: Session, some: Sequence[int]) -> list[int]:
+            held, lacking = await self._get_receipt(session, part, some)
+            delivery.asked[node] |= bits_of(indexes)
+            delivery.held[node] |= bits_of(held)
+            if as_home:
+                self._transfers.promised(node, [part.blocks[index][1] for index in held])
+            return lacking
+
+        try:
+            session = await self._links.session(node)
+            if not (lacking := await ask(session, indexes)):
+                return None
+            if part.home == self._config.node and node in self._blocks.refusing(pages=part.is_of_pages):
+                raise NoSpaceError("This node had no room for blocks of this home.")
+            size = await self._transfer(session, delivery, lacking, unread, fetch=as_home)
+            if any(part.ids[index] not in unread for index in await ask(session, lacking)):
+                raise ProtocolError("A node says that it stored blocks, but does not have them.")
+        except CapsaError as error:
+            _log.debug("node %s did not take copies: %s", node.hex()[:8], error.message)
+            delivery.failed.add(node)
+            delivery.errors[node] = error
+            return error
+        if unread:
+            delivery.failed.add(node)
+            delivery.unread = next(iter(unread.values()))
+        else:
+            delivery.size += size
+        return None
+
+    async def _transfer(
+        self,
+        session: Session,
+        delivery: Delivery,
+        indexes: Iterable[int],
+        unread: dict[BlockId, CapsaError],
+        *,
+        fetch: bool,
+    ) -> int:
+        """Send blocks, equal ones once; return the bytes sent. Those that cannot be read are added to `unread`."""
+        part, first = delivery.part, dict[BlockId, int]()
+        for index in indexes:
+            first.setdefault(part.ids[index], index)
+        distinct = [part.blocks[index] for index in first.values()]
+        sent, now = 0, asyncio.get_running_loop().time
+        for batch in batched(distinct, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=lambda block: block[1]):
+            blocks = []
+            for block, _, _ in batch:
+                try:
+                    blocks.append((block, await (self._fetcher.fetch if fetch else self._storage.store.get)(block)))
+                except CapsaError as error:
+                    unread[block] = error
+            if not blocks:
+                continue
+            began = now()
+            await self._blocks.send(session, batch[0][2].claim, blocks)
+            size = sum(len(data) for _, data in blocks)
+            sent += size
+            if delivery.share < 1:
+                await asyncio.sleep((now() - began) * (1 / delivery.share - 1))
+            if delivery.progress is not None:  # the pause belongs to the time that it took
+                delivery.progress.add(size)
+        return sent
+
+    async def _get_receipt(
+        self, session: Session, part: ClaimPart, indexes: Sequence[int]
+    ) -> tuple[list[int], list[int]]:
+        """Ask a node for a receipt, and check it; return the blocks that it holds, and those that it lacks."""
+        nonce = self._entropy.take(NONCE_SIZE)
+        reply = await session.call(Claim(part.signed, tuple(indexes), nonce), timeout=self._timing.transfer)
+        if not isinstance(reply.body, Claimed):
+            raise ProtocolError("A node answered a claim with something else.")
+        missing = set(reply.body.missing)
+        held = [index for index in indexes if index not in missing]
+        check_receipt(
+            reply.body.receipt,
+            network=self._config.network,
+            holder=session.peer.node,
+            part_digest=part.digest,
+            ids=[part.ids[index] for index in held],
+            nonce=nonce,
+        )
+        return held, [index for index in indexes if index in missing]
