@@ -10,7 +10,6 @@ from capsa.node.copies.audit import Auditor
 from capsa.node.copies.inventories import InventorySums
 from capsa.node.copies.last_copies import LastCopies
 from capsa.node.copies.offload import Offloader
-from capsa.node.copies.orphan_audit import OrphanAuditor
 from capsa.node.copies.orphans import OrphanRepair
 from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.store.block_repair import BlockRepairer
@@ -19,8 +18,16 @@ from capsa.node.store.refill import Refiller
 from capsa.node.store.scrubber import Scrubber
 
 UPKEEP = (
-    *(Collector, Auditor, LastCopies, BlockRepairer, Rebalancer, Offloader),
-    *(OrphanAuditor, OrphanRepair, Refiller, Scrubber, InventorySums),
+    Auditor,
+    BlockRepairer,
+    Collector,
+    InventorySums,
+    LastCopies,
+    Offloader,
+    OrphanRepair,
+    Rebalancer,
+    Refiller,
+    Scrubber,
 )
 
 

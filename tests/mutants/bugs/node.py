@@ -46,12 +46,12 @@ NODE: Final[tuple[Mutant, ...]] = (
         "nobody makes the copies of a home that is gone",
         {Invariant.REPAIRED},
         Edit(
-            "node/copies/shortages.py",
+            "node/copies/orphans.py",
             """
-        to_send = plan(needs, takers_of(part.owner))
+        planned, now = self._sender.choose(part, needs, self._refusals), self._clock.now()
 """,
             """
-        to_send = plan(needs, ())
+        planned, now = self._sender.choose(part, {}, self._refusals), self._clock.now()
 """,
         ),
         needs=leaving,

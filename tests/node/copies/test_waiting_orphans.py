@@ -11,9 +11,8 @@ import apsw
 import pytest
 
 from capsa.core.copies.holder_status import HolderStatus
-from capsa.core.ids import BlockId, NodeId
-from capsa.node.copies.orphans import OrphanRepair
-from capsa.node.copies.shortages import Shortage
+from capsa.core.ids import NodeId
+from capsa.node.copies.orphans import OrphanRepair, Shortage
 from capsa.node.settings import Timing
 from capsa.node.state.tables import State
 from capsa.testing.world.sources import SeededEntropy
@@ -36,24 +35,17 @@ class Scarce:
         self.left: dict[bytes, int] = {}
         """Parts that lack copies which can be made, and how many copies are left."""
 
-    async def find(self, digest: bytes, takers: object, *, as_first: bool) -> Shortage:
+    async def find(self, digest: bytes, *, as_first: bool) -> Shortage:
         """Nothing can be sent."""
         self.asked += 1
         part: Any = SimpleNamespace(digest=digest, owner=bytes(32), blocks=())
         receivers = dict.fromkeys(self.takers, ()) if digest in self.left else {}
         return Shortage(part, receivers, self.left.get(digest, 2), {}, unsure=False, waiting=self.waiting)
 
-    async def session(self, node: NodeId) -> None:
-        """Connect to any node."""
-
-    async def get(self, block: BlockId) -> bytes:
-        """Read any block."""
-        return bytes(block)
-
-    async def give(self, session: None, part: Any, *about: object, **how: object) -> int:
+    async def send(self, delivery: Any, planned: Any, refusals: object) -> None:
         """Make the copies of a part."""
-        del self.left[part.digest]
-        return 0
+        if planned:
+            del self.left[delivery.part.digest]
 
     async def parts(self) -> list[bytes]:
         """All claim parts."""
@@ -62,21 +54,21 @@ class Scarce:
 
 def orphan_repair(scarce: Scarce, state: State) -> OrphanRepair:
     """The repair of a node that holds `PARTS`, while one other node is lost for good."""
-    fake: Any = SimpleNamespace(
+    peers: Any = SimpleNamespace(
         features=None,
+        links=None,
+        members=SimpleNamespace(roster=SimpleNamespace(owners_without=lambda nodes: ())),
         liveness=SimpleNamespace(
             holders=lambda: {NodeId(bytes([2]) * 32): HolderStatus.LOST}, vanished=lambda: scarce.vanished
         ),
-        links=scarce,
-        takers=lambda: set(scarce.takers),
-        willing=lambda: set(scarce.takers),
     )
-    config: Any = SimpleNamespace(timing=Timing(), repair_share=0.2, serving=True)
-    finder: Any = scarce
-    context = stub_context(
-        config, store=scarce, state=state, entropy=SeededEntropy(0, "orphans"), workers=InlineWorkers()
-    )
-    return OrphanRepair(context, fake, fake, fake, finder, finder)
+    sender: Any = SimpleNamespace(takers=lambda refusals: set(scarce.takers), send=scarce.send)
+    config = SimpleNamespace(node=None, timing=Timing(), repair_share=0.2, serving=True)
+    entropy, workers = SeededEntropy(0, "orphans"), InlineWorkers()
+    context = stub_context(config, store=scarce, segments=None, state=state, entropy=entropy, workers=workers)
+    repair = OrphanRepair(context, peers, survey=None, sender=sender, releases=None)
+    repair._find = scarce.find
+    return repair
 
 
 async def live(repair: OrphanRepair, seconds: float) -> None:

@@ -27,6 +27,11 @@ class Need(Struct, frozen=True, gc=False):
     holders: Collection[NodeId]
     preferred: Sequence[NodeId]
 
+    @property
+    def missing(self) -> int:
+        """Return how many holders the block lacks."""
+        return max(0, self.wanted - len(self.holders))
+
 
 def plan(needs: Mapping[int, Need], takers: Container[NodeId], *, hand_off: bool = False) -> Plan:
     """Give each block the holders that it lacks, as far as there are `takers`. No node gets a block that it has.
@@ -35,7 +40,7 @@ def plan(needs: Mapping[int, Need], takers: Container[NodeId], *, hand_off: bool
     """
     planned: Plan = {}
     for index, need in needs.items():
-        missing = max(0, need.wanted - len(need.holders))
+        missing = need.missing
         if hand_off:
             picks = need.preferred[: need.wanted]
             missing = max(missing, sum(node in takers and node not in need.holders for node in picks))

@@ -109,7 +109,6 @@ class InventoryComparer(Component):
         super().__init__(context)
         self._rate = rate
         self._seen_max = seen_max
-        self._released_in = context.storage.segments.released_in
         self._links = peers.links
         self._features = peers.features
         self._seen: dict[tuple[NodeId, OwnerId], bytes] = {}
@@ -175,6 +174,6 @@ class InventoryComparer(Component):
         indexes = await expected(part)
         if indexes is None:
             return None
-        released = set(await self._released_in(digest))
+        released = set(await self._storage.segments.released_in(digest))
         held = {(part.blocks[index][0], part.blocks[index][2].claim) for index in indexes}
         return sum_of([block for block, claim in held if claim not in released])

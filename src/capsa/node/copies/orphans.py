@@ -4,8 +4,8 @@ A home makes the missing copies of its own files (`capsa.node.copies.replicator`
 the holders of its blocks do it: they keep the signed claims, for which any node accepts copies. All who have a block,
 the home included, do it for claims that were released and are still retained. Of the holders of a block, the first in
 placement order sends it. Two that both believe to be first make no more copies than wanted, because they choose the
-same receivers. What was interrupted is found again by asking; stored is only for which lost nodes all was made up, so
-that a restart does not ask for everything again.
+same receivers. An interrupted repair is found again by asking. The state only records the lost nodes whose copies were
+all made again, so that a restart does not ask for everything.
 """
 
 from __future__ import annotations
@@ -14,21 +14,25 @@ import asyncio
 import logging
 import math
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence, Set
+from functools import partial
+from itertools import takewhile
 from typing import Final
 
+from msgspec import Struct
+
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.holder_status import GONE, bits_of
-from capsa.core.ids import ID_SIZE, BlockId, Buffer, NodeId, OwnerId
-from capsa.core.members.features import REPAIR
-from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, ProtocolError, RefusedError
-from capsa.node.blocks.answers import PartBlock
-from capsa.node.blocks.placement import Placement
+from capsa.core.copies.holder_status import GONE, HolderStatus, bits_of, counting_holders
+from capsa.core.copies.plan import Need, Plan, distinct_size
+from capsa.core.ids import ID_SIZE, NodeId, OwnerId
+from capsa.core.members.features import GROWTH, REPAIR
+from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
 from capsa.node.blocks.progress import CopyProgress
-from capsa.node.blocks.receipts import Receipts
-from capsa.node.blocks.sender import BlockSender
 from capsa.node.context import Component, NodeContext
-from capsa.node.copies.shortages import Shortage, Shortages
+from capsa.node.copies.copy_sender import CopySender, Delivery, Refusals
+from capsa.node.copies.inventories import InventoryComparer
+from capsa.node.copies.releases import PendingReleases
+from capsa.node.copies.survey import Findings, Survey, in_turns
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 
@@ -41,27 +45,41 @@ _SAMPLED: Final = 8
 """Claim parts that are checked each time when nothing seems to lack copies."""
 
 
+class Shortage(Struct, frozen=True):
+    """The copies of a part's blocks that this node has to make.
+
+    `least` is how many copies the block has that has the fewest. `lacking` has the nodes that were asked and lack some,
+    with their indexes. `unsure` says that more may be missing, as a node did not answer; `waiting`, that no node
+    takes some copies.
+    """
+
+    part: ClaimPart
+    planned: Plan
+    least: int
+    lacking: Mapping[NodeId, Set[int]]
+    unsure: bool
+    waiting: bool
+
+    @property
+    def size(self) -> int:
+        """Return the bytes to send."""
+        return sum(distinct_size(self.part, indexes) for indexes in self.planned.values())
+
+
 class OrphanRepair(Component):
-    """Makes copies for homes that are gone."""
+    """Finds the blocks here that lack copies and have no home to make them, and has them sent."""
 
     def __init__(
-        self,
-        context: NodeContext,
-        peers: PeerStack,
-        placement: Placement,
-        sender: BlockSender,
-        shortages: Shortages,
-        receipts: Receipts,
+        self, context: NodeContext, peers: PeerStack, survey: Survey, sender: CopySender, releases: PendingReleases
     ) -> None:
         super().__init__(context)
         self._store = context.storage.store
-        self._liveness = peers.liveness
-        self._links = peers.links
-        self._features = peers.features
-        self._placement = placement
+        self._peers = peers
+        self._survey = survey
         self._sender = sender
-        self._shortages = shortages
-        self._receipts = receipts
+        self._releases = releases
+        self._comparer = InventoryComparer(context, peers)
+        self._refusals = Refusals(self._timing.confirm)
         self._lost: set[NodeId] = set()
         self._takers: set[NodeId] = set()
         """The nodes that were lost, and those that took blocks, when all parts were looked at last."""
@@ -71,14 +89,8 @@ class OrphanRepair(Component):
         self._unfinished = False
         self._waiting = False
         """Whether copies can be made only once another node takes blocks: until then, looking again is in vain."""
-        self._failed: dict[NodeId, float] = {}
-        """Until when a node gets no copies because it did not keep what it was sent."""
-        self._refused: dict[tuple[NodeId, OwnerId], float] = {}
-        """Until when a node gets no copies of an owner's blocks because it refused some."""
         self._sent: dict[bytes, dict[NodeId, int]] = {}
         """Which blocks of a part nodes got from here, as bits by index, until it is seen that they kept them."""
-        self._unread: CapsaError | None = None
-        """Why a block could not be read here last."""
         self.progress = CopyProgress()
         self.sent_for: Counter[OwnerId] = Counter()
         """Bytes of copies made since the node started, by owner."""
@@ -103,8 +115,14 @@ class OrphanRepair(Component):
             await done.wait()
 
     async def run(self) -> None:
-        """Look after orphans until cancelled."""
-        await self._worker.run()
+        """Make missing copies, and compare inventories to find them, until cancelled."""
+        failure = "could not compare copies for absent homes"
+        comparing = PeriodicWorker(self._compare_inventories, pause=self._timing.confirm, log=_log, failure=failure)
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._worker.run())
+            group.create_task(comparing.run())
+
+    # --- which parts are due
 
     async def _attend(self) -> None:
         hurried, self._hurried = self._hurried, {}
@@ -120,8 +138,8 @@ class OrphanRepair(Component):
 
     async def _look(self) -> None:
         """Look at all parts when another node is lost, and when what lacked copies may get some; else at a sample."""
-        lost = {node for node, status in self._liveness.holders().items() if status in GONE}
-        takers, now = self._takers_now(), asyncio.get_running_loop().time()
+        lost = {node for node, status in self._peers.liveness.holders().items() if status in GONE}
+        takers, now = self._sender.takers(self._refusals), asyncio.get_running_loop().time()
         is_time = now - self._looked_at >= self._timing.confirm
         if lost - self._lost or (self._unfinished and is_time) or (self._waiting and takers - self._takers):
             self._looked_at, self._unfinished, self._waiting = now, True, False
@@ -129,120 +147,134 @@ class OrphanRepair(Component):
             self._takers = takers
         elif is_time:
             self._looked_at = now
-            self._unfinished = not await self._repair(self._sample(await self._store.parts()), as_first=False)
+            self._unfinished = not await self._repair(self._sample(await self._store.parts()))
         self._lost = lost
         if lost != self._made_up and not (self._unfinished or self._waiting):
             await self._on_disk(self._state.set_value, _MADE_UP, b"".join(sorted(lost)))
             self._made_up = lost
 
-    async def check(self, parts: Sequence[bytes]) -> bool:
-        """Make the missing copies of these parts; whether nothing is missing now."""
-        return await self._repair(parts, as_first=False)
-
-    async def _repair(self, parts: Sequence[bytes], *, as_first: bool) -> bool:
-        async with self._repairing:
-            return await self._repair_next(parts, as_first=as_first)
-
-    async def _repair_next(self, parts: Sequence[bytes], *, as_first: bool) -> bool:
-        """Make the missing copies of these parts, those of the rarest blocks first; whether nothing is missing now."""
-        found: list[tuple[int, int, bytes]] = []
-        whole = True
-        for digest in parts:
-            if (shortage := await self._find(digest, as_first=as_first)) is not None:
-                whole &= not shortage.unsure
-                self._waiting |= shortage.waiting
-                if shortage.receivers:
-                    found.append((shortage.least, shortage.size, digest))
-        whole &= not found  # whether the copies were kept is checked next time
-        if self._liveness.vanished() and not self._in_a_hurry:  # this node may be cut off: the others have theirs
-            found = [line for line in found if line[0] == 1]
-        left = sum(size for _, size, _ in found)
-        self.progress.begin(left)
-        try:
-            for _, size, digest in sorted(found):
-                shortage = await self._find(digest, as_first=as_first)  # others may have sent copies meanwhile
-                while shortage is not None and not await self._send_all(shortage):
-                    shortage = await self._find(digest, as_first=as_first)  # others take what one did not
-                left -= size
-                self.progress.left = left
-        finally:
-            self.progress.begin(0)
-        return whole
-
-    async def _find(self, digest: bytes, *, as_first: bool) -> Shortage | None:
-        try:
-            shortage = await self._shortages.find(digest, self._takers_of, as_first=as_first)
-        except (IntegrityError, NotFoundError):
-            return None  # the store repairs it; or all of it was released
-        if shortage is not None:
-            for node, sent in self._sent.pop(digest, {}).items():
-                if sent & bits_of(shortage.lacking.get(node, ())):
-                    self._pass_over(node)
-        return shortage
-
-    async def _send_all(self, shortage: Shortage) -> bool:
-        """Send copies to their receivers, one after the other; whether all took them."""
-        taken = True
-        for node, indexes in shortage.receivers.items():
-            try:
-                await self._send(node, shortage.part, indexes, at_once=self._in_a_hurry or shortage.least == 1)
-                self._sent.setdefault(shortage.part.digest, {})[node] = bits_of(indexes)
-            except CapsaError as error:
-                if error is self._unread:
-                    _log.warning("a block that lacks copies cannot be read: %s", error.message)
-                    continue
-                taken = False
-                if isinstance(error, NoSpaceError | RefusedError):
-                    self._refused[node, shortage.part.owner] = self._later()
-                elif isinstance(error, ProtocolError) and self._features.lacks(node, REPAIR):
-                    # It may know that the claim was released, and be too old to say so.
-                    self._refused[node, shortage.part.owner] = self._later(_OUTDATED_TIMES)
-                else:
-                    self._pass_over(node)
-                _log.debug("node %s did not take copies: %s", node.hex()[:8], error.message)
-        return taken
-
-    async def _send(self, node: NodeId, part: ClaimPart, indexes: Sequence[int], *, at_once: bool) -> None:
-        """Send blocks until the node gives a receipt for them. Unless `at_once`, the line stays free in between."""
-        sent = await self._receipts.give(
-            await self._links.session(node),
-            part,
-            [PartBlock.of(part, index) for index in indexes],
-            read=self._read,
-            share=1.0 if at_once else self._config.repair_share,
-            progress=self.progress,
-        )
-        self.sent_for[part.owner] += sent
-
-    async def _read(self, block: BlockId) -> Buffer:
-        try:
-            data: Buffer = await self._store.get(block)
-            return data
-        except CapsaError as error:
-            self._unread = error  # the receiver's disk may fail in the same way
-            raise
-
-    def _pass_over(self, node: NodeId) -> None:
-        self._failed[node] = self._later()
-
-    def _later(self, times: int = 1) -> float:
-        return asyncio.get_running_loop().time() + times * self._timing.confirm
-
-    def _takers_now(self) -> set[NodeId]:
-        """The nodes that take copies of all owners' blocks."""
-        now = asyncio.get_running_loop().time()
-        refusing = {node for (node, _), until in self._refused.items() if until > now}
-        return self._able() - refusing
-
-    def _takers_of(self, owner: OwnerId) -> set[NodeId]:
-        now = asyncio.get_running_loop().time()
-        return {node for node in self._able() if self._refused.get((node, owner), 0.0) <= now}
-
-    def _able(self) -> set[NodeId]:
-        now = asyncio.get_running_loop().time()
-        able = self._placement.takers() & self._sender.willing()
-        return {node for node in able if self._failed.get(node, 0.0) <= now}
-
     def _sample(self, parts: Sequence[bytes]) -> list[bytes]:
         drawn = {int.from_bytes(self._entropy.take(8), "big") % len(parts) for _ in range(_SAMPLED if parts else 0)}
         return [parts[place] for place in sorted(drawn)]
+
+    async def _compare_inventories(self) -> None:
+        """Look at the parts of absent owners of which other nodes, by their own word, lack blocks they should hold."""
+        statuses = self._peers.liveness.holders()
+        there = {node for node, status in statuses.items() if status not in GONE}
+        present = [node for node, status in statuses.items() if status is HolderStatus.PRESENT]
+        for owner in sorted(self._peers.members.roster.owners_without({self._config.node, *there})):
+            parts = await self._store.parts(owner)
+            for node in present if parts else ():
+                try:
+                    await self._comparer.compare(node, owner, parts, partial(self._expected_on, node), self._repair)
+                except CapsaError as error:
+                    _log.debug("node %s did not say what it holds: %s", node.hex()[:8], error.message)
+
+    async def _expected_on(self, node: NodeId, part: ClaimPart) -> list[int] | None:
+        """Return which blocks of a part, by index, a node should hold; None unless the part's home is gone."""
+        layout = self._survey.layout(part)
+        if part.home == self._config.node or layout.home not in GONE:
+            return None
+        return [index async for index in in_turns(range(len(part.ids))) if node in layout.picks(index)]
+
+    # --- which of their blocks lack copies
+
+    async def _find(self, digest: bytes, *, as_first: bool) -> Shortage | None:
+        """Return which copies of a part's blocks this node has to make; None if it is not concerned.
+
+        With `as_first`, blocks are left to holders that come earlier in placement order.
+        """
+        me, part = self._config.node, await self._storage.readable_part(digest)
+        if part is None or not self._peers.members.roster.is_member(part.owner):
+            return None
+        here = retained = await self._survey.retained_here(part)
+        layout = self._survey.layout(part, retained=bool(retained))
+        if part.home != me and (layout.home in GONE or self._peers.features.lacks(part.home, GROWTH)):
+            here = [*await self._survey.claimed_here(part), *retained]
+        elif not retained:
+            return None  # the home repairs what it stored, until that is released
+        found = Findings()
+        if as_first:
+            await self._survey.prove(part.ids, {index: self._before_me(layout.order(index)) for index in here}, found)
+            here = [index for index in here if not found.holders[index]]
+        await self._survey.prove(part.ids, {i: layout.likely_holders(i, layout.wanted(i)) for i in here}, found)
+        lacking = {node: indexes.difference(retained) for node, indexes in found.lacking.items()}
+        ended = await self._releases.learn(part, lacking)
+        released = {index for index, (_, _, item) in enumerate(part.blocks) if item.claim in ended}
+        needs: dict[int, Need] = {}
+        for index in (index for index in here if index not in released):
+            unasked = [node for node in layout.picks(index) if node not in layout.present]  # they may be asleep
+            holders = [me, *found.holders[index], *unasked]
+            counting = counting_holders(holders, layout.statuses, at_home=layout.home not in GONE)
+            needs[index] = layout.need(index, layout.wanted(index), counting)
+        planned, now = self._sender.choose(part, needs, self._refusals), self._clock.now()
+        return Shortage(
+            part,
+            planned,
+            least=min((len(need.holders) for need in needs.values()), default=0),
+            lacking={node: indexes - released for node, indexes in found.lacking.items()},
+            unsure=bool(found.silent) or any(item.retain_until > now for item in part.items if item.claim in ended),
+            waiting=sum(map(len, planned.values())) < sum(need.missing for need in needs.values()),
+        )
+
+    def _before_me(self, order: Sequence[NodeId]) -> list[NodeId]:
+        """Return the nodes that repair a block if they hold it."""
+        before = takewhile(lambda node: node != self._config.node, order)
+        return [node for node in before if self._peers.features.can(node, REPAIR)]
+
+    # --- making them
+
+    async def _repair(self, parts: Sequence[bytes], *, as_first: bool = False) -> bool:
+        """Make the missing copies of these parts, those of the rarest blocks first; whether nothing is missing now."""
+        async with self._repairing:
+            due: list[tuple[int, int, bytes]] = []
+            whole = True
+            for digest in parts:
+                if (shortage := await self._examine(digest, as_first=as_first)) is not None:
+                    whole &= not shortage.unsure
+                    self._waiting |= shortage.waiting
+                    if shortage.planned:
+                        due.append((shortage.least, shortage.size, digest))
+            whole &= not due  # whether the copies were kept is checked next time
+            if self._peers.liveness.vanished() and not self._in_a_hurry:  # if it is cut off, the others have theirs
+                due = [line for line in due if line[0] == 1]
+            left = sum(size for _, size, _ in due)
+            self.progress.begin(left)
+            try:
+                for _, size, digest in sorted(due):
+                    # Other holders may have sent copies meanwhile; and other nodes take what one did not.
+                    while (shortage := await self._examine(digest, as_first=as_first)) is not None:
+                        if await self._send(shortage):
+                            break
+                    left -= size
+                    self.progress.left = left
+            finally:
+                self.progress.begin(0)
+            return whole
+
+    async def _examine(self, digest: bytes, *, as_first: bool) -> Shortage | None:
+        """Find a part's shortage, and pass over the nodes that did not keep what they were sent of it."""
+        if (shortage := await self._find(digest, as_first=as_first)) is not None:
+            for node, sent in self._sent.pop(digest, {}).items():
+                if sent & bits_of(shortage.lacking.get(node, ())):
+                    self._refusals.add(node)
+        return shortage
+
+    async def _send(self, shortage: Shortage) -> bool:
+        """Have the planned copies sent; return whether no receiver failed."""
+        part, at_once = shortage.part, self._in_a_hurry or shortage.least == 1
+        delivery = Delivery(part, share=1.0 if at_once else self._config.repair_share, progress=self.progress)
+        await self._sender.send(delivery, shortage.planned, self._refusals)
+        for node in shortage.planned.keys() - delivery.failed:
+            self._sent.setdefault(part.digest, {})[node] = bits_of(shortage.planned[node])
+        if delivery.size:
+            self.sent_for[part.owner] += delivery.size
+        if delivery.unread is not None:
+            _log.warning("a block that lacks copies cannot be read: %s", delivery.unread.message)
+        for node, error in delivery.errors.items():
+            if isinstance(error, ProtocolError) and self._peers.features.lacks(node, REPAIR):
+                # It may know that the claim was released, and be too old to say so.
+                self._refusals.add(node, part.owner, times=_OUTDATED_TIMES)
+            elif not isinstance(error, NoSpaceError | RefusedError):  # the sender has noted these
+                self._refusals.add(node)
+        return not delivery.errors

@@ -8,17 +8,17 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict
-from collections.abc import Callable, Container, Mapping, Sequence, Set
+from collections.abc import Container, Mapping, Sequence, Set
 from typing import Final
 
 from msgspec import Struct
 
 from capsa.core.claims import ClaimItem, ClaimPart
-from capsa.core.copies.holder_status import GONE, HolderStatus, counting_holders
+from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.plan import Need, distinct_size, plan
 from capsa.core.copies.redundancy import Redundancy
-from capsa.core.ids import BlockId, NodeId, OwnerId
-from capsa.core.members.features import GROWTH, REPAIR, RETENTION
+from capsa.core.ids import BlockId, NodeId
+from capsa.core.members.features import RETENTION
 from capsa.errors import CapsaError
 from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
@@ -32,27 +32,6 @@ SPARE: Final = 2
 
 _AT_ONCE: Final = 128
 """Blocks that are placed before others get their turn."""
-
-
-class Shortage(Struct, frozen=True):
-    """Blocks of a part that this node holds and has to send: by receiver, their indexes in the part.
-
-    `least` is how many copies the block has that has the fewest. `lacking` has the nodes that were asked and lack some,
-    with their indexes. `unsure` says that more may be missing, as a node did not answer; `waiting`, that no node
-    takes some copies.
-    """
-
-    part: ClaimPart
-    receivers: Mapping[NodeId, Sequence[int]]
-    least: int
-    lacking: Mapping[NodeId, Set[int]]
-    unsure: bool
-    waiting: bool
-
-    @property
-    def size(self) -> int:
-        """Bytes to send."""
-        return sum(distinct_size(self.part, indexes) for indexes in self.receivers.values())
 
 
 class Elsewhere(Struct, frozen=True):
@@ -108,58 +87,6 @@ class Shortages(Component):
         self._placement = placement
         self._survey = survey
         self._releases = releases
-
-    async def find(
-        self, digest: bytes, takers_of: Callable[[OwnerId], Container[NodeId]], *, as_first: bool = True
-    ) -> Shortage | None:
-        """Return which copies of a part's blocks this node has to make; None if it is not concerned.
-
-        Raises `IntegrityError` or `NotFoundError` if the part is damaged or gone. With `as_first`, blocks are left to
-        holders that come earlier in placement order.
-        """
-        part = await self._storage.load_part(digest)
-        nodes = self._nodes(part.home)
-        if not self._members.roster.is_member(part.owner):
-            return None
-        here = retained = await self._retained_here(part)
-        home_repairs = nodes.home not in GONE and not self._features.lacks(part.home, GROWTH)
-        if part.home != self._config.node and not home_repairs:
-            here = [*await self._blocks_here(part), *retained]
-        elif not retained:
-            return None  # the home repairs what it stored, until that is released
-        avoid = nodes.lost | {node for node in nodes.present if retained and self._features.lacks(node, RETENTION)}
-        preferring = self._placement.preferring(part.home, avoid=avoid)
-        order = {index: preferring(part.blocks[index][0], nodes.everyone) for index in here}
-        # The home had a copy, too: the others make up for it.
-        wanted = {index: nodes.redundancy(part.blocks[index][2]).elsewhere for index in here}
-
-        asked = _Asked({index: {self._config.node} for index in here}, defaultdict(set), set())
-        if as_first:
-            await self._ask(part, {index: self._before_me(order[index]) for index in here}, asked)
-            here = [index for index in here if len(asked.holders[index]) == 1]
-        reach = {index: order[index][: wanted[index] + SPARE] for index in here}
-        await self._ask(part, _among(reach, nodes.present), asked)
-        unknown = {node: indexes.difference(retained) for node, indexes in asked.lacking.items()}
-        if ended := await self._releases.learn(part, unknown):
-            gone = {index for index, (_, _, item) in enumerate(part.blocks) if item.claim in ended}
-            here = [index for index in here if index not in gone]
-            for lacking in asked.lacking.values():
-                lacking.difference_update(gone)
-        for index in here:
-            silent = [node for node in reach[index][: wanted[index]] if node not in nodes.present]
-            at_home = nodes.home not in GONE  # this home's own, of which it has a copy that is retained
-            asked.holders[index] = counting_holders([*asked.holders[index], *silent], nodes.statuses, at_home=at_home)
-
-        needs = {
-            index: Need(wanted[index], asked.holders[index], preferring(part.blocks[index][0], asked.holders[index]))
-            for index in here
-        }
-        to_send = plan(needs, takers_of(part.owner))
-        least = min((len(need.holders) for need in needs.values()), default=256)
-        missing = sum(max(0, need.wanted - len(need.holders)) for need in needs.values())
-        waiting = sum(map(len, to_send.values())) < missing
-        unsure = bool(asked.silent) or any(self._is_retained(item) for item in part.items if item.claim in ended)
-        return Shortage(part, to_send, least, asked.lacking, unsure, waiting)
 
     async def find_elsewhere(
         self, part: ClaimPart, takers: Container[NodeId], *, surplus: bool, among: Container[BlockId]
@@ -221,19 +148,6 @@ class Shortages(Component):
             if len(holders) < wanted[index]
         }
         return [index for index in wanted if index not in needs], plan(needs, takers)
-
-    async def expected_on(self, node: NodeId, part: ClaimPart) -> list[int] | None:
-        """Return which blocks of a part, by index, a node should hold; None unless the part's home is gone."""
-        nodes = self._nodes(part.home)
-        if part.home == self._config.node or nodes.home not in GONE:
-            return None
-        preferring, expected = self._placement.preferring(part.home, avoid=nodes.lost), list[int]()
-        for index, (block, _, item) in enumerate(part.blocks):
-            if node in preferring(block, nodes.everyone)[: nodes.redundancy(item).elsewhere]:
-                expected.append(index)
-            if not index % _AT_ONCE:
-                await asyncio.sleep(0)
-        return expected
 
     async def find_alone(self, part: ClaimPart, late: Set[NodeId], receivers: Set[NodeId]) -> dict[NodeId, list[int]]:
         """Return the blocks of another home's part that only this node and those in `late` hold, by who may get them.
@@ -307,11 +221,6 @@ class Shortages(Component):
 
     def _is_retained(self, item: ClaimItem) -> bool:
         return item.retain_until > self._clock.now()
-
-    def _before_me(self, order: Sequence[NodeId]) -> list[NodeId]:
-        """The nodes that repair a block if they hold it."""
-        mine = order.index(self._config.node) if self._config.node in order else len(order)
-        return [node for node in order[:mine] if self._features.can(node, REPAIR)]
 
     async def _ask(self, part: ClaimPart, nodes: Mapping[int, Sequence[NodeId]], asked: _Asked) -> None:
         """Have nodes prove that they hold blocks, given by index; each is asked once for a block."""

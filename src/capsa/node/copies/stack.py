@@ -19,7 +19,6 @@ from capsa.node.copies.copy_sender import CopySender
 from capsa.node.copies.inventories import InventoryComparer, InventorySums
 from capsa.node.copies.last_copies import LastCopies
 from capsa.node.copies.offload import Offloader
-from capsa.node.copies.orphan_audit import OrphanAuditor
 from capsa.node.copies.orphans import OrphanRepair
 from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.releases import PendingReleases
@@ -51,8 +50,7 @@ class ReplicationStack:
         self.releases = PendingReleases(context, peers, sender)
         shortages = Shortages(context, peers, placement, survey, self.releases)
         receipts = Receipts(config, sender=sender, entropy=entropy)
-        self.orphans = OrphanRepair(context, peers, placement, sender, shortages, receipts)
-        self._orphan_auditor = OrphanAuditor(context, peers, shortages, InventoryComparer(context, peers), self.orphans)
+        self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
         self.rebalancer = Rebalancer(context, peers, placement, sender, shortages, receipts)
         self.last_copies = LastCopies(context, peers, placement, sender, shortages, receipts)
         self.claim_recovery = ClaimRecovery(context, peers, survey, self.releases)
@@ -82,7 +80,6 @@ class ReplicationStack:
             if self._serving:
                 group.create_task(self.sums.run())
                 group.create_task(self.orphans.run())
-                group.create_task(self._orphan_auditor.run())
                 group.create_task(self.rebalancer.run())
                 group.create_task(self.last_copies.run())
                 group.create_task(self.offloader.run())

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter, defaultdict
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Container, Iterable, Mapping, Sequence
 from typing import Final, TypeVar
 
 from capsa.core.claims import ClaimPart
@@ -29,6 +29,7 @@ from capsa.node.state.copies import HeldBlocks
 NONCE_SIZE: Final = 16
 SPARE: Final = 2
 """Nodes that are asked for a block beyond those that should hold it: they may have stood in for one that was away."""
+_PLACED_AT_ONCE: Final = 128
 
 _K = TypeVar("_K")
 _log = logging.getLogger(__name__)
@@ -297,6 +298,14 @@ class Survey(Component):
             except CapsaError:
                 here.discard(block)
         return True
+
+
+async def in_turns(indexes: Iterable[int]) -> AsyncIterator[int]:
+    """Yield indexes, and let other tasks run in between: placing all blocks of a part takes long."""
+    for index in indexes:
+        if not index % _PLACED_AT_ONCE:
+            await asyncio.sleep(0)
+        yield index
 
 
 def _by_node(asked: Mapping[_K, Iterable[NodeId]]) -> dict[NodeId, list[_K]]:
