@@ -149,36 +149,6 @@ class Shortages(Component):
         }
         return [index for index in wanted if index not in needs], plan(needs, takers)
 
-    async def find_alone(self, part: ClaimPart, late: Set[NodeId], receivers: Set[NodeId]) -> dict[NodeId, list[int]]:
-        """Return the blocks of another home's part that only this node and those in `late` hold, by who may get them.
-
-        Only where none of the others should have a block, they are asked for it.
-        """
-        nodes, me = self._nodes(part.home), self._config.node
-        gone = nodes.home is HolderStatus.LOST
-        if not (gone or part.home in late) or not self._members.roster.is_member(part.owner):
-            return {}
-        absent = late | nodes.lost
-        preferring = self._placement.preferring(part.home, avoid=nodes.lost)
-        reach: dict[int, list[NodeId]] = {}
-        chosen: dict[int, NodeId] = {}
-        for index in await self._blocks_here(part):
-            if not index % _AT_ONCE:
-                await asyncio.sleep(0)
-            block, _, item = part.blocks[index]
-            order, wanted = preferring(block, nodes.everyone), nodes.redundancy(item).elsewhere
-            receiver = next((node for node in order if node in receivers), None)
-            if receiver is not None and {*order[:wanted]} - {me} <= absent:
-                chosen[index] = receiver
-                reach[index] = [*{receiver: None, **dict.fromkeys(order[wanted : wanted + SPARE])}]
-        asked = _Asked({index: {me} for index in chosen}, defaultdict(set), set())
-        await self._ask(part, _among(reach, nodes.present), asked)
-        found: defaultdict[NodeId, list[int]] = defaultdict(list)
-        for index, receiver in chosen.items():
-            if asked.holders[index] == {me}:
-                found[receiver].append(index)
-        return found
-
     def _nodes(self, home: NodeId) -> _Nodes:
         statuses = self._liveness.holders()
         by_status = {

@@ -52,7 +52,7 @@ class ReplicationStack:
         receipts = Receipts(config, sender=sender, entropy=entropy)
         self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
         self.rebalancer = Rebalancer(context, peers, placement, sender, shortages, receipts)
-        self.last_copies = LastCopies(context, peers, placement, sender, shortages, receipts)
+        self.last_copies = LastCopies(context, peers, placement, survey, copy_sender)
         self.claim_recovery = ClaimRecovery(context, peers, survey, self.releases)
         self._serving = config.serving
         self._listeners = peers.listeners
