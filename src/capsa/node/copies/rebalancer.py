@@ -1,5 +1,5 @@
-"""Move copies of other owners' blocks away from this node: surplus ones when space is short, and all of an owner whom
-the operator evicts.
+"""Move copies of other owners' blocks away from this node: surplus ones when space is short, all of an owner whom the
+operator evicts, and everything before this node leaves the network.
 
 A block is deleted here only after other nodes proved, at that moment, that they hold all copies that are wanted. While
 they are asked, this node says that it does not hold the block, so that two nodes never rely on each other, and both
@@ -9,8 +9,9 @@ delete. An index that is made anew from the segments may find such blocks again,
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping, Sequence, Set
-from contextlib import suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, contextmanager
+from functools import partial
 from typing import Final
 
 from msgspec import Struct, field
@@ -18,19 +19,17 @@ from msgspec import Struct, field
 from capsa.core.claims import ClaimPart
 from capsa.core.control.copies import Evict, Evicted, EvictedOwner
 from capsa.core.copies.holder_status import HolderStatus
-from capsa.core.copies.plan import distinct_size
+from capsa.core.copies.plan import Need, distinct_size
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
 from capsa.core.members.features import REPAIR
 from capsa.core.messages import LIST_MAX, GivenUp, Message
-from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, RefusedError
+from capsa.errors import CapsaError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import MessageHandler, Session
-from capsa.node.blocks.answers import PartBlock
-from capsa.node.blocks.placement import Placement
-from capsa.node.blocks.receipts import Receipts
-from capsa.node.blocks.sender import BlockSender
 from capsa.node.context import Component, NodeContext
-from capsa.node.copies.shortages import Elsewhere, Shortages
+from capsa.node.copies.copy_sender import CopySender, Delivery, Refusals
+from capsa.node.copies.survey import Layout, Survey
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 
@@ -60,32 +59,36 @@ class Backlog(Struct):
         return self.looked and not self.moving
 
 
+class _Elsewhere(Struct, frozen=True):
+    """Blocks of a part, by index: those that are `ready` to go, as other nodes proved all copies, and those `needed`
+    here. `needs` has those that could go once more nodes hold them.
+
+    With `counts_home`, one of the copies is the home's, as long as that does not object.
+    """
+
+    ready: Sequence[int]
+    needed: Sequence[int]
+    needs: Mapping[int, Need]
+    counts_home: bool
+
+
 class Rebalancer(Component):
     """Frees space of others' blocks that other nodes hold."""
 
-    def __init__(
-        self,
-        context: NodeContext,
-        peers: PeerStack,
-        placement: Placement,
-        sender: BlockSender,
-        shortages: Shortages,
-        receipts: Receipts,
-    ) -> None:
+    def __init__(self, context: NodeContext, peers: PeerStack, survey: Survey, sender: CopySender) -> None:
         super().__init__(context)
+        self._store = context.storage.store
         self._peers = peers
-        self._placement = placement
+        self._survey = survey
         self._sender = sender
-        self._shortages = shortages
-        self._receipts = receipts
         pause = min(self._timing.confirm_returned, self._timing.collect)  # it may have been started with less space
         self._worker = PeriodicWorker(
             self._rebalance, pause=pause, log=_log, failure="moving copies to other nodes postponed"
         )
-        self._refused: set[tuple[NodeId, OwnerId]] = set()
+        self._refusals = Refusals()
         """Nodes that take nothing of an owner, such as others that evicted them, until all is looked at again."""
-        self.leaving: set[BlockId] = set()
-        """Blocks that may be about to be deleted here: nobody may count on them."""
+        self._in_doubt = frozenset[BlockId]()
+        """Blocks that may be about to be deleted here."""
         self.evicted: set[OwnerId] = set()
         self.departure: Backlog | None = None
         """What is left to move before this node leaves the network; None if it stays."""
@@ -125,8 +128,8 @@ class Rebalancer(Component):
             self._worker.wake()
             if message.undo:
                 self._peers.links.renew(owners)
-        held = (await self._storage.store.stats()).size_bytes
-        sizes = {owner: held - (await self._storage.store.stats(owner)).size_bytes for owner in sorted(self.evicted)}
+        held = (await self._store.stats()).size_bytes
+        sizes = {owner: held - (await self._store.stats(owner)).size_bytes for owner in sorted(self.evicted)}
         return Evicted(tuple(EvictedOwner(owner, size) for owner, size in sizes.items())), ()
 
     def check_welcome(self, owner: OwnerId) -> None:
@@ -136,12 +139,18 @@ class Rebalancer(Component):
         if owner in self.evicted:
             raise RefusedError("The operator of this node stores nothing for this owner.", "Other nodes do.")
 
+    def is_leaving(self, block: BlockId) -> bool:
+        """Whether other nodes must not count on a block here."""
+        return block in self._in_doubt or (self.departure is not None and block in self.departure.left_behind)
+
+    # --- which parts are due
+
     async def run(self) -> None:
         """Move copies away until cancelled."""
         await self._worker.run()
 
     async def _rebalance(self) -> None:
-        self._refused.clear()
+        self._refusals.clear()
         if (departure := self.departure) is not None:
             self._worker.pause = self._timing.replicate
             await self._move_everything(departure)
@@ -150,138 +159,159 @@ class Rebalancer(Component):
             return
         self._worker.pause = self._timing.collect
         for owner in sorted(self.evicted):
-            await self._move_all(await self._storage.store.parts(owner), surplus=False)
+            await self._move_all(await self._store.parts(owner), surplus=False)
         if self._is_fuller_than(_CROWDED_PERCENT):
-            await self._move_all(await self._storage.store.parts(), surplus=True)
-
-    async def _move_everything(self, departure: Backlog) -> None:
-        """Move all that is here for others, as far as others take it, and count what only this node would keep."""
-        sizes = dict[bytes, int]()
-        for digest in await self._storage.store.parts():
-            with suppress(IntegrityError, NotFoundError):  # the store repairs it; or all of it was released
-                part = await self._storage.load_part(digest)
-                is_own = part.owner == self._config.owner
-                if is_own or self._peers.members.roster.is_member(part.owner):  # no node takes a former one's
-                    sizes[digest] = 0 if is_own else await self._shortages.size_here(part)
-        if not departure.looked:
-            departure.moving = sum(sizes.values())
-        stuck = 0
-        for digest, size in sizes.items():
-            if self.departure is not departure:  # it was called off
-                return
-            with suppress(IntegrityError, NotFoundError):
-                part = await self._storage.load_part(digest)
-                if size:
-                    try:
-                        await self._move(part, surplus=False)
-                    except CapsaError as error:  # its home may not answer; others do
-                        _log.debug("blocks of a claim stay here for now: %s", error.message)
-                stuck += await self._leave_behind(part, departure)
-            departure.moving = max(0, departure.moving - size)
-        departure.moving, departure.stuck, departure.looked = 0, stuck, True
-
-    async def _leave_behind(self, part: ClaimPart, departure: Backlog) -> int:
-        """Have others hold what is not deleted here, such as retained blocks; the bytes that too few of them hold."""
-        takers, sent = self._takers_for(part), False
-        while True:
-            before = self.leaving
-            self.leaving = before | {block for block, _, _ in part.blocks}
-            try:
-                found = await self._shortages.find_left_behind(part, takers)
-                if sent or not found.receivers:
-                    needed = {*found.needed, *await self._leave_to_home(part, found, departure)}
-                    # From now on, no node that leaves as well may rely on this one.
-                    departure.left_behind |= _blocks_at(part, [index for index in found.ready if index not in needed])
-                    departure.left_behind -= _blocks_at(part, sorted(needed))
-                    return distinct_size(part, needed)
-            finally:
-                self.leaving = before
-            failed = {node for node, some in found.receivers.items() if not await self._send(node, part, some)}
-            takers -= failed
-            sent = not failed
-
-    async def _leave_to_home(self, part: ClaimPart, found: Elsewhere, departure: Backlog) -> Sequence[int]:
-        """Tell a home that it has to count without this node; return the blocks for which it does not agree."""
-        new = [index for index in found.ready if part.blocks[index][0] not in departure.left_behind]
-        if new and found.counts_home:
-            try:
-                await self._tell_home(part, new)
-            except CapsaError as error:
-                _log.debug("a home does not do without this node for now: %s", error.message)
-                return new
-        return ()
-
-    def is_leaving(self, block: BlockId) -> bool:
-        """Whether nobody may count on a block here."""
-        return block in self.leaving or (self.departure is not None and block in self.departure.left_behind)
-
-    def _takers_for(self, part: ClaimPart) -> set[NodeId]:
-        takers = self._placement.takers() & self._sender.willing()
-        return {node for node in takers if (node, part.owner) not in self._refused}
+            await self._move_all(await self._store.parts(), surplus=True)
 
     def _is_fuller_than(self, percent: int) -> bool:
-        return self._storage.store.full or self._storage.guests.used * 100 > self._config.capacity * percent
+        return self._store.full or self._storage.guests.used * 100 > self._config.capacity * percent
 
     async def _move_all(self, parts: Sequence[bytes], *, surplus: bool) -> None:
         freed = 0
         for digest in parts:
             if surplus and not self._is_fuller_than(_ROOMY_PERCENT):
                 break
-            try:
+            with _staying():
                 part = await self._storage.load_part(digest)
-                if part.home == self._config.node or part.owner == self._config.owner:
-                    continue
-                if size := await self._move(part, surplus=surplus):
+                is_own = part.home == self._config.node or part.owner == self._config.owner
+                if not is_own and (size := await self._move(part, surplus=surplus)):
                     freed += size
                     await self._storage.guests.measure()  # which tells when there is room again
-            except CapsaError as error:  # its home may not answer; others do
-                _log.debug("blocks of a claim stay here for now: %s", error.message)
         if freed:
             _log.info("%d bytes of others' blocks were deleted here: other nodes hold them", freed)
 
-    async def _move(self, part: ClaimPart, *, surplus: bool) -> int:
-        """Delete those blocks of a part that others hold, once they have been sent what they lack; the bytes freed.
+    async def _move_everything(self, departure: Backlog) -> None:
+        """Move all that is here for others, as far as others take it, and count what only this node would keep."""
+        sizes = dict[bytes, int]()
+        for digest in await self._store.parts():
+            if (part := await self._storage.readable_part(digest)) is None:
+                continue
+            if part.owner == self._config.owner:
+                sizes[digest] = 0
+            elif self._peers.members.roster.is_member(part.owner):  # no node takes a former member's
+                sizes[digest] = distinct_size(part, await self._survey.claimed_here(part))
+        if not departure.looked:
+            departure.moving = sum(sizes.values())
+        stuck = 0
+        for digest, size in sizes.items():
+            if self.departure is not departure:  # it was called off
+                return
+            if (part := await self._storage.readable_part(digest)) is not None:
+                if size:
+                    with _staying():
+                        await self._move(part, surplus=False)
+                stuck += await self._leave_behind(part, departure)
+            departure.moving = max(0, departure.moving - size)
+        departure.moving, departure.stuck, departure.looked = 0, stuck, True
 
-        Others are asked what they lack while this node says that it holds nothing. Of two nodes that move the same
-        blocks away at the same time, at least one then sends a copy to a third, or sees that the other stays.
+    # --- which blocks may go
+
+    async def _find_elsewhere(self, part: ClaimPart, among: Container[BlockId], *, surplus: bool) -> _Elsewhere:
+        """Survey a part's blocks here, `among` some. With `surplus`, those that belong on this node are needed."""
+        here = [index for index in await self._survey.claimed_here(part) if part.ids[index] in among]
+        layout = self._survey.layout(part, without_me=True)
+        # A home that is offline cannot say whether it offloaded its copy.
+        wanted = {i: Redundancy(part.blocks[i][2].copies, at_home=layout.home is HolderStatus.PRESENT) for i in here}
+        if surplus:
+            order = self._survey.layout(part).order
+            wanted = {i: one for i, one in wanted.items() if self._config.node not in order(i)[: one.before_drop]}
+        return await self._prove(part, layout, here, wanted)
+
+    async def _find_left_behind(self, part: ClaimPart) -> _Elsewhere:
+        """Survey the blocks that stay on this node until it has left the network.
+
+        They are retained after a release, or other claims keep them, too, or they are of another device of this owner.
+        Those that this home claims are not looked at: it counts their copies.
         """
+        is_home = part.home == self._config.node
+        retained = await self._survey.retained_here(part)
+        here = sorted({*retained, *(() if is_home else await self._survey.claimed_here(part))})
+        layout = self._survey.layout(part, retained=bool(retained), without_me=True)
+        at_home = is_home or layout.home is HolderStatus.PRESENT
+        member = self._peers.members.roster.is_member(part.owner)  # else no node takes more copies
+        wanted = {index: Redundancy(part.blocks[index][2].copies if member else 0, at_home) for index in here}
+        return await self._prove(part, layout, here, wanted)
+
+    async def _prove(
+        self, part: ClaimPart, layout: Layout, here: Sequence[int], wanted: Mapping[int, Redundancy]
+    ) -> _Elsewhere:
+        """Ask for the blocks in `wanted`; only proofs that are given now count. The others `here` are needed."""
+        asked = {index: layout.likely_holders(index, one.before_drop) for index, one in wanted.items()}
+        holders = (await self._survey.prove(part.ids, asked)).holders
+        needs = {
+            index: layout.need(index, one.before_drop, holders[index])
+            for index, one in wanted.items()
+            if not one.may_drop(len(holders[index]))
+        }
+        ready = [index for index in wanted if index not in needs]
+        return _Elsewhere(ready, sorted({*here} - {*ready}), needs, layout.home is HolderStatus.PRESENT)
+
+    @asynccontextmanager
+    async def _handed_over(
+        self, part: ClaimPart, find: Callable[[], Awaitable[_Elsewhere]], *, send: bool = True
+    ) -> AsyncIterator[_Elsewhere]:
+        """Send other nodes what they lack of a part, and yield what they prove then.
+
+        While they are asked, and within the context, this node says that it holds nothing of the part. Of two nodes
+        that move the same blocks at the same time, at least one then sends a third a copy, or sees the other stay.
+        """
+        failed = set[NodeId]()
+        while True:
+            self._in_doubt = frozenset(part.ids)
+            try:
+                found = await find()
+                if not send or not (planned := self._sender.choose(part, found.needs, self._refusals, failed)):
+                    yield found
+                    return
+            finally:
+                self._in_doubt = frozenset()
+            delivery = Delivery(part, share=self._config.repair_share)
+            await self._sender.send(delivery, planned, self._refusals)
+            failed |= delivery.failed
+            send = bool(delivery.failed)  # the next nodes get their copies
+
+    # --- letting them go
+
+    async def _move(self, part: ClaimPart, *, surplus: bool) -> int:
+        """Delete a part's blocks that other nodes hold, unless another claim needs them; return the bytes freed."""
         if surplus and not self._can_tell(part.home):
             return 0
-        blocks = {block: size for block, size, _ in part.blocks}
-        takers, sent = self._takers_for(part), surplus
-        while True:
-            before = self.leaving
-            self.leaving = before | blocks.keys()
-            try:
-                found = await self._shortages.find_elsewhere(part, takers, surplus=surplus, among=blocks)
-                if sent or not found.receivers:
-                    free = await self._give_up(part, found, takers, surplus=surplus)
-                    return sum(blocks[block] for block in free)
-            finally:
-                self.leaving = before
-            failed = {node for node, some in found.receivers.items() if not await self._send(node, part, some)}
-            takers -= failed  # the next ones get the copies
-            sent = not failed
+        sizes = {block: size for block, size, _ in part.blocks}
+        find = partial(self._find_elsewhere, part, sizes, surplus=surplus)
+        async with self._handed_over(part, find, send=not surplus) as found:
+            free = _blocks_at(part, found.ready) - _blocks_at(part, found.needed)
+            parts, to_tell = [part], [part] if found.counts_home else []
+            # Other claims of the owner may want more copies of the same blocks.
+            for digest in await self._storage.segments.parts_sharing(part.digest, sorted(free)):
+                other = await self._storage.load_part(digest)
+                if surplus and not self._can_tell(other.home):
+                    return 0
+                sharing = await self._find_elsewhere(other, free, surplus=surplus)
+                free -= _blocks_at(other, sharing.needed)
+                parts.append(other)
+                to_tell += [other] if sharing.counts_home else []
+            if free:
+                for each in to_tell:
+                    await self._tell_home(each, [index for index, block in enumerate(each.ids) if block in free])
+                claims = [item.claim for each in parts for item in each.items]
+                await self._storage.segments.give_up(sorted(free), part.owner, claims)
+            return sum(sizes[block] for block in free)
 
-    async def _give_up(self, part: ClaimPart, found: Elsewhere, takers: Set[NodeId], *, surplus: bool) -> set[BlockId]:
-        """Delete the blocks of a part that were found elsewhere, unless another claim needs them here; return them."""
-        free = _blocks_at(part, found.ready) - _blocks_at(part, found.needed)
-        parts, to_tell = [part], [part] if found.counts_home else []
-        # Other claims of the owner may want more copies of the same blocks.
-        for digest in await self._storage.segments.parts_sharing(part.digest, sorted(free)):
-            other = await self._storage.load_part(digest)
-            if surplus and not self._can_tell(other.home):
-                return set()
-            found = await self._shortages.find_elsewhere(other, takers, surplus=surplus, among=free)
-            free -= _blocks_at(other, found.needed)
-            parts.append(other)
-            to_tell += [other] if found.counts_home else []
-        if free:
-            for each in to_tell:
-                await self._tell_home(each, [index for index, (block, _, _) in enumerate(each.blocks) if block in free])
-            claims = [item.claim for each in parts for item in each.items]
-            await self._storage.segments.give_up(sorted(free), part.owner, claims)
-        return free
+    async def _leave_behind(self, part: ClaimPart, departure: Backlog) -> int:
+        """Have others hold what is not deleted here, such as retained blocks; return the bytes that too few hold."""
+        async with self._handed_over(part, partial(self._find_left_behind, part)) as found:
+            needed = set(found.needed)
+            new = [index for index in found.ready if part.ids[index] not in departure.left_behind]
+            if new and found.counts_home:
+                try:
+                    await self._tell_home(part, new)
+                except CapsaError as error:
+                    _log.debug("a home does not do without this node for now: %s", error.message)
+                    needed.update(new)
+            # From now on, no node that leaves as well may rely on this one.
+            departure.left_behind |= _blocks_at(part, found.ready)
+            departure.left_behind -= _blocks_at(part, needed)
+            return distinct_size(part, needed)
 
     def _can_tell(self, home: NodeId) -> bool:
         """Whether a home is gone, or can be told that it has to count without this node."""
@@ -289,27 +319,20 @@ class Rebalancer(Component):
         return lost or self._peers.features.can(home, REPAIR)
 
     async def _tell_home(self, part: ClaimPart, indexes: Sequence[int]) -> None:
-        """Raise what keeps it from agreeing, such as `RefusedError` for blocks that it offloaded."""
+        """Tell a home to count without this node. Raises if it does not agree, as for blocks that it offloaded."""
         session = await self._peers.links.session(part.home)
         if self._peers.features.can(part.home, REPAIR):  # an older one offloads nothing
             await session.call(GivenUp(part.digest, tuple(indexes)), timeout=self._timing.ask)
 
-    async def _send(self, node: NodeId, part: ClaimPart, indexes: Sequence[int]) -> bool:
-        """Send a node blocks of a part; false if it did not take them all."""
-        pieces = [PartBlock.of(part, index) for index in indexes]
-        try:
-            session = await self._peers.links.session(node)
-            share = self._config.repair_share
-            await self._receipts.give(session, part, pieces, read=self._storage.store.get, share=share)
-            return True
-        except CapsaError as error:
-            if isinstance(error, RefusedError | NoSpaceError):  # it may refuse this owner's blocks, and take ours
-                self._refused.add((node, part.owner))
-            else:
-                self._sender.notice_failure(node, error)
-            _log.debug("node %s did not take copies: %s", node.hex()[:8], error.message)
-            return False
+
+@contextmanager
+def _staying() -> Iterator[None]:
+    """Go on with the next part after an error: this one's home may not answer, while others do."""
+    try:
+        yield
+    except CapsaError as error:
+        _log.debug("blocks of a claim stay here for now: %s", error.message)
 
 
-def _blocks_at(part: ClaimPart, indexes: Sequence[int]) -> set[BlockId]:
-    return {part.blocks[index][0] for index in indexes}
+def _blocks_at(part: ClaimPart, indexes: Iterable[int]) -> set[BlockId]:
+    return {part.ids[index] for index in indexes}

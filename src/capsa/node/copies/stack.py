@@ -9,7 +9,6 @@ from capsa.net.session import Session
 from capsa.node.blocks.arrivals import Arrivals
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.placement import Placement
-from capsa.node.blocks.receipts import Receipts
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import NodeContext
@@ -23,7 +22,6 @@ from capsa.node.copies.orphans import OrphanRepair
 from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.replicator import Replicator
-from capsa.node.copies.shortages import Shortages
 from capsa.node.copies.survey import Survey
 from capsa.node.peers.stack import PeerStack
 
@@ -33,7 +31,6 @@ class ReplicationStack:
 
     def __init__(self, context: NodeContext, peers: PeerStack) -> None:
         config, storage = context.config, context.storage
-        entropy = context.entropy
         store, members, links = storage.store, peers.members, peers.links
         self.transfers = transfers = TransferTotals()
         self.placement = placement = Placement(members, links)
@@ -48,10 +45,8 @@ class ReplicationStack:
         self.auditor = Auditor(context, peers, placement, survey, self.replicator, InventoryComparer(context, peers))
         self.offloader = Offloader(context, peers, survey, fetcher, self.replicator, self.auditor)
         self.releases = PendingReleases(context, peers, sender)
-        shortages = Shortages(context, peers, placement, survey, self.releases)
-        receipts = Receipts(config, sender=sender, entropy=entropy)
         self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
-        self.rebalancer = Rebalancer(context, peers, placement, sender, shortages, receipts)
+        self.rebalancer = Rebalancer(context, peers, survey, copy_sender)
         self.last_copies = LastCopies(context, peers, placement, survey, copy_sender)
         self.claim_recovery = ClaimRecovery(context, peers, survey, self.releases)
         self._serving = config.serving
