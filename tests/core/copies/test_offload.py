@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from capsa.core.claims import ClaimItem, make_part
-from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX, freed_blocks, nodes_wanted
+from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX, freed_blocks, strictest
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.encryption import sealed_size
 from capsa.core.files.pages import PAGE_SIZE_MAX
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
@@ -33,4 +34,5 @@ def test_pages_stay_and_chunks_of_offloaded_claims_go() -> None:
 def test_a_block_goes_if_all_claims_on_it_are_offloaded_and_the_greediest_is_satisfied(
     claims: set[ClaimId], wanted: int | None
 ) -> None:
-    assert nodes_wanted(claims, {FILM: 3, SONG: 4}) == wanted
+    found = strictest(claims, {FILM: Redundancy(2, at_home=False), SONG: Redundancy(3, at_home=False)})
+    assert (found and found.before_drop) == wanted

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from capsa.core.copies.holder_status import HolderStatus
-from capsa.core.copies.redundancy import CopyStatus
+from capsa.core.copies.redundancy import CopyStatus, Redundancy
 from capsa.core.ids import ClaimId, NodeId
 from capsa.node.state.copies import CopyRecords, HeldBlocks
 from capsa.node.state.offloaded import OffloadedClaims
@@ -173,7 +173,7 @@ def test_an_offloaded_claim_is_counted_without_the_home_until_it_is_taken_back_o
     assert asked(reopen(), BOTH, FILM, NOTE) == [CopyStatus(2, 2), CopyStatus(1, 2)]
     assert reopen().under_replicated_claims(parts[0].digest) == [NOTE]
     offloaded().add(parts[1].digest, {FILM: (9, 9)}, BOTH)
-    assert offloaded().whole([FILM, NOTE]) == {FILM: 2}
+    assert offloaded().whole([FILM, NOTE]) == {FILM: Redundancy(1, at_home=False)}
     assert (offloaded().of_part(parts[0].digest), offloaded().total()) == ({FILM, NOTE}, (5, 45))
     offloaded().remove(parts[0].digest, [NOTE], BOTH)
     assert asked(reopen(), BOTH, NOTE) == [CopyStatus(2, 2)]

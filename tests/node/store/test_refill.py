@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Container, Sequence
 from contextlib import nullcontext
+from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
@@ -14,6 +15,7 @@ from msgspec.structs import replace
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId, OwnerId
 from capsa.core.messages import GetPart, Inventory, Message, Parts
 from capsa.errors import NoSpaceError, ProtocolError
+from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.state.tables import REFILLING
 from capsa.node.store.refill import Refiller
 from capsa.runtime import wait_uncancelled
@@ -99,7 +101,7 @@ class Scene:
         )
         replication: Any = SimpleNamespace(
             placement=SimpleNamespace(should_hold=lambda node, block, copies, home: block in self.picks),
-            fetcher=SimpleNamespace(fetch_remote=self.fetch),
+            fetcher=SimpleNamespace(fetch_into=partial(Fetcher.fetch_into, SimpleNamespace(fetch_remote=self.fetch))),
             rebalancer=SimpleNamespace(evicted=()),
             claim_recovery=SimpleNamespace(
                 taking=lambda _: nullcontext(enter_result=()), review=lambda: asyncio.sleep(0)

@@ -20,6 +20,7 @@ from capsa.core.messages import Claim16, Count, Indexes, Message
 
 if TYPE_CHECKING:  # every command imports the messages here, and few need claims
     from capsa.core.claims import ClaimPart
+    from capsa.core.copies.redundancy import Redundancy
 
 PAGE_BLOCK_SIZE_MAX: Final = sealed_size(PAGE_SIZE_MAX)
 """No page of a file is a larger block. The node cannot read which blocks are pages, so that all of this size stay."""
@@ -67,9 +68,11 @@ def freed_blocks(part: ClaimPart, offloaded: Set[ClaimId], page_size: int) -> di
     return {block: size for block, size, item in part.blocks if item.claim in offloaded and size > page_size}
 
 
-def nodes_wanted(claims: Set[ClaimId], offloaded: Mapping[ClaimId, int]) -> int | None:
-    """Return how many other nodes must have a block that these claims keep before it is deleted at home.
+def strictest(claims: Set[ClaimId], offloaded: Mapping[ClaimId, Redundancy]) -> Redundancy | None:
+    """Return the redundancy that a block with these claims must have before it is deleted at home.
 
-    `offloaded` has the offloaded claims, and how many nodes each wants; None if another claim keeps the block here.
+    None if it stays, as one of the claims is not among the `offloaded` ones.
     """
-    return max(offloaded[claim] for claim in claims) if claims and claims <= offloaded.keys() else None
+    if not claims or not claims <= offloaded.keys():
+        return None
+    return max((offloaded[claim] for claim in claims), key=lambda redundancy: redundancy.before_drop)

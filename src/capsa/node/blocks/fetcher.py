@@ -95,6 +95,42 @@ class Fetcher:
         except (NoSpaceError, DiskError) as error:
             _log.warning("a block from another node could not be stored: %s", error.message)
 
+    async def fetch_into(
+        self,
+        store: BlockStore,
+        blocks: Iterable[tuple[BlockId, ClaimId]],
+        *,
+        at_once: int,
+        share: float = 1.0,
+        skipping: tuple[type[CapsaError], ...] = (),
+    ) -> list[CapsaError]:
+        """Fetch blocks from other nodes and store them under their claims, using the line for a `share` of the time.
+
+        Returns the errors of the kinds in `skipping`. After any other, no more blocks are begun, and it is raised.
+        """
+        slots, now = asyncio.Semaphore(at_once), asyncio.get_running_loop().time
+        skipped, failures = list[CapsaError](), list[CapsaError]()
+
+        async def fetch(block: BlockId, claim: ClaimId) -> None:
+            async with slots:
+                try:
+                    if not failures:
+                        began = now()
+                        await store.put(claim, [(block, await self.fetch_remote(block))])
+                        await asyncio.sleep((now() - began) * (1 / share - 1))
+                except CapsaError as error:  # if it were raised here, it could hide that the group is cancelled
+                    (skipped if isinstance(error, skipping) else failures).append(error)
+
+        async with asyncio.TaskGroup() as group:
+            begun = set[BlockId]()
+            for block, claim in blocks:
+                if block not in begun:
+                    begun.add(block)
+                    group.create_task(fetch(block, claim))
+        if failures:
+            raise failures[0]
+        return skipped
+
     async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, Buffer]:
         """Small blocks, as many as one message carries: those here, and those that their first holders give at once.
 

@@ -9,15 +9,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import SILENT, HolderStatus
-from capsa.core.copies.offload import Offload, OffloadReply, OffloadStep, freed_blocks, nodes_wanted
+from capsa.core.copies.offload import Offload, OffloadReply, OffloadStep, freed_blocks, strictest
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, Message
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError
@@ -29,6 +29,7 @@ from capsa.node.copies.audit import Auditor
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import Survey
 from capsa.node.peers.stack import PeerStack
+from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.copies import PartRange
 from capsa.node.state.tables import EMPTIED, REFILLING
 
@@ -60,6 +61,9 @@ class Offloader(Component):
         self._fetcher = fetcher
         self._replicator = replicator
         self._auditor = auditor
+        failure = "offloaded files lack copies, and cannot be fetched back"
+        # By the end of the first pause, other nodes have been met.
+        self._worker = PeriodicWorker(self._review, pause=self._timing.mend, log=_log, failure=failure)
         self._turn = asyncio.Lock()
         self._relied_on: bytes = b""
         """The part whose blocks other nodes are proving: none of them may delete any now."""
@@ -71,21 +75,18 @@ class Offloader(Component):
 
     async def run(self) -> None:
         """Free what an earlier process left, or a rebuilt index found again, and fetch back what others cannot keep."""
-        pause = self._timing.mend  # by then, other nodes have been met
-        while True:
-            await asyncio.sleep(pause)
-            pause = self._timing.collect
-            try:
-                for digest in await self._on_disk(self._offloaded.parts):
-                    with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched from other nodes
-                        async with self._turn:
-                            await self._free(await self._storage.load_part(digest))
-            except CapsaError as error:
-                _log.warning("offloaded files are still on this disk: %s", error.message)
-            try:
-                await self._return_short()
-            except CapsaError as error:
-                _log.warning("offloaded files lack copies, and cannot be fetched back: %s", error.message)
+        await self._worker.run()
+
+    async def _review(self) -> None:
+        self._worker.pause = self._timing.collect
+        try:
+            for digest in await self._on_disk(self._offloaded.parts):
+                with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched from other nodes
+                    async with self._turn:
+                        await self._free(await self._storage.load_part(digest))
+        except CapsaError as error:
+            _log.warning("offloaded files are still on this disk: %s", error.message)
+        await self._return_short()
 
     async def _return_short(self) -> None:
         """Fetch back the files that too few other nodes have, where no node takes the missing copies."""
@@ -141,7 +142,7 @@ class Offloader(Component):
         """Tell which claims too few nodes have; `found` is how many proved to have each block that lacks some."""
         places = {claim: place for place, claim in enumerate(message.claims)}
         short = {places[item.claim] for index in found if (item := part.blocks[index][2]).claim in places}
-        worst = min(found, key=lambda index: found[index] - part.blocks[index][2].copies, default=None)
+        worst = min(found, key=lambda index: found[index] - _offloaded(part, index).wanted, default=None)
         offline = [node for node, status in self._liveness.holders().items() if status in SILENT]
         return OffloadReply(
             next_part,
@@ -149,7 +150,7 @@ class Offloader(Component):
             freed,
             tuple(sorted(short)),
             durable=0 if worst is None else found[worst],
-            wanted=0 if worst is None else part.blocks[worst][2].copies + 1,
+            wanted=0 if worst is None else _offloaded(part, worst).wanted,
             away=tuple(self._liveness.away(offline)) if short else (),
         )
 
@@ -166,7 +167,7 @@ class Offloader(Component):
         self._relied_on = part.digest
         try:
             proven = await self._prove(part, indexes)
-            short = {index: proven[index] for index in indexes if proven[index] <= part.blocks[index][2].copies}
+            short = {index: proven[index] for index in indexes if not _offloaded(part, index).may_drop(proven[index])}
             ready = wanted - {part.blocks[index][2].claim for index in short}
             sizes: dict[ClaimId, Sequence[int]] = {
                 claim: tuple(freed_blocks(part, {claim}, self._config.page_size).values()) for claim in ready
@@ -186,46 +187,32 @@ class Offloader(Component):
         wanted, keeping = await self._unneeded(list(sizes))
         if not wanted:
             return 0, {}
-        places = {block: index for index, (block, _, _) in enumerate(part.blocks) if block in wanted}
+        places = {block: index for index, block in enumerate(part.ids) if block in wanted}
         self._relied_on = part.digest
         try:
             proven = await self._prove(part, list(places.values()))
-            free = [block for block, index in places.items() if proven[index] >= wanted[block]]
+            free = [block for block, index in places.items() if wanted[block].may_drop(proven[index])]
             await self._segments.give_up(free, self._config.owner, sorted(keeping))
         finally:
             self._relied_on = b""
-        short = {index: proven[index] for block, index in places.items() if proven[index] < wanted[block]}
+        short = {index: proven[index] for block, index in places.items() if not wanted[block].may_drop(proven[index])}
         return sum(sizes[block] for block in free), short
 
-    async def _unneeded(self, blocks: Sequence[BlockId]) -> tuple[dict[BlockId, int], set[ClaimId]]:
-        """Return those blocks here, or damaged here, that only offloaded claims keep, with how many nodes should have
-        each; and these claims."""
+    async def _unneeded(self, blocks: Sequence[BlockId]) -> tuple[dict[BlockId, Redundancy], set[ClaimId]]:
+        """Return those blocks here, or damaged here, that only offloaded claims keep, with the copies that each
+        should have; and these claims."""
         kept_by = await self._segments.claims_on(blocks, self._config.owner)
         claims = sorted(set[ClaimId]().union(*kept_by.values()))
         whole = await self._on_disk(self._offloaded.whole, claims)
-        found = {block: nodes for block, some in kept_by.items() if (nodes := nodes_wanted(some, whole)) is not None}
+        found = {block: wanted for block, some in kept_by.items() if (wanted := strictest(some, whole)) is not None}
         return found, set(whole)
 
     async def _fetch_back(self, part: ClaimPart, claims: Collection[ClaimId]) -> None:
-        missing = set(await self._store.missing([block for block, _, item in part.blocks if item.claim in claims]))
-        slots = asyncio.Semaphore(_FETCHED_AT_ONCE)
-        problems: list[CapsaError] = []
-
-        async def fetch(block: BlockId, claim: ClaimId) -> None:
-            async with slots:
-                try:
-                    if not problems:
-                        await self._store.put(claim, [(block, await self._fetcher.fetch_remote(block))])
-                except CapsaError as error:  # raised here it could, in a group that is cancelled, hide that
-                    problems.append(error)
-
-        async with asyncio.TaskGroup() as group:
-            for block, _, item in part.blocks:
-                if block in missing:
-                    missing.discard(block)
-                    group.create_task(fetch(block, item.claim))
-        if problems:
-            raise problems[0]
+        blocks = [(block, item.claim) for block, _, item in part.blocks if item.claim in claims]
+        missing = set(await self._store.missing([block for block, _ in blocks]))
+        await self._fetcher.fetch_into(
+            self._store, [one for one in blocks if one[0] in missing], at_once=_FETCHED_AT_ONCE
+        )
         statuses = self._liveness.holders()
         await self._on_disk(self._offloaded.remove, part.digest, sorted(claims), statuses)
 
@@ -260,28 +247,19 @@ class Offloader(Component):
         await self._auditor.given_up(node, digest, indexes, at_once=False)
         needed = [i for i in indexes if i < len(part.blocks) and part.blocks[i][2].claim in claims]
         proven = await self._prove(part, needed, without=node)
-        if any(proven[index] <= part.blocks[index][2].copies for index in needed):
+        if any(not _offloaded(part, index).may_drop(proven[index]) for index in needed):
             raise refused
 
-    async def _prove(self, part: ClaimPart, indexes: Iterable[int], without: NodeId | None = None) -> Counter[int]:
-        """Return how many other nodes prove now that they hold each of these blocks, by index."""
-        held = await self._on_disk(self._copies.held, part.digest)
-        statuses, asked = self._liveness.holders(), defaultdict[NodeId, list[int]](list)
-        for index in indexes:
-            for node, bits in held.items():
-                if node != without and statuses.get(node) is HolderStatus.PRESENT and bits >> index & 1:
-                    asked[node].append(index)
-        proven = Counter[int]()
+    async def _prove(self, part: ClaimPart, indexes: Sequence[int], without: NodeId | None = None) -> dict[int, int]:
+        """Return how many of the nodes that gave receipts prove now that they hold each of these blocks, by index."""
+        held, statuses = await self._on_disk(self._copies.held, part.digest), self._liveness.holders()
+        present = [node for node in held if node != without and statuses.get(node) is HolderStatus.PRESENT]
+        asked = {index: [node for node in present if held[node] >> index & 1] for index in indexes}
+        blocks = [part.ids[index] for index in indexes]
+        found = await self._survey.prove(part.ids, asked, here=set(blocks) - set(await self._store.missing(blocks)))
+        return {index: len(found.holders[index]) for index in indexes}
 
-        async def ask(node: NodeId, some: Sequence[int]) -> None:
-            blocks = [part.blocks[index][0] for index in some]
-            try:
-                here = set(blocks) - set(await self._store.missing(blocks))
-                proven.update(some[place] for place in await self._survey.held_by(node, blocks, here))
-            except CapsaError as error:
-                _log.debug("node %s did not prove which blocks it holds: %s", node.hex()[:8], error.message)
 
-        async with asyncio.TaskGroup() as group:
-            for node, some in asked.items():
-                group.create_task(ask(node, some))
-        return proven
+def _offloaded(part: ClaimPart, index: int) -> Redundancy:
+    """Return the copies that a block should have while it is not at home."""
+    return Redundancy(part.blocks[index][2].copies, at_home=False)

@@ -12,6 +12,7 @@ from typing import Final
 from capsa.core.claims import ClaimPart
 from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import ClaimId, NodeId
 from capsa.node.state.copies import CopyRecords
 from capsa.node.state.database import Database, durably
@@ -24,7 +25,7 @@ INSERT OR REPLACE INTO offloaded SELECT part, claim, ?3, ?4 FROM claims JOIN par
     WHERE digest=?1 AND claim=?2
 """
 _WHOLE: Final = """
-SELECT claim, max(copies) + 1 FROM carray(?1) AS asked CROSS JOIN claims ON claim = asked.value GROUP BY claim
+SELECT claim, max(copies) FROM carray(?1) AS asked CROSS JOIN claims ON claim = asked.value GROUP BY claim
     HAVING count(*) = (SELECT count(*) FROM offloaded WHERE offloaded.claim = asked.value)
 """
 
@@ -89,10 +90,10 @@ class OffloadedClaims:
         """Return the parts that have offloaded claims."""
         return self.database.blobs("SELECT digest FROM parts WHERE number IN (SELECT part FROM offloaded)")
 
-    def whole(self, claims: Sequence[bytes]) -> dict[ClaimId, int]:
-        """Return those claims of which all parts are offloaded, and how many other nodes should have their blocks."""
+    def whole(self, claims: Sequence[bytes]) -> dict[ClaimId, Redundancy]:
+        """Return those claims of which all parts are offloaded, and the copies that their blocks should have."""
         rows = self.database.among(_WHOLE, claims)
-        return {ClaimId(claim): int(str(nodes)) for claim, nodes in rows if isinstance(claim, bytes)}
+        return {ClaimId(claim): Redundancy(int(str(n)), at_home=False) for claim, n in rows if isinstance(claim, bytes)}
 
     def total(self) -> tuple[int, int]:
         """Return how many blocks need not be here, and their bytes."""

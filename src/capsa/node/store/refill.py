@@ -247,11 +247,7 @@ class Refiller(Component):
         wanted = [(block, claim) for block, claim in await self._wanted(part) if claim not in ended]
         if lost:
             await store.claim(part)
-        if (
-            not wanted
-            and part.home != self._config.node
-            and not await self._has_unclaimed([block for block, _, _ in part.blocks])
-        ):
+        if not wanted and part.home != self._config.node and not await self._has_unclaimed(part.ids):
             return True
         missing = set(await self._store.missing([block for block, _ in wanted]))
         if missing and store in self._crowded:
@@ -269,43 +265,23 @@ class Refiller(Component):
     ) -> bool:
         """Store those wanted blocks of a part that are missing, then the part; false if some cannot be had for now."""
         own = store is self._store
-        slots = asyncio.Semaphore(_AT_ONCE if own else 1)
-        share = 1.0 if own else self._config.repair_share  # others' blocks have copies elsewhere
-        loop = asyncio.get_running_loop()
-        unreachable = 0
-        problems: list[CapsaError] = []
-
-        async def take(block: BlockId, claim: ClaimId) -> None:
-            nonlocal unreachable
-            async with slots:
-                try:
-                    if not problems:
-                        began = loop.time()
-                        await store.put(claim, [(block, await self._fetcher.fetch_remote(block))])
-                        await asyncio.sleep((loop.time() - began) * (1 / share - 1))
-                except NotFoundError:
-                    _log.debug("no node has a block that this node should hold")
-                except UnreachableError:
-                    unreachable += 1
-                except CapsaError as error:  # raised here it could, in a group that is cancelled, hide that
-                    problems.append(error)
-
-        async with asyncio.TaskGroup() as group:
-            for block, claim in wanted:
-                if block in missing:
-                    missing.discard(block)
-                    group.create_task(take(block, claim))
-        if problems:
-            raise problems[0]
-        if unreachable:
-            _log.debug("%d blocks that this node should hold cannot be fetched for now", unreachable)
+        errors = await self._fetcher.fetch_into(
+            store,
+            [(block, claim) for block, claim in wanted if block in missing],
+            at_once=_AT_ONCE if own else 1,
+            share=1.0 if own else self._config.repair_share,  # others' blocks have copies elsewhere
+            skipping=(NotFoundError, UnreachableError),
+        )
+        if errors:
+            _log.debug("%d blocks that this node should hold could not be fetched", len(errors))
+        if any(isinstance(error, UnreachableError) for error in errors):
             return False
         await store.claim(part)
         return True
 
     async def _claim_unclaimed(self, part: ClaimPart, store: BlockStore) -> None:
         """Claim a part that is not fetched for want of space, if blocks of it are here: they would be deleted."""
-        if await self._has_unclaimed([block for block, _, _ in part.blocks]):
+        if await self._has_unclaimed(part.ids):
             await store.claim(part)
             if part.home == self._config.node:  # whose own copies count: the rest is fetched as damaged blocks are
                 wanted = [block for block, _ in await self._wanted(part)]
