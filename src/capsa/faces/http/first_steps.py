@@ -22,7 +22,7 @@ from capsa.errors import UsageError
 from capsa.faces.http.access import Access
 from capsa.faces.http.app import cookie_of, logins_of, make_site
 from capsa.faces.http.logins import Logins
-from capsa.faces.http.operations import Call, Routes, as_json
+from capsa.faces.http.operations import Call, Confidential, Routes, as_json
 from capsa.faces.http.routes.login_links import keep_logged_in
 from capsa.faces.http.routes.login_links import routes as login_routes
 from capsa.faces.http.runner import answer
@@ -39,13 +39,10 @@ class Beginning(Struct, frozen=True):
     name: str
 
 
-class Invited(Struct, frozen=True):
+class Invited(Confidential, frozen=True):
     """An invite, with whatever text was copied along with it."""
 
     invite: str
-
-    def __repr__(self) -> str:
-        return "Invited()"
 
 
 class NewHome(Struct, frozen=True):

@@ -36,6 +36,13 @@ class Nothing(Struct, frozen=True):
     """No query parameters, or no body."""
 
 
+class Confidential(Struct, frozen=True):
+    """The base of requests and answers that hold a secret: their representation shows no field."""
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}()"
+
+
 @dataclass(frozen=True, slots=True)
 class Call:
     """A request, with the home that it is about."""

@@ -21,7 +21,7 @@ UPLOADS_MAX: Final = 16
 """Uploads at once. Each has two threads, and memory for the bytes that are on their way to the disk."""
 OUTCOMES_MAX: Final = 1000
 """Uploads that ended and can still be asked for."""
-TOGETHER_MAX: Final = 3
+BATCHES_MAX: Final = 3
 WAITING_SECONDS: Final = 3600.0
 """How long an upload waits for its next bytes, and then an outcome to be asked for."""
 
@@ -171,8 +171,8 @@ class Uploads(TaskOwner):
         """Store files by the open `client`."""
         self._client = client
         self._entropy = entropy
-        self.together = asyncio.Semaphore(TOGETHER_MAX)
-        """Of requests with small files, whose bytes are all in memory."""
+        self.batches = asyncio.Semaphore(BATCHES_MAX)
+        """Limits the requests with many small files, whose bytes are all in memory."""
         self._uploads: dict[str, Upload] = {}
         self._expiries: dict[str, asyncio.TimerHandle] = {}
         """Of those that no request is about, the longest first."""

@@ -19,7 +19,7 @@ from capsa.api.runtime import SystemClock
 from capsa.api.web.endpoint import link_of
 from capsa.core.ids import format_id
 from capsa.errors import RefusedError, UsageError, from_os_error
-from capsa.faces.http.operations import Call, Routes
+from capsa.faces.http.operations import Call, Confidential, Routes
 from capsa.faces.http.phones import check_time
 from capsa.faces.kit_page import draw_kit, text_code
 from capsa.faces.service.homes import can_be_installed, installed_service, service_of
@@ -43,13 +43,10 @@ class ToDo(Struct, frozen=True):
     can_start_alone: bool
 
 
-class TypedWords(Struct, frozen=True):
+class TypedWords(Confidential, frozen=True):
     """Some of the recovery words, by their places from 1 to 24."""
 
     words: dict[int, str]
-
-    def __repr__(self) -> str:
-        return "TypedWords()"
 
 
 class Judged(Struct, frozen=True):
@@ -64,13 +61,10 @@ class ThisNode(Struct, frozen=True):
     node: str
 
 
-class CodeText(Struct, frozen=True):
+class CodeText(Confidential, frozen=True):
     """A card, an invite, a link or another text."""
 
     text: str
-
-    def __repr__(self) -> str:
-        return "CodeText()"
 
 
 class DrawnCode(Struct, frozen=True):

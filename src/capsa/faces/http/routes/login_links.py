@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from typing import Final, cast
 
-from msgspec import Struct
 from starlette.responses import HTMLResponse, Response
 
 from capsa.faces.http.assets import PAGE_POLICY
 from capsa.faces.http.logins import SESSION_SECONDS, Logins
-from capsa.faces.http.operations import Call, Routes
+from capsa.faces.http.operations import Call, Confidential, Routes
 from capsa.faces.http.problems import problem
 
 _ENTER: Final = '<!doctype html><meta charset="utf-8"><meta http-equiv="refresh" content="0;url=/"><title>capsa</title>'
@@ -20,22 +19,16 @@ _HEADERS: Final = {"cache-control": "no-store", "content-security-policy": PAGE_
 routes = Routes()
 
 
-class LoginLink(Struct, frozen=True):
+class LoginLink(Confidential, frozen=True):
     """Where a browser is let in, once, within ten minutes."""
 
     path: str
 
-    def __repr__(self) -> str:
-        return "LoginLink()"
 
-
-class Code(Struct, frozen=True):
+class Code(Confidential, frozen=True):
     """The code of a link."""
 
     code: str = ""
-
-    def __repr__(self) -> str:
-        return "Code()"
 
 
 @routes.add("POST", "/api/v1/logins", status=201)

@@ -14,7 +14,7 @@ from capsa.api.results import StoredFile
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import check_new_key
 from capsa.errors import NotFoundError, SurpriseError, UsageError
-from capsa.faces.http.operations import Call, Routes
+from capsa.faces.http.operations import Call, Confidential, Routes
 from capsa.faces.http.routes.files import content_headers, send_content
 from capsa.runtime import Entropy
 
@@ -24,13 +24,10 @@ _PIECE: Final = 1024 * 1024
 routes = Routes()
 
 
-class OpenCap(Struct, frozen=True):
+class OpenCap(Confidential, frozen=True):
     """A cap that another member shared."""
 
     cap: str
-
-    def __repr__(self) -> str:
-        return "OpenCap()"
 
 
 class SharedFile(Struct, frozen=True):

@@ -246,7 +246,7 @@ class Together(Struct, frozen=True):
 @routes.add("POST", "/api/v1/files", sends_file=True)
 async def put_several(call: Call, query: KeepSeveral) -> Together:
     """Store small files."""
-    async with uploads_of(call).together:
+    async with uploads_of(call).batches:
         files = _split(await _read(call.request))
         outcomes = await call.client.write_several(files, **query.options)
     failed = tuple(Failure(one.key, problem_of(one.error)) for one in outcomes if isinstance(one, FailedFile))
