@@ -214,8 +214,12 @@ class CatalogTransaction:
             await self._recorder.link.ask_on(self._session, ChangeChain(ends=tuple(ends)), Done)
         shares = await forks.take_over_branch(before, self._taken, self.chain, ended)
         if shares:
-            await self._publish((), shares)
+            await self.merge(shares)
         return bool(shares)
+
+    async def merge(self, shares: Sequence[TakenOver]) -> None:
+        """Publish a head that only takes over entries of other catalogs."""
+        await self._publish((), shares)
 
     async def _publish(
         self,
