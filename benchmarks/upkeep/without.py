@@ -38,4 +38,5 @@ async def _do_nothing(_: object) -> None:
 if __name__ == "__main__":
     for task in UPKEEP:
         task.run = _do_nothing  # type: ignore[method-assign,assignment]
+    OrphanRepair.audit = _do_nothing  # type: ignore[method-assign,assignment]
     sys.exit(main())

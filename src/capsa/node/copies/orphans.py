@@ -115,12 +115,13 @@ class OrphanRepair(Component):
             await done.wait()
 
     async def run(self) -> None:
-        """Make missing copies, and compare inventories to find them, until cancelled."""
+        """Make missing copies until cancelled."""
+        await self._worker.run()
+
+    async def audit(self) -> None:
+        """Compare what other nodes hold for absent owners with what they should, until cancelled."""
         failure = "could not compare copies for absent homes"
-        comparing = PeriodicWorker(self._compare_inventories, pause=self._timing.confirm, log=_log, failure=failure)
-        async with asyncio.TaskGroup() as group:
-            group.create_task(self._worker.run())
-            group.create_task(comparing.run())
+        await PeriodicWorker(self._compare_inventories, pause=self._timing.confirm, log=_log, failure=failure).run()
 
     # --- which parts are due
 

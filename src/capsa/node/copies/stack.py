@@ -75,6 +75,7 @@ class ReplicationStack:
             if self._serving:
                 group.create_task(self.sums.run())
                 group.create_task(self.orphans.run())
+                group.create_task(self.orphans.audit())
                 group.create_task(self.rebalancer.run())
                 group.create_task(self.last_copies.run())
                 group.create_task(self.offloader.run())
