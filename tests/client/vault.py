@@ -105,7 +105,7 @@ class Vault:
         workers = ThreadWorkers()
         try:
             order = Order(Selection.of(prefix), target, overwrite, report, all_links=all_links)
-            await Restorer(self, workers=workers, shape=SMALL, patience=0.3).restore(self.ordered, order)
+            await Restorer(self, order, workers=workers, shape=SMALL, patience=0.3).restore(self.ordered)
         finally:
             workers.close()
         return outcomes

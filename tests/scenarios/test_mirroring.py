@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.files.mirror import Mirror
+from capsa.api.files.after_put import Mirror
 from capsa.api.files.put_run import PutRun
 from capsa.api.files.sources import PutSources
 from capsa.client.puts.exclusions import Exclusions

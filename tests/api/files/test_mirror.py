@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.files.mirror import Before, Mirror
+from capsa.api.files.after_put import Before, Mirror
 from capsa.api.files.put_run import PutRun
 from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection, connect_home

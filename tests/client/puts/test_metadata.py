@@ -101,7 +101,7 @@ async def restore(client: Client, target: Path, *, overwrite: bool = False) -> l
     try:
         contents, selection = await client.files.catalog.contents(), Selection("t")
         order = Order(selection, target, overwrite, told.append)
-        await Restorer(client.link, workers=workers, shape=SMALL).restore(partial(selected, contents, selection), order)
+        await Restorer(client.link, order, workers=workers, shape=SMALL).restore(partial(selected, contents, selection))
     finally:
         workers.close()
     return told

@@ -43,7 +43,7 @@ async def test_a_folder_comes_from_whoever_keeps_its_word(tmp_path: Path, lie: s
                         yield version
 
                 order = Order(Selection.of("t"), tmp_path / "out", False, told.append)
-                await Restorer(cid.link, workers=workers, shape=SMALL).restore(again, order)
+                await Restorer(cid.link, order, workers=workers, shape=SMALL).restore(again)
             workers.close()
             assert any(isinstance(message, Get) for message in eve.asked)
     assert not [restored.error for restored in told if restored.error is not None]

@@ -1,1 +1,4 @@
-"""Files: `put`, `get`, read as an `open_file`, copy and move."""
+"""Files, for commands and clients alike: `put`, `get`, `open_file`, `moves` (copy and move), `remove`, and the `bin`.
+
+A put takes its `sources` through a `put_run`; `after_put` mirrors folders and makes snapshots of them.
+"""

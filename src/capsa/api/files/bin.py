@@ -10,7 +10,7 @@ from capsa.api.catalog.lookup import find_keys
 from capsa.api.files.put_run import StoredDetails, result_of
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, SkippedFile, TrashEntry, moment
-from capsa.client.bin.listing import BinState, RemovedVersion, examine, list_binned, removed_of
+from capsa.client.bin.listing import BinState, examine, list_binned, removed_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import pick_removed, version_id
@@ -20,6 +20,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.names import Spellings, check_key, check_new_key
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import CapsaError, NotFoundError
+from capsa.runtime import batches_of
 
 _Found: TypeAlias = VersionEntry | FailedFile | SkippedFile
 """A removed version to restore, or why a key has none."""
@@ -125,18 +126,13 @@ async def _find(contents: CurrentContents, keys: Sequence[str], version: str | N
 
 async def _find_under(connection: HomeConnection, contents: CurrentContents, key: str) -> AsyncIterator[list[_Found]]:
     """Yield the newest removed version of each key of a folder that has no other now, in batches."""
-
-    async def examined() -> list[_Found]:
-        return [
+    removed = (
+        removed_of(view, contents)[0]
+        async for view in contents.scan_removed(key)
+        if not view.versions and (view.key == key or view.key.startswith(Selection(key).prefix))
+    )
+    async for batch in batches_of(removed, RESTORED_MAX):
+        yield [
             SkippedFile(one.removed.version.key, one.state) if one.state is BinState.GONE else one.removed.version
             for one in await examine(connection.link, batch, now=connection.clock.now())
         ]
-
-    batch: list[RemovedVersion] = []
-    async for view in contents.scan_removed(key):
-        if not view.versions and (view.key == key or view.key.startswith(Selection(key).prefix)):
-            batch.append(removed_of(view, contents)[0])
-        if len(batch) == RESTORED_MAX:
-            yield await examined()
-            batch.clear()
-    yield await examined()

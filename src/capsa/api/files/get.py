@@ -148,9 +148,9 @@ async def get_folder(
     begin(selection.key)
     done: asyncio.Queue[Restored | None] = asyncio.Queue()
     order = Order(selection, target, overwrite, done.put_nowait, progress, all_links)
-    restorer = Restorer(connection.link, workers=connection.workers)
+    restorer = Restorer(connection.link, order, workers=connection.workers)
     # No task group: the caller may take each item in a task of its own.
-    restoring = asyncio.create_task(restorer.restore(partial(selected, contents, selection), order))
+    restoring = asyncio.create_task(restorer.restore(partial(selected, contents, selection)))
     restoring.add_done_callback(lambda _: done.put_nowait(None))
     found = False
     try:

@@ -114,7 +114,7 @@ class AsyncStoredFile:
                 here = await task
             self._here, self._start = here, start
             end = start + len(here)
-            if goes_on and end < self.size:  # after a jump, who knows what comes next
+            if goes_on and end < self.size:  # after a jump, the next read may be anywhere
                 taken = self._room.take(self._step)
                 self._ahead = asyncio.create_task(self._fetch(end, taken)), taken
         return memoryview(self._here)[self._place - self._start :]

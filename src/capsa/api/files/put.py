@@ -15,6 +15,7 @@ from typing import BinaryIO, Final, TypedDict
 from msgspec import Struct
 from msgspec.structs import replace as replace_options
 
+from capsa.api.files.after_put import finish_put
 from capsa.api.files.put_run import PlannedFile, PutResult, PutRun, stored_or_raise
 from capsa.api.files.sources import PutSources, is_folder, key_of, make_sources
 from capsa.api.files.stream_bridge import arriving
@@ -22,26 +23,14 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.keywords import check_keywords
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, narrow
 from capsa.client.catalog.writer import CONDITION_UNKNOWN, Expected
-from capsa.client.puts.jobs import Job, Progress, PutOptions, ignore_progress
+from capsa.client.puts.jobs import Job, Progress, ignore_progress
+from capsa.client.puts.jobs import PutOptions as PutOptions  # noqa: PLC0414 - a value that the faces pass in
 from capsa.client.puts.sources import StreamSource
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import check_new_key
 from capsa.core.members.statements import COPIES_MAX
 from capsa.core.text.quantities import parse_retention
 from capsa.errors import CapsaError, SurpriseError, UsageError
-
-__all__ = [
-    "NewFile",
-    "PutArguments",
-    "PutFolderArguments",
-    "PutOptions",
-    "make_put_options",
-    "put_file",
-    "put_folder",
-    "put_sources",
-    "write",
-    "write_several",
-]
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -91,7 +80,7 @@ async def put_sources(
     """Store all sources, and yield each file once it is durable and recorded; one that fails does not stop the rest.
 
     `expected` is asked about the version under the sources' key when that is recorded. `begin` is called with the key
-    of each file that is read, on any thread. `capsa.api.snapshots.after_put` has what may follow a put of folders.
+    of each file that is read, on any thread. `capsa.api.files.after_put` has what may follow a put of folders.
     """
     files, run = connection.files(), PutRun(sources, options, begin=begin)
     if expected is not None:
@@ -209,9 +198,8 @@ async def _put_alone(
     progress: Progress,
     expected: Expected | None = None,
 ) -> StoredFile:
-    [result] = [
-        one async for one in put_sources(connection, sources, put_options, expected=expected, progress=progress)
-    ]
+    results = put_sources(connection, sources, put_options, expected=expected, progress=progress)
+    [result] = [one async for one in results]
     stored = stored_or_raise(result)
     if stored.unchanged and expected is not None and not expected(stored.version):  # the catalog was not asked
         raise SurpriseError(stored.key)
@@ -244,12 +232,9 @@ async def put_folder(
     async for result in put_sources(connection, sources, put_options, progress=progress):
         assert not isinstance(result, PlannedFile)
         yield narrow(result, StoredFile) if isinstance(result, StoredFile) else result
-    if snapshot or mirror is not None:
-        from capsa.api.snapshots.after_put import finish_put  # here, since few ask for it
-
-        async for one in finish_put(connection, sources, snapshot=snapshot, mirror=mirror):
-            if isinstance(one, RemovedFile | FailedFile):
-                yield one
+    async for one in finish_put(connection, sources, snapshot=snapshot, mirror=mirror):
+        if isinstance(one, RemovedFile | FailedFile):
+            yield one
 
 
 def _limit_of(mirror: bool | int | str) -> MirrorLimit | None:

@@ -140,12 +140,11 @@ class PutRun:
             self._begun.pop(found.key, None)
             if not self._is_reported(found.key, error):
                 continue
-            what = found.what if error is found.error and found.what else What.NEW
-            yield (
-                FailedFile(found.key, error)
-                if error
-                else PlannedFile(found.key, found.size, what, found.metadata_changed)
-            )
+            if error is not None:
+                yield FailedFile(found.key, error)
+            else:  # it is new if other keys would make way for it
+                what = found.what if found.error is None and found.what else What.NEW
+                yield PlannedFile(found.key, found.size, what, found.metadata_changed)
         while self._aside:
             yield self._aside.popleft()
 

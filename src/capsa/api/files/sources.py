@@ -13,7 +13,7 @@ from typing import Protocol
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from capsa.client.files.disk_paths import part_of
+from capsa.client.files.disk_paths import part_of, status_of
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import Job, Stored
 from capsa.client.puts.mounts import Borders, made_up_devices
@@ -48,7 +48,7 @@ class PutSources(Struct, frozen=True):
         """Return the bytes of all files, if they are known beforehand."""
         if self.streams or any(is_folder(path) for path in self.paths):
             return None
-        return sum(_size_of(path) for path in self.paths)
+        return sum(found.st_size for found in map(status_of, self.paths) if found is not None)
 
     @property
     def keys(self) -> list[str]:
@@ -77,7 +77,7 @@ class PutSources(Struct, frozen=True):
         key = self.key_of(path)
         if is_folder(path):
             yield from walk(path, key, self.exclusions.of(path), borders=self.borders_of(Path(path)))
-        elif (found := _status(path)) is not None and found.st_dev in self.borders.made_up:
+        elif (found := status_of(path)) is not None and found.st_dev in self.borders.made_up:
             hint = f"Store its present content through stdin: capsa put - --as {key} < {path}"
             raise RefusedError(f"{shown(path)} is a virtual file of the kernel, without a size.", hint)
         else:
@@ -168,7 +168,7 @@ def key_of(path: str) -> str:
 
 def _job_of(path: str, key: str) -> Job:
     """Return a file that was named itself, as one to be put: a link that was named is followed."""
-    found = _status(path)
+    found = status_of(path)
     fingerprint = None if found is None else Fingerprint.of(found)
     return Job(
         key, lambda: FileSource(Path(path)), None if fingerprint is None else fingerprint.size, fingerprint=fingerprint
@@ -177,18 +177,5 @@ def _job_of(path: str, key: str) -> Job:
 
 def is_folder(path: str) -> bool:
     """Whether a path leads to a folder."""
-    found = _status(path)
+    found = status_of(path)
     return found is not None and stat.S_ISDIR(found.st_mode)
-
-
-def _size_of(path: str) -> int:
-    found = _status(path)
-    return 0 if found is None else found.st_size
-
-
-def _status(path: str) -> os.stat_result | None:
-    """Return what a path leads to; None if that is unknown: what is wrong is told when its turn comes."""
-    try:
-        return os.stat(path)  # noqa: PTH116 - an empty Path is the current folder
-    except OSError:
-        return None

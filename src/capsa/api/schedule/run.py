@@ -19,6 +19,7 @@ from typing import Final
 import msgspec
 
 from capsa.api.copies.wait import wait_for_copies
+from capsa.api.files.after_put import finish_put
 from capsa.api.files.put import put_sources
 from capsa.api.files.sources import PutSources, make_sources
 from capsa.api.home.connection import HomeConnection, watch_node
@@ -27,7 +28,6 @@ from capsa.api.keystore.unlock import unlock_with
 from capsa.api.publications.renewal import renewing
 from capsa.api.results import FailedFile, RemovedFile, StoredFile
 from capsa.api.schedule.settled import SettledSources, check_folder
-from capsa.api.snapshots.after_put import finish_put
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot
 from capsa.client.puts.jobs import PutOptions

@@ -1,1 +1,1 @@
-"""The bin: list removed versions, and restore them."""
+"""The bin: `listing` finds removed versions and their blocks, `restorer` claims and records them again."""

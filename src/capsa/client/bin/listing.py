@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from enum import StrEnum
+from functools import reduce
 from typing import Final
 
 from msgspec import Struct
@@ -20,7 +21,7 @@ from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
-from capsa.runtime import flat_task_group
+from capsa.runtime import batches_of, flat_task_group
 
 _WALKED_AT_ONCE: Final = 8
 
@@ -132,22 +133,12 @@ async def list_binned(
 
     Versions that can no longer be restored are left out, unless they were removed within the last seven days.
     """
-    batch: list[RemovedVersion] = []
-    async for view in contents.scan_removed(prefix, after):
-        batch += removed_of(view, contents)
-        while len(batch) >= LIST_MAX:
-            for binned in await examine(link, batch[:LIST_MAX], now=now, shape=shape):
-                if _is_worth_listing(binned, now):
-                    yield binned
-            del batch[:LIST_MAX]
-    for binned in await examine(link, batch, now=now, shape=shape):
-        if _is_worth_listing(binned, now):
-            yield binned
-
-
-def _is_worth_listing(binned: BinnedVersion, now: float) -> bool:
-    recorded = binned.removed.recorded
-    return binned.state is not BinState.GONE or (recorded is not None and recorded + BIN_SECONDS > now)
+    removed = (one async for view in contents.scan_removed(prefix, after) for one in removed_of(view, contents))
+    async for batch in batches_of(removed, LIST_MAX):
+        for binned in await examine(link, batch, now=now, shape=shape):
+            recorded = binned.removed.recorded
+            if binned.state is not BinState.GONE or (recorded is not None and recorded + BIN_SECONDS > now):
+                yield binned
 
 
 async def examine(
@@ -157,8 +148,6 @@ async def examine(
 
     Waits for a home's node that is gone; after that, raises `LostConnectionError`.
     """
-    if not removed:
-        return []
     roots = await ask_blocks(link, [BlockId(one.version.root) for one in removed])
     slots = asyncio.Semaphore(_WALKED_AT_ONCE)
 
@@ -198,10 +187,7 @@ async def _walk(link: HomeLink, version: VersionEntry, shape: Shape) -> BlockCou
 
 
 async def _ask(link: HomeLink, blocks: Sequence[BlockId]) -> BlockCounts:
-    together = BlockCounts()
-    for one in await ask_blocks(link, blocks):
-        together = together.plus(one)
-    return together
+    return reduce(BlockCounts.plus, await ask_blocks(link, blocks), BlockCounts())
 
 
 async def ask_blocks(link: HomeLink, blocks: Sequence[BlockId]) -> list[BlockCounts]:

@@ -1,1 +1,1 @@
-"""Stored files: copy and move them, walk through their blocks, and tell their names and media types."""
+"""What puts and gets share (`blocks` of a version, `media` types, `disk_paths`, the `mount_table`), and `moves`."""

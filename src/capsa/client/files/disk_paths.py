@@ -1,4 +1,4 @@
-"""Convert file names between Python's form and the form in keys.
+"""Paths on the disk: convert file names between Python's form and the form in keys.
 
 Python decodes names by the locale's encoding. capsa decodes them as UTF-8, whatever the locale is.
 """
@@ -25,3 +25,11 @@ def hint_on_name(error: OSError) -> str:
     """Return a hint if a file system refuses a name: vfat takes no line breaks, APFS only UTF-8."""
     refused = error.errno in {errno.EILSEQ, errno.EINVAL}
     return "This file system may not allow such a name. Choose another place with -o." if refused else ""
+
+
+def status_of(path: str | os.PathLike[str]) -> os.stat_result | None:
+    """Return what a path leads to; None if that is unknown: reading it will say why."""
+    try:
+        return os.stat(path)  # noqa: PTH116 - an empty Path is the current folder
+    except OSError:
+        return None

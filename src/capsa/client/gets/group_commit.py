@@ -59,8 +59,7 @@ class FileCommitter:
     """Commits files to a folder tree in groups: all that arrive while the disk is busy are synced together."""
 
     def __init__(self, tree: TargetTree, workers: Workers) -> None:
-        self.tree = tree
-        """To be used on the disk lane."""
+        self._tree = tree
         self._workers = workers
         self._queue: asyncio.Queue[tuple[Item, asyncio.Future[bool]]] = asyncio.Queue()
 
@@ -83,7 +82,7 @@ class FileCommitter:
         # A cancelled caller closes its part file on the same lane, so jobs that were given before still find it open.
         batch = [(item, done) for item, done in batch if not done.cancelled()]
         items = [item for item, _ in batch]
-        job = asyncio.ensure_future(self._workers.run(Lane.DISK, commit_all, self.tree, items, threads))
+        job = asyncio.ensure_future(self._workers.run(Lane.DISK, commit_all, self._tree, items, threads))
         await wait_uncancelled(job)
         for (_, done), outcome in zip(batch, job.result(), strict=True):
             if done.cancelled():

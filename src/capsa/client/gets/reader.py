@@ -47,16 +47,13 @@ class FileReader:
         self._workers = workers
         self._shape = shape
 
-    async def open(self, cap: Cap) -> Root:
-        """Return the root page of a file, link or folder.
+    async def open(self, cap: Cap, block: Buffer | None = None) -> Root:
+        """Return the root page of a file, link or folder; its `block` may be there already.
 
         Raises `NotFoundError`, `UnreachableError`, or `IntegrityError` if the cap's key is wrong.
         """
-        return parse_root(await self._pages.open(cap.root, cap.key), self._shape)
-
-    def open_block(self, cap: Cap, block: Buffer) -> Root:
-        """Return the root page in a block that is there already."""
-        return parse_root(unseal(cap.key, Label.SEAL_PAGE, block), self._shape)
+        page = await self._pages.open(cap.root, cap.key) if block is None else unseal(cap.key, Label.SEAL_PAGE, block)
+        return parse_root(page, self._shape)
 
     async def read(
         self,

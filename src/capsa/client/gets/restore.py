@@ -17,11 +17,12 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.client.catalog.contents import Contents
+from capsa.client.files.disk_paths import name_of
 from capsa.client.gets.blocks import PATIENCE_SECONDS, LastingBlocks, ManyBlocks, NothingComesError, PatientBlocks
 from capsa.client.gets.group_commit import FileCommitter, KeptFile, LinkOrFolder, SmallFile
 from capsa.client.gets.reader import FileReader, open_part
 from capsa.client.gets.target_file import PartFile
-from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, look, on_disk
+from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, look
 from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
@@ -36,7 +37,7 @@ from capsa.errors import (
     NotFoundError,
 )
 from capsa.net.rpc import RequestLimiter
-from capsa.runtime import Lane, Workers, flat_task_group, wait_uncancelled
+from capsa.runtime import Lane, Workers, batches_of, flat_task_group, wait_uncancelled
 
 BUDGET: Final = 32 * 1024 * 1024
 """Bytes that all files under way may weigh together."""
@@ -107,38 +108,7 @@ def _may_be_filled(view: KeyView) -> bool:
 
 
 class Restorer:
-    """Restores folder trees through the home's node."""
-
-    def __init__(
-        self, blocks: ManyBlocks, *, workers: Workers, shape: Shape = DEFAULT_SHAPE, patience: float = PATIENCE_SECONDS
-    ) -> None:
-        """Wait at most `patience` seconds for a block that cannot be reached."""
-        self._workers = workers
-        self._blocks = PatientBlocks(LastingBlocks(blocks), patience=patience)
-        self._reader = FileReader(self._blocks, workers=workers, shape=shape)
-
-    async def restore(self, versions: Callable[[], AsyncIterator[VersionEntry]], order: Order) -> None:
-        """Restore the files that `versions` yields, the same at each call; report each when it is durable.
-
-        A file that fails is reported with its error and does not stop the rest. Raises `NoSpaceError` on a full disk
-        and `UnreachableError` if no more blocks arrive; part files then stay for a repeat.
-        """
-        tree, seen = TargetTree(order.target), TargetTree(order.target)
-        try:
-            async with flat_task_group() as group:
-                committer = FileCommitter(tree, self._workers)
-                serving = group.create_task(committer.run())
-                await _Run(self._reader, self._blocks, committer, seen, self._workers, order).restore(versions)
-                serving.cancel()
-        finally:
-            try:
-                await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.DISK, tree.close)))
-            finally:
-                await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.SEAL, seen.close)))
-
-
-class _Run:
-    """One restore of one tree.
+    """One restore of one tree, through the home's node.
 
     Existing files are examined on another lane than the one that writes, with descriptors of its own, so that the next
     files are found and fetched while the disk is busy.
@@ -146,74 +116,82 @@ class _Run:
 
     def __init__(
         self,
-        reader: FileReader,
         blocks: ManyBlocks,
-        committer: FileCommitter,
-        seen: TargetTree,
-        workers: Workers,
         order: Order,
+        *,
+        workers: Workers,
+        shape: Shape = DEFAULT_SHAPE,
+        patience: float = PATIENCE_SECONDS,
     ) -> None:
-        self._reader = reader
-        self._blocks = blocks
-        self._committer = committer
-        self._seen = seen
-        self._workers = workers
+        """Wait at most `patience` seconds for a block that cannot be reached."""
         self._order = order
+        self._workers = workers
+        self._blocks = PatientBlocks(LastingBlocks(blocks), patience=patience)
+        self._reader = FileReader(self._blocks, workers=workers, shape=shape)
+        self._tree, self._seen = TargetTree(order.target), TargetTree(order.target)
+        self._committer = FileCommitter(self._tree, workers)
         self._limiter = RequestLimiter(BUDGET // WEIGHT_MIN, BUDGET)
 
     async def restore(self, versions: Callable[[], AsyncIterator[VersionEntry]]) -> None:
+        """Restore the files that `versions` yields, the same at each call; report each when it is durable.
+
+        A file that fails is reported with its error and does not stop the rest. Raises `NoSpaceError` on a full disk
+        and `UnreachableError` if no more blocks arrive; part files then stay for a repeat.
+        """
+        try:
+            async with flat_task_group() as group:
+                committing = group.create_task(self._committer.run())
+                await self._restore_all(versions)
+                committing.cancel()
+        finally:
+            try:
+                await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.DISK, self._tree.close)))
+            finally:
+                await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.SEAL, self._seen.close)))
+
+    async def _restore_all(self, versions: Callable[[], AsyncIterator[VersionEntry]]) -> None:
         kinds = {Kind.FILE}
         has_metadata = False
+
+        async def of_kind(kind: Kind) -> AsyncIterator[VersionEntry]:
+            nonlocal has_metadata
+            async for version in versions():
+                if version.is_folder_metadata:
+                    has_metadata = True
+                    await self._begin_folder(version, kind)
+                    continue
+                kinds.add(version.kind)
+                if version.kind is kind:
+                    yield version
+
         # One pass for each kind: later kinds are read again, not kept in memory.
         for kind in (Kind.FILE, Kind.LINK, Kind.FOLDER):
             if kind in kinds:
                 async with asyncio.TaskGroup() as files:
-                    ahead: list[VersionEntry] = []
-                    async for version in versions():
-                        if version.is_folder_metadata:
-                            has_metadata = True
-                            await self._begin_folder(version, kind)
-                            continue
-                        kinds.add(version.kind)
-                        if version.kind is kind:
-                            ahead.append(version)
-                        if len(ahead) == _LOOK_AT_ONCE:
-                            await self._begin(ahead, files)
-                            ahead = []
-                    await self._begin(ahead, files)
+                    async for some in batches_of(of_kind(kind), _LOOK_AT_ONCE):
+                        await self._begin(some, files)
         if has_metadata:  # last, since new files change a folder's time
-            await self._finish_folders(versions)
+            async for some in batches_of((one async for one in versions() if one.is_folder_metadata), _LOOK_AT_ONCE):
+                await self._finish_folders(some)
 
     def _place(self, version: VersionEntry) -> RestorePath:
-        return on_disk(self._order.selection.place(version.key))
+        """Return where a version goes, by the names on the disk, which keys may spell differently."""
+        place = self._order.selection.place(version.key)
+        return RestorePath(tuple(map(name_of, place.folders)), name_of(place.name), place.inside)
 
     async def _begin_folder(self, folder: VersionEntry, kind: Kind) -> None:
         """Make a folder before its first file, so that its files are private from the start."""
         if kind is Kind.FILE:
             with suppress(CapsaError):  # its files will report the same error
-                place = self._place(folder)
-                await self._workers.run(Lane.DISK, self._committer.tree.begin_folder, place)
+                await self._workers.run(Lane.DISK, self._tree.begin_folder, self._place(folder))
 
-    async def _finish_folders(self, versions: Callable[[], AsyncIterator[VersionEntry]]) -> None:
+    async def _finish_folders(self, folders: Sequence[VersionEntry]) -> None:
         """Set the times and permissions of folders."""
-        ahead: list[VersionEntry] = []
-        async for version in versions():
-            if version.is_folder_metadata:
-                ahead.append(version)
-            if len(ahead) == _LOOK_AT_ONCE:
-                await self._finish_some(ahead)
-                ahead = []
-        await self._finish_some(ahead)
-
-    async def _finish_some(self, folders: Sequence[VersionEntry]) -> None:
-        blocks = await self._blocks.fetch_several([folder.cap.root for folder in folders]) if folders else {}
+        blocks = await self._blocks.fetch_several([folder.cap.root for folder in folders])
         for folder in folders:
             try:
-                place, block = self._place(folder), blocks.get(folder.cap.root)
-                root = (
-                    await self._reader.open(folder.cap) if block is None else self._reader.open_block(folder.cap, block)
-                )
-                finish = partial(self._committer.tree.finish_folder, overwrite=self._order.overwrite)
+                place, root = self._place(folder), await self._reader.open(folder.cap, blocks.get(folder.cap.root))
+                finish = partial(self._tree.finish_folder, overwrite=self._order.overwrite)
                 await self._workers.run(Lane.DISK, finish, place, root.mode, root.mtime_ns)
             except NotFoundError:  # none of its files could be restored
                 continue
@@ -277,8 +255,7 @@ class _Run:
         if there is Existence.SAME:
             self._order.progress(version.size)
             return await self._committer.commit(KeptFile(place, version.cap.root))
-        cap = version.cap
-        root = await self._reader.open(cap) if block is None else self._reader.open_block(cap, block)
+        root = await self._reader.open(version.cap, block)
         _check_root(root, version)
         overwrite = there is Existence.OTHER
         if version.kind is not Kind.FILE:
@@ -307,9 +284,8 @@ class _Run:
             await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.SEAL, existing.close)))
 
     def _open_part(self, place: RestorePath, version: VersionEntry, overwrite: bool) -> PartFile:
-        tree = self._committer.tree
-        folder = tree.open(place.folders, make=True)
-        return PartFile(tree.path_of(place), version.cap.root, overwrite=overwrite, folder=folder)
+        folder = self._tree.open(place.folders, make=True)
+        return PartFile(self._tree.path_of(place), version.cap.root, overwrite=overwrite, folder=folder)
 
 
 def _check_root(root: Root, version: VersionEntry) -> None:

@@ -17,7 +17,7 @@ from typing import Final, TypeAlias
 
 from blake3 import blake3
 
-from capsa.client.files.disk_paths import hint_on_name, name_of
+from capsa.client.files.disk_paths import hint_on_name
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.pages import MODE_MAX
 from capsa.core.files.restore_paths import RestorePath
@@ -34,11 +34,6 @@ _OTHER_PLACE: Final = "Use --force to replace it, or -o for another place."
 _AT_ONCE_SIZE: Final = 1024 * 1024
 _SLICE_SIZE: Final = 64 * 1024 * 1024
 _READ_SIZE: Final = 1024 * 1024
-
-
-def on_disk(place: RestorePath) -> RestorePath:
-    """Return the place with the names that files have on the disk, which keys may spell differently."""
-    return RestorePath(tuple(name_of(name) for name in place.folders), name_of(place.name), place.inside)
 
 
 class TargetTree:

@@ -176,11 +176,12 @@ class MetadataUpdater:
         return {key: replace(one, metadata_changed=True, redated=key in redated) for key, one in stored.items()}
 
     def _seal(self, changes: Sequence[MetadataChange], roots: Mapping[bytes, Root]) -> list[SealedPage]:
-        return [self._seal_one(change, roots[change.version.claim]) for change in changes]
-
-    def _seal_one(self, change: MetadataChange, before: Root) -> SealedPage:
-        root = replace(before, mtime_ns=change.fingerprint.mtime_ns, mode=change.fingerprint.mode & MODE_MAX)
-        return seal_like(self._convergence, self._entropy, root, before, change.version.cap)
+        pages = []
+        for change in changes:
+            before = roots[change.version.claim]
+            root = replace(before, mtime_ns=change.fingerprint.mtime_ns, mode=change.fingerprint.mode & MODE_MAX)
+            pages.append(seal_like(self._convergence, self._entropy, root, before, change.version.cap))
+        return pages
 
 
 def is_private(convergence: bytes, root: Root, cap: Cap) -> bool:
@@ -194,12 +195,11 @@ def seal_like(convergence: bytes, entropy: Entropy, root: Root, before: Root, ca
 
 
 def _dressed(change: MetadataChange, page: SealedPage) -> VersionEntry:
-    policy = change.policy
     return replace(
         change.version,
         root=page.id,
         root_key=page.key,
         mtime_ns=change.fingerprint.mtime_ns,
-        copies=policy.copies,
-        retain_until=policy.retain_until,
+        copies=change.policy.copies,
+        retain_until=change.policy.retain_until,
     )

@@ -13,7 +13,6 @@ from enum import Enum
 
 from msgspec import Struct
 
-from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.removal import Removed
 from capsa.client.catalog.versions import version_id
 from capsa.client.puts.exclusions import NO_RULES, Rules
@@ -24,11 +23,10 @@ from capsa.client.puts.walk import by_part, open_folder
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR
-from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, RefusedError
-from capsa.runtime import Lane
+from capsa.runtime import Lane, batches_of
 
 
 class LocalState(Enum):
@@ -165,22 +163,21 @@ class FolderMirror:
         self._unstored = unstored
 
     async def shares(self) -> AsyncIterator[KeyShare]:
-        """Yield all stored keys of the folder, many at a time, in order; `IncompleteError` rather than a guess."""
+        """Yield the folder's keys that only this device stored, in order; `IncompleteError` rather than a guess."""
         self.folder.begin()
         contents = await self._files.catalog.contents()
-        async for views in _own(contents, self.folder.prefix, self._files.device):
+        stored, device = contents.scan(self.folder.prefix), self._files.device
+        own = (view async for view in stored if all(version.dot.device == device for version in view.versions))
+        async for views in batches_of(own, LIST_MAX):
             share = await self._compare(views)
             if share.gone:
                 contents.check_whole("Nothing was taken out of the view")
             yield share
 
-    async def remove(self, views: Sequence[KeyView]) -> AsyncIterator[Removed]:
-        """Remove keys with all their versions, except those that hold another version by now."""
+    def remove(self, views: Sequence[KeyView]) -> AsyncIterator[Removed]:
+        """Remove keys with all their versions, except those that hold another version now."""
         expected = {version_id(view.versions[0]) for view in views}
-        async for removed in self._files.remover.remove(
-            [view.key for view in views], expected=lambda held: held in expected
-        ):
-            yield removed
+        return self._files.remover.remove([view.key for view in views], expected=lambda held: held in expected)
 
     async def _compare(self, views: Sequence[KeyView]) -> KeyShare:
         states = await self._files.workers.run(Lane.SEAL, self.folder.look_up_all, [view.key for view in views])
@@ -204,16 +201,3 @@ class FolderMirror:
 
     def _may_be_renamed(self, view: KeyView) -> bool:
         return (view.versions[0].size, view.versions[0].mtime_ns) in self._unstored
-
-
-async def _own(contents: Contents, prefix: str, device: NodeId) -> AsyncIterator[list[KeyView]]:
-    """Yield the keys that have only versions of this device."""
-    views: list[KeyView] = []
-    async for view in contents.scan(prefix):
-        if all(version.dot.device == device for version in view.versions):
-            views.append(view)
-        if len(views) == LIST_MAX:
-            yield views
-            views = []
-    if views:
-        yield views

@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from capsa.client.files.disk_paths import part_of
+from capsa.client.files.disk_paths import part_of, status_of
 from capsa.client.files.mount_table import read_mounts, unescape
 
 _VOLUMES: Final = Path("/dev/disk/by-uuid")
@@ -80,7 +80,8 @@ class Mounts:
         above = [point for point in mounted if f"{self._real}/".startswith(f"{point.rstrip(os.sep)}/")]
         self._below = {point: name for point, name in mounted.items() if point.startswith(f"{self._real}/")}
         path = "".join(f"/{part_of(part)}" for part in Path(self._real).parts[1:])
-        self.top = FolderPlace(mounted[max(above, key=len)] if above else _numbered(_device_of(real)), path)
+        found = None if above else status_of(real)
+        self.top = FolderPlace(mounted[max(above, key=len)] if above else _numbered(found.st_dev if found else 0), path)
 
     def have_changed(self) -> bool:
         """Whether the folder lies on another file system by now, or others are mounted in it."""
@@ -105,18 +106,8 @@ def _file_systems() -> dict[str, str]:
 
 def _device(source: str) -> int:
     """Return the number of a disk that is mounted; 0 if it is none."""
-    try:
-        return Path(unescape(source)).stat().st_rdev if source.startswith("/dev/") else 0
-    except OSError:
-        return 0
-
-
-def _device_of(folder: str) -> int:
-    """Return the device number of a folder; 0 if it cannot be read, which the walk will tell."""
-    try:
-        return Path(folder).stat().st_dev
-    except OSError:
-        return 0
+    found = status_of(unescape(source)) if source.startswith("/dev/") else None
+    return 0 if found is None else found.st_rdev
 
 
 def _volumes() -> dict[int, str]:

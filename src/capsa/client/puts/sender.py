@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
-from typing import Final, ParamSpec, TypeAlias, TypeGuard, TypeVar
+from typing import Final, ParamSpec, TypeAlias, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -156,7 +156,7 @@ class Sender:
         self, tasks: Sequence[_Task], found: Sequence[_Found], options: PutOptions, progress: Progress
     ) -> AsyncIterator[Draft | Stored]:
         """Send the small files together, and stream the others."""
-        small = [(task, file) for task, file in zip(tasks, found, strict=True) if _is_sealed(file)]
+        small = [(task, file) for task, file in zip(tasks, found, strict=True) if isinstance(file, SealedFile)]
         for draft in await self._send_small(small, options):
             progress(draft.file.size)
             yield draft
@@ -296,7 +296,3 @@ class _FileFailedError(CapsaError):
     def __init__(self, reason: CapsaError) -> None:
         super().__init__(reason.message, reason.hint)
         self.reason = reason
-
-
-def _is_sealed(found: _Found) -> TypeGuard[SealedFile]:
-    return isinstance(found, SealedFile)

@@ -31,8 +31,9 @@ from capsa.core.files.tree import SealedPage
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.keys import SigningKey
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
-from capsa.errors import CapsaError, leading
+from capsa.errors import CapsaError
 from capsa.net.rpc import RequestLimiter
+from capsa.runtime import flat_task_group
 
 BUFFERS = 6 * BATCH_MAX
 """Chunks under way, of all files together."""
@@ -133,7 +134,7 @@ class Upload:
         self._retain_until = retain_until
         self._part_blocks = part_blocks
         self._wait = wait
-        self._tasks = asyncio.TaskGroup()
+        self._group = flat_task_group()
         self._under_way: list[asyncio.Task[None]] = []
         self._ids: list[BlockId] = []
         self._sizes: list[int] = []
@@ -150,16 +151,13 @@ class Upload:
         """The copies of the worst block claimed so far, including the home's."""
 
     async def __aenter__(self) -> Upload:
-        await self._tasks.__aenter__()
+        self._tasks = await self._group.__aenter__()
         return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        try:
-            await self._tasks.__aexit__(kind, error, trace)
-        except BaseExceptionGroup as group:
-            raise leading(group) from None
+        await self._group.__aexit__(kind, error, trace)
 
     def start(self, adding: Coroutine[None, None, None]) -> asyncio.Task[None]:
         """Run something that adds blocks as a task of this context: it is cancelled as soon as anything fails."""

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from msgspec import Struct
 
-from capsa.client.files.disk_paths import name_of, part_of
+from capsa.client.files.disk_paths import name_of, part_of, status_of
 from capsa.client.puts.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.puts.jobs import Job, Stored, check_put_key
 from capsa.client.puts.mounts import NO_BORDERS, Borders, FolderId, FolderPlace, Mounts
@@ -79,11 +79,8 @@ class _Folder(Struct):
 
 def folder_id(path: Path) -> FolderId | None:
     """Return what identifies a folder whatever its path is; None if there is none."""
-    try:
-        found = path.stat()
-    except OSError:
-        return None
-    return (found.st_dev, found.st_ino)
+    found = status_of(path)
+    return None if found is None else (found.st_dev, found.st_ino)
 
 
 def walk(folder: str, prefix: str, rules: Rules = NO_RULES, *, borders: Borders = NO_BORDERS) -> Iterator[Found]:

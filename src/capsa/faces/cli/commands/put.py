@@ -13,6 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from capsa.api.files.after_put import finish_put
 from capsa.api.files.put import PutOptions, put_sources
 from capsa.api.files.sources import InputStream, PutSources, is_folder, make_sources
 from capsa.api.home.connection import HomeConnection
@@ -22,7 +23,6 @@ from capsa.api.runtime import SystemClock
 from capsa.api.schedule.changes import follow
 from capsa.api.schedule.settled import SettledSources, check_folder
 from capsa.api.schedule.status import announce_watch
-from capsa.api.snapshots.after_put import finish_put
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import typed_new_key

@@ -8,9 +8,8 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager
-from types import TracebackType
-from typing import Final, Self
+from contextlib import AbstractContextManager, asynccontextmanager
+from typing import Final
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeTransfers, PeerLine, ask_peers, ask_transfers
@@ -56,7 +55,7 @@ class _NodeMeters:
         return max(self.copied.total, self.promised.total)
 
 
-class Progress:
+class Progress(AbstractContextManager["Progress"]):
     """Use as a context around the work, and call it with each number of further bytes done; from one thread."""
 
     def __init__(self, screen: Screen, label: str, total: int | None, clock: Callable[[], float]) -> None:
@@ -122,12 +121,7 @@ class Progress:
         finally:
             link.on_lost = before
 
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self.clear()
 
     async def _watch(self, connection: HomeConnection) -> None:

@@ -1,27 +1,79 @@
-"""`put -r --mirror`: have the current view follow folders that were just put.
+"""What may follow a put of folders: a snapshot of them, and a mirror, which removes what is no longer in them.
 
-All folders are compared first, then `before` is awaited, which makes a snapshot, and only then anything is removed. A
-process that dies between leaves the rest to the next put.
+A mirror compares all folders first, then makes a snapshot, and only then removes anything. A process that dies between
+leaves the rest to the next put.
 """
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import TypeAlias
 
 from capsa.api.files.put_run import UNSTORED_MAX
 from capsa.api.files.sources import PutSources, is_folder
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import FailedFile, RemovedFile, removal_result
+from capsa.api.snapshots.create import make_snapshot
+from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.client.catalog.removal import Removed
 from capsa.client.puts.file_writer import Files
 from capsa.client.puts.mirror import FolderMirror, StoredFolder
 from capsa.client.puts.walk import shown
 from capsa.core.files.mirror import FEW, MirrorLimit
 from capsa.core.text.quantities import count_of
-from capsa.errors import CapsaError, RefusedError, SurpriseError, from_wire
+from capsa.errors import CapsaError, NotFoundError, RefusedError, SurpriseError, UnreachableError, from_wire
 
 Before: TypeAlias = Callable[[], Awaitable[None]]
 """Makes a snapshot of all that is to be removed; raises `CapsaError` if it is not whole."""
+
+
+async def finish_put(
+    connection: HomeConnection,
+    sources: PutSources,
+    *,
+    snapshot: bool = False,
+    mirror: MirrorLimit | None = None,
+    dry_run: bool = False,
+) -> AsyncIterator[Snapshot | RemovedFile | FailedFile]:
+    """Yield each snapshot that is made, and each key that is taken out of the view, as `Mirror.carry_out` does.
+
+    There is one before anything goes, and with `snapshot` one of what is left: so each shows what the folder held.
+    Raises as `Mirror.carry_out`; the snapshot is made all the same. A `dry_run` only yields the keys.
+    """
+    made: list[Snapshot] = []
+    reported = gone = 0
+    failure: CapsaError | None = None
+
+    async def make() -> None:
+        known = {one.prefix for one in await find_snapshots(connection)}
+        for key in sources.keys:
+            with suppress(NotFoundError):  # nothing was ever stored there, as of a folder that is mistyped
+                made.append(await make_snapshot(connection, key, maybe_empty=key in known))
+
+    async def be_whole() -> None:
+        await make()
+        if any(one.lacking for one in made):
+            raise UnreachableError("Not all files have their copies.", "Run 'capsa wait', and then this command again.")
+
+    if mirror is not None:
+        try:
+            folders = Mirror(connection.files(), sources, mirror)
+            async for removed in folders.preview() if dry_run else folders.carry_out(be_whole):
+                for one in made[reported:]:
+                    yield one
+                reported = len(made)
+                gone += removed.error is None
+                yield removal_result(removed)
+        except CapsaError as error:
+            failure = error
+    if snapshot and not dry_run and (gone or not made):
+        await make()
+    for one in made[reported:]:
+        yield one
+    if failure is not None:
+        raise failure
 
 
 class Mirror:
@@ -43,10 +95,9 @@ class Mirror:
             if is_folder(path)
         ]
 
-    async def preview(self) -> AsyncIterator[Removed]:
+    def preview(self) -> AsyncIterator[Removed]:
         """Yield the keys that would go, and those that are retained; raise `RefusedError` if these are too many."""
-        async for removed in self._compare([], tell=True):
-            yield removed
+        return self._compare([], preview=True)
 
     async def carry_out(self, before: Before) -> AsyncIterator[Removed]:
         """Remove what is gone, and yield each key, with an error if it is retained and stays.
@@ -67,8 +118,8 @@ class Mirror:
             async for removed in _remove(mirror, most):
                 yield removed
 
-    async def _compare(self, going: list[int], *, tell: bool = False) -> AsyncIterator[Removed]:
-        """Count what goes in each folder, and yield what is retained; `tell` of the others, too."""
+    async def _compare(self, going: list[int], *, preview: bool = False) -> AsyncIterator[Removed]:
+        """Count what goes in each folder, and yield what is retained; in a `preview`, the others, too."""
         if len(self._unstored) >= UNSTORED_MAX:
             raise RefusedError(
                 "Too many files could not be stored: nothing was taken out of the view.",
@@ -79,7 +130,7 @@ class Mirror:
             async for share in mirror.shares():
                 for retained in share.retained:
                     yield retained
-                for view in share.gone if tell else ():
+                for view in share.gone if preview else ():
                     yield Removed(view.key, len(view.versions), sum(version.size for version in view.versions))
                 gone += len(share.gone)
                 there += share.there
