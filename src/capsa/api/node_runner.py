@@ -16,7 +16,7 @@ from capsa.api.health.event_log import logged_life
 from capsa.api.home.addresses import advertised_addresses, listen_addresses, peer_addresses
 from capsa.api.home.folder import Home, home_folder
 from capsa.api.home.node_factory import make_node
-from capsa.api.home.running_node import RETRY_SECONDS, has_node
+from capsa.api.home.running_node import attempts, has_node
 from capsa.api.home.settings import HomeSettings, check_relay, read_settings
 from capsa.api.runtime import ThreadWorkers
 from capsa.api.web.endpoint import save_address
@@ -177,9 +177,8 @@ async def _run_until_asked(
 @asynccontextmanager
 async def _locked(home: Home, waiting: Callable[[HomeInUseError], None], *, until_exit: bool) -> AsyncIterator[None]:
     """Hold the home's lock, waiting a while for a program that runs without a node."""
-    give_up = asyncio.get_running_loop().time() + LOCK_SECONDS
     reported = False
-    while True:
+    async for is_last in attempts(LOCK_SECONDS):
         try:
             with home.locked(until_exit=until_exit):
                 yield
@@ -190,9 +189,8 @@ async def _locked(home: Home, waiting: Callable[[HomeInUseError], None], *, unti
                 runs = await has_node(home)
             if runs:
                 raise HomeInUseError(f"A node already runs in {home.root}.", "Use that one, or end it first.") from None
-            if asyncio.get_running_loop().time() >= give_up:
+            if is_last:
                 raise
             if not reported:
                 waiting(held)
                 reported = True
-        await asyncio.sleep(RETRY_SECONDS)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator, Sequence
 from typing import Final, TypeAlias
 
+from capsa.api.home.running_node import attempts
 from capsa.client.link import HomeLink
 from capsa.core.control import status as q
 from capsa.core.control.commands import BinEmptied, EmptyBin
@@ -21,7 +21,6 @@ NodeTransfers: TypeAlias = q.NodeTransfers
 
 _LOOK_SECONDS: Final = 0.2
 _LOOK_SECONDS_MAX: Final = 5.0
-_LOOK_GROWTH: Final = 1.5
 
 
 async def ask_status(link: HomeLink) -> NodeStatus:
@@ -59,13 +58,6 @@ async def empty_trash(link: HomeLink) -> EmptiedTrash:
     return await link.ask(EmptyBin(), BinEmptied)
 
 
-async def looks(timeout: float | None) -> AsyncIterator[bool]:
-    """Yield whenever it is time to ask again, ever less often; true comes with the last one, when the time is up."""
-    loop = asyncio.get_running_loop()
-    end = float("inf") if timeout is None else loop.time() + timeout
-    pause = _LOOK_SECONDS
-    while loop.time() < end:
-        yield False
-        await asyncio.sleep(min(pause, max(0.0, end - loop.time())))
-        pause = min(pause * _LOOK_GROWTH, _LOOK_SECONDS_MAX)
-    yield True
+def looks(timeout: float | None) -> AsyncIterator[bool]:
+    """Yield whenever it is time to ask again, ever less often, as `attempts` does."""
+    return attempts(timeout, _LOOK_SECONDS, _LOOK_SECONDS_MAX)

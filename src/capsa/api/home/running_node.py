@@ -20,6 +20,7 @@ START_SECONDS: Final = 30.0
 SILENCE_SECONDS: Final = 3.0
 """After this, a person who waits is told for what."""
 RETRY_SECONDS: Final = 0.05
+_PAUSE_GROWTH: Final = 1.5
 
 OnSilent: TypeAlias = Callable[[HomeInUseError], None]
 """Called when a node has not answered for some seconds, with the error that is raised if it never does."""
@@ -87,14 +88,18 @@ def no_node() -> RefusedError:
     return RefusedError("No node runs in this home.", "Start it with 'capsa up'.")
 
 
-async def attempts(seconds: float, pause: float = RETRY_SECONDS) -> AsyncIterator[None]:
-    """Yield at once, and again after each pause until so many seconds have passed."""
+async def attempts(seconds: float | None, pause: float = RETRY_SECONDS, pause_max: float = 0.0) -> AsyncIterator[bool]:
+    """Yield at once, and again after each pause; true comes with the last one, when so many seconds have passed.
+
+    Pauses grow up to `pause_max`, if that is longer.
+    """
     loop = asyncio.get_running_loop()
-    give_up = loop.time() + seconds
-    yield
-    while loop.time() < give_up:
-        await asyncio.sleep(pause)
-        yield
+    end = float("inf") if seconds is None else loop.time() + seconds
+    while loop.time() < end:
+        yield False
+        await asyncio.sleep(min(pause, max(0.0, end - loop.time())))
+        pause = max(pause, min(pause * _PAUSE_GROWTH, pause_max))
+    yield True
 
 
 def _silent(home: Home) -> HomeInUseError:

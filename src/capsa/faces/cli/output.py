@@ -82,11 +82,11 @@ class Screen:
     def note(self, text: str) -> None:
         """Print a remark on stderr; nothing with `--quiet`."""
         if not self.quiet:
-            _remark(printable(conceal(text)))
+            remark(printable(conceal(text)))
 
     def complain(self, error: CapsaError, about: str = "") -> None:
         """Print what went wrong and what to do, on one line of stderr."""
-        _remark(f"{_label()}{safe_line(sentence(error, about))}")
+        remark(f"{_label()}{safe_line(sentence(error, about))}")
 
     def fail(self, error: CapsaError) -> None:
         """Print the error that ended a command on stderr, and with `--json` also as the last document."""
@@ -168,7 +168,7 @@ def _label() -> str:
     return f"{_RED}capsa:{_PLAIN} " if wants_colour(sys.stderr) else "capsa: "
 
 
-def _remark(line: str) -> None:
+def remark(line: str) -> None:
     """Print a line on stderr. If that fails, as after a terminal was closed, the work goes on."""
     try:
         print(line, file=sys.stderr, flush=True)

@@ -5,13 +5,17 @@ from __future__ import annotations
 import sys
 from argparse import Namespace
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
+from typing import Final
 
 from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home
 from capsa.api.publications.renewal import renewing
 from capsa.errors import HomeInUseError
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.keys.passphrases import CommandUnlocker
+from capsa.faces.cli.output import is_terminal, remark
+
+_READ_ONLY: Final = "The disk of this home is read-only: only files on it can be read, and nothing can be stored."
 
 
 @asynccontextmanager
@@ -30,7 +34,7 @@ async def at_home(options: Namespace, *, keys: bool = False, members: bool = Fal
         on_silent=tell_of_silence,
     ) as context:
         if context.home.root != root:
-            _remark("The disk of this home is read-only: only files on it can be read, and nothing can be stored.")
+            remark(f"capsa: {_READ_ONLY}")
         options.gaps = context.link.gaps  # for the exit code
         async with renewing(context):
             yield context
@@ -38,15 +42,9 @@ async def at_home(options: Namespace, *, keys: bool = False, members: bool = Fal
 
 def tell_of_silence(silent: HomeInUseError) -> None:
     """Say on stderr that the command waits for a node that does not answer."""
-    _remark(f"{silent.message} {silent.hint} Waiting for it.")
-
-
-def _remark(text: str) -> None:
-    with suppress(OSError):  # the terminal may be gone
-        print(f"capsa: {text}", file=sys.stderr, flush=True)
+    remark(f"capsa: {silent.message} {silent.hint} Waiting for it.")
 
 
 def _tell_of_waiting() -> None:
-    if sys.stderr.isatty():
-        with suppress(OSError):  # the terminal may be gone as well
-            print("The home's node does not answer; waiting for it to come back.", file=sys.stderr, flush=True)
+    if is_terminal(sys.stderr):
+        remark("The home's node does not answer; waiting for it to come back.")

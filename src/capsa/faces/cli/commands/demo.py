@@ -1,18 +1,47 @@
-"""`demo`: a whole network on this computer: see `capsa.faces.cli.demo`."""
+"""`demo`: a network of five nodes on this computer. A file is stored, two nodes are killed, and the file comes back."""
 
 from __future__ import annotations
 
+import shlex
+import shutil
+import signal
+import sys
+import tempfile
+import textwrap
+import time
 from argparse import ArgumentParser, Namespace
-from typing import Final
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from types import FrameType
+from typing import Any, Final
 
-from capsa.faces.cli.demo.demo import demo
+from capsa.api import Client, create_home, join
+from capsa.core.text.quantities import parse_size, show_size
+from capsa.errors import IntegrityError, NoSpaceError, NotFoundError, UnreachableError, UsageError
+from capsa.faces.cli.demo.monitor import Monitor
+from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from capsa.faces.cli.demo.sample_file import bytes_of_store, digest_of, is_found_in, make_film, pieces_of
+from capsa.faces.cli.drawing.terminal import Terminal
+from capsa.faces.cli.exits import Exit, InterruptError
 from capsa.faces.cli.options import expanded
-from capsa.faces.cli.output import Screen
+from capsa.faces.cli.output import Screen, is_terminal
+from capsa.faces.cli.runner import signals_of_end
 
 EXAMPLES: Final = (
     ("capsa demo", "start five nodes, kill two of them, and get the file back"),
     ("capsa demo --keep --size 10MB", "use a small file, and leave the network running"),
 )
+_NAMES: Final = ("ann", "ben", "cleo", "dan", "eve")
+_DISK_FACTOR: Final = 8
+"""The file, four copies of its blocks, the fetched file, and some reserve."""
+_MEETING_SECONDS: Final = 20.0
+_POLL_SECONDS: Final = 0.2
+_BESIDES_BLOCKS: Final = 256 * 1024 * 1024
+_FILE_SIZE_MIN: Final = 4096
+_COLUMNS: Final = 79
+_PROGRAM: Final = "capsa"
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -22,5 +51,264 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> int:
-    """Run it."""
-    return demo(options, screen)
+    """Run the demo. However it ends, no process and no file of it is left, unless `--keep` was given."""
+    size = _size_of(Path(options.file)) if options.file else parse_size(options.size)
+    try:
+        with _interruptible(), _workspace(keep=options.keep) as (folder, nodes):
+            _check_space(folder, size)
+            monitor = Monitor(_terminal(screen), size)
+            steps = _Steps(folder, nodes, screen, monitor)
+            with monitor.drawn():
+                source = Path(options.file).absolute() if options.file else steps.make(folder / "film.mkv", size)
+                steps.run(source)
+            steps.sum_up(source, keep=options.keep)
+    except KeyboardInterrupt:
+        raise InterruptError("Interrupted.", "The demo stopped its nodes and deleted its files.") from None
+    return Exit.DONE
+
+
+def _terminal(screen: Screen) -> Terminal | None:
+    """Return where the nodes are drawn, or None if the steps are not printed on a terminal."""
+    return None if screen.json or screen.quiet or not is_terminal(sys.stdout) else Terminal.on(sys.stderr)
+
+
+@contextmanager
+def _interruptible() -> Iterator[None]:
+    """Let SIGTERM, and SIGHUP from a closed terminal, end the demo in order, as Ctrl-C does."""
+
+    def interrupt(number: int, frame: FrameType | None) -> None:
+        raise KeyboardInterrupt
+
+    before = {number: signal.signal(number, interrupt) for number in signals_of_end()}
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+
+
+@contextmanager
+def _workspace(*, keep: bool) -> Iterator[tuple[Path, list[NodeProcess]]]:
+    """Yield a temporary folder and a list for its nodes. Remove both at the end, unless all went well with `keep`."""
+    folder = Path(tempfile.mkdtemp(prefix="capsa-demo-"))
+    nodes: list[NodeProcess] = []
+    kept = False
+    try:
+        yield folder, nodes
+        kept = keep
+    finally:
+        if not kept:
+            for number in signals_of_end():
+                signal.signal(number, signal.SIG_IGN)  # one that came now would leave the rest of the files behind
+            for node in nodes:
+                node.kill()
+            shutil.rmtree(folder)
+
+
+class _Steps:
+    """The steps of the demo, printed as they are done and summed up at the end."""
+
+    def __init__(self, folder: Path, nodes: list[NodeProcess], screen: Screen, monitor: Monitor) -> None:
+        self._folder = folder
+        self._nodes = nodes
+        self._screen = screen
+        self._monitor = monitor
+        self._began = time.monotonic()
+        self._last = self._began
+        self._steps: list[dict[str, Any]] = []
+        self._by_name: dict[str, NodeProcess] = {}
+
+    def _done(self, name: str, text: str, **facts: object) -> None:
+        """Print what has just been done, and how long it took."""
+        now = time.monotonic()
+        seconds = round(now - self._last, 3)
+        self._last = now
+        self._steps.append({"step": name, "seconds": seconds, "text": text, **facts})
+        line = _wrapped(f"{len(self._steps):2}. {text} ({seconds:.1f} s)")
+        self._monitor.above(lambda: self._screen.say(line))
+
+    def make(self, path: Path, size: int) -> Path:
+        """Create the file to store."""
+        make_film(path, max(size, _FILE_SIZE_MIN))
+        self._done("make", f"a file of {show_size(size)} is created, {path.name}", bytes=size)
+        return path
+
+    def run(self, source: Path) -> None:
+        """Do all steps, from the first node to the file that came back."""
+        self._found(_size_of(source))
+        self._meet()
+        stored = self._put(source)
+        holders = self._locate(stored["key"])
+        self._search(source)
+        self._kill(holders)
+        self._fetch(stored, source)
+
+    def _home(self, name: str) -> Path:
+        return self._folder / name
+
+    def _start(self, name: str, capacity: int) -> NodeProcess:
+        node = NodeProcess(self._home(name), "--listen", "tcp://127.0.0.1:0", "--capacity", str(capacity))
+        self._nodes.append(node)
+        self._by_name[name] = node
+        node.wait_ready()
+        self._monitor.add(name.title(), node.home)
+        return node
+
+    def _found(self, size: int) -> None:
+        capacity = 2 * size + _BESIDES_BLOCKS
+        first = _NAMES[0]
+        create_home(self._home(first), name=first.title())
+        self._start(first, capacity)
+        self._done("found", f"{first.title()} founds a network and starts a node")
+
+        def let_in(name: str) -> None:
+            with Client(self._home(first)) as client:
+                join(client.invite().invite, self._home(name), name=name.title())
+            self._start(name, 0 if name == _NAMES[-1] else capacity)
+
+        with ThreadPoolExecutor(2) as pool:
+            list(pool.map(let_in, _NAMES[1:]))
+        others = ", ".join(name.title() for name in _NAMES[1:-1])
+        self._done(
+            "join",
+            f"{others} and {_NAMES[-1].title()} join by invite and start their nodes; Eve's stores nothing for others",
+        )
+
+    def _meet(self) -> None:
+        give_up = time.monotonic() + _MEETING_SECONDS
+        for name in _NAMES:
+            with Client(self._home(name)) as client:
+                while (alive := sum(peer.state == "alive" for peer in client.peers())) < len(_NAMES):
+                    if time.monotonic() > give_up:
+                        raise UnreachableError(f"{name.title()}'s node found only {alive} of {len(_NAMES)} nodes.")
+                    time.sleep(_POLL_SECONDS)
+        self._done("meet", f"each of the {len(_NAMES)} nodes knows all others")
+
+    def _put(self, source: Path) -> dict[str, Any]:
+        outcome = run_well(self._home(_NAMES[0]), "put", str(source))
+        stored, speed = outcome.last, outcome.last["size"] / outcome.seconds
+        durable = stored["copies"]["durable"]
+        self._done(
+            "put",
+            f"Ann puts {stored['key']}, {show_size(stored['size'])}: {durable} copies, fsynced, "
+            f"at {show_size(speed)}/s ({show_size(durable * speed)}/s of copies)",
+            bytes=stored["size"],
+            bytes_per_second=round(speed),
+            copies=stored["copies"],
+        )
+        return stored
+
+    def _locate(self, key: str) -> list[str]:
+        """Show how many blocks each node has, and return the names of those that have some, without Ann."""
+        told = run_well(self._home(_NAMES[0]), "info", key).last
+        held = {name: told["holders"].get(node.node, 0) for name, node in self._by_name.items()}
+        listed = ", ".join(f"{name.title()} {count}" for name, count in held.items())
+        self._done(
+            "locate",
+            f"its {told['blocks']} encrypted blocks are stored by: {listed}",
+            blocks=told["blocks"],
+            holders=held,
+        )
+        return [name for name in _NAMES[1:] if held[name]]
+
+    def _search(self, source: Path) -> None:
+        pieces = pieces_of(source)
+        for name in _NAMES[1:]:
+            if is_found_in(pieces, self._home(name)):
+                raise IntegrityError(
+                    f"Parts of the file were found unencrypted on {name.title()}'s disk.", "Please report this."
+                )
+        sample = bytes_of_store(self._home(_NAMES[1]))
+        self._done(
+            "search",
+            f"none of {len(pieces)} pieces of its content or name is on the others' disks; Ben's disk holds: {sample}",
+            pieces=len(pieces),
+            sample=sample,
+        )
+
+    def _kill(self, holders: list[str]) -> None:
+        victims = [_NAMES[0], *holders[:1]]
+        for name in victims:
+            self._by_name[name].kill()
+            self._monitor.mark_killed(name.title())
+        self._done(
+            "kill",
+            f"the nodes of {' and '.join(name.title() for name in victims)} are killed without warning",
+            killed=victims,
+        )
+
+    def _fetch(self, stored: dict[str, Any], source: Path) -> None:
+        target = self._folder / "fetched"
+        outcome = run_well(
+            self._home(_NAMES[-1]), "get", "--cap-file", "-", "-o", str(target), stdin=stored["cap"].encode()
+        )
+        speed = stored["size"] / outcome.seconds
+        self._done(
+            "get",
+            f"Eve, who has its cap (the right to read it), fetches it from the remaining nodes at {show_size(speed)}/s",
+            bytes=stored["size"],
+            bytes_per_second=round(speed),
+        )
+        digest = digest_of(target)
+        if digest != digest_of(source):
+            raise IntegrityError("The fetched file differs from the stored one.", "Please report this.")
+        self._done(
+            "compare", f"her copy is identical to the file that Ann stored (BLAKE3 {digest[:16]}…)", blake3=digest
+        )
+
+    def sum_up(self, source: Path, *, keep: bool) -> None:
+        """Print the summary, and with `keep` how to use the network."""
+        seconds = round(time.monotonic() - self._began, 1)
+        speeds = {step["step"]: step["bytes_per_second"] for step in self._steps if "bytes_per_second" in step}
+        alive = [name for name, node in self._by_name.items() if node.running]
+        homes = {name: str(self._home(name)) for name in alive} if keep else {}
+        self._screen.document({"steps": self._steps, "seconds": seconds, "bytes_per_second": speeds, "homes": homes})
+        self._screen.result("")
+        self._screen.result(
+            _wrapped(
+                f"Done in {seconds} s: {show_size(_size_of(source))} stored at {show_size(speeds['put'])}/s, in four "
+                f"copies, and fetched at {show_size(speeds['get'])}/s after two of five nodes were lost.",
+                indent="",
+            )
+        )
+        if keep:
+            self._explain_use(homes)
+
+    def _explain_use(self, homes: dict[str, str]) -> None:
+        say = self._screen.result
+        say("\nThe network is still running. To use it:")
+        for name, home in homes.items():
+            say(f"\n  # {name.title()}, process {self._by_name[name].pid}")
+            say(f"  {_own_command()} --home {shlex.quote(home)} status")
+        pids = " ".join(str(node.pid) for node in self._nodes if node.running)
+        say(f"\nTo end it:\n\n  kill {pids} && rm -r {shlex.quote(str(self._folder))}")
+
+
+def _own_command() -> str:
+    """Return what to type to run this very capsa from any folder."""
+    program = Path(sys.argv[0])
+    if program.name == _PROGRAM:
+        return shlex.quote(str(program.absolute()))
+    return f"{shlex.quote(sys.executable)} -m {_PROGRAM}"
+
+
+def _wrapped(text: str, indent: str = "    ") -> str:
+    return textwrap.fill(text, _COLUMNS, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+
+
+def _size_of(path: Path) -> int:
+    if not path.exists():
+        raise NotFoundError(f"There is no file {path}.", "Name another with --file.")
+    if not path.is_file():
+        raise UsageError(f"{path} is not a file.", "Name another with --file.")
+    return path.stat().st_size
+
+
+def _check_space(folder: Path, size: int) -> None:
+    free = shutil.disk_usage(folder).free
+    if free < _DISK_FACTOR * size + len(_NAMES) * _BESIDES_BLOCKS:
+        raise NoSpaceError(
+            f"The demo needs {show_size(_DISK_FACTOR * size + len(_NAMES) * _BESIDES_BLOCKS)} in {folder.parent}, but "
+            f"only {show_size(free)} are free.",
+            "Choose a smaller --size, or another folder with TMPDIR.",
+        )

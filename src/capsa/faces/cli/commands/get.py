@@ -23,7 +23,7 @@ from capsa.errors import UsageError
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.inputs import STDIN, read_text
-from capsa.faces.cli.keys.paste import read_or_paste
+from capsa.faces.cli.keys.prompts import read_or_paste
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.outlets import Outlet, is_stdout, open_outlet, open_stdout
 from capsa.faces.cli.output import Screen, one_line, path_as_text

@@ -11,7 +11,7 @@ from capsa.errors import NotFoundError, UsageError
 from capsa.faces.cli.commands.init import free_place, show_new_home
 from capsa.faces.cli.inputs import STDIN, read_pasted
 from capsa.faces.cli.keys.passphrases import new_passphrase
-from capsa.faces.cli.keys.paste import read_or_paste
+from capsa.faces.cli.keys.prompts import read_or_paste
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.runner import run

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
-from contextlib import closing
 from typing import Final
 
 from capsa.api.home.create import is_home_of, recover_home
 from capsa.api.home.recovery_phrase import read_phrase, wordlist
-from capsa.api.runtime import ThreadWorkers
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import ContactCard, parse_card_or_invite
@@ -18,7 +16,7 @@ from capsa.faces.cli.commands.init import ids_of, show_ids
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.inputs import STDIN, read_pasted, read_text
 from capsa.faces.cli.keys.passphrases import new_passphrase
-from capsa.faces.cli.keys.paste import read_or_paste
+from capsa.faces.cli.keys.prompts import ask_hidden_lines, read_or_paste, somebody_is_there
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.runner import run
@@ -114,8 +112,6 @@ def _phrase_text(path: str | None, screen: Screen) -> str:
     """Read the recovery words from a file, or have them typed at the terminal, which does not show it."""
     if path is not None:
         return read_text(path)
-    from capsa.faces.cli.keys.prompts import ask_hidden_lines, somebody_is_there
-
     if not somebody_is_there():
         raise UsageError(
             "No recovery words were given, and there is no terminal to ask for them.", "Give --phrase-file."
@@ -128,8 +124,4 @@ def _phrase_text(path: str | None, screen: Screen) -> str:
             return ""
         return f"{count} of {PHRASE_WORDS} words so far. Type the others, or press Enter to give up: "
 
-    async def ask() -> str:
-        with closing(ThreadWorkers()) as workers:
-            return await ask_hidden_lines(f"The {PHRASE_WORDS} recovery words: ", missing, workers)
-
-    return run(ask())
+    return ask_hidden_lines(f"The {PHRASE_WORDS} recovery words: ", missing)

@@ -1,1 +1,1 @@
-"""A whole network of real processes on this machine, and what the demonstration shows of it."""
+"""What `capsa demo` works with: real `processes` of capsa, a `sample_file`, and the `monitor` that it draws."""

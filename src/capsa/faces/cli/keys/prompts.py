@@ -1,4 +1,4 @@
-"""Ask at the terminal: for secrets, which are not shown, and whether something is meant."""
+"""Ask at the terminal: for secrets and pasted invites, which are not shown, and whether something is meant."""
 
 from __future__ import annotations
 
@@ -7,12 +7,18 @@ import os
 import sys
 import termios
 from collections.abc import Callable
+from contextlib import closing
 from io import RawIOBase
 from typing import Final
 
+from capsa.api.runtime import ThreadWorkers
+from capsa.core.members.cards import INVITE_SIZE_MAX
+from capsa.core.text.armour import SCHEMES, find_armoured
 from capsa.errors import CapsaError, UsageError
 from capsa.faces.cli.descriptors import Wakeable
+from capsa.faces.cli.inputs import STDIN, read_text
 from capsa.faces.cli.output import is_terminal, printable
+from capsa.faces.cli.runner import run
 from capsa.runtime import Lane, Workers
 
 ANSWER_SIZE_MAX: Final = 4096
@@ -30,6 +36,7 @@ _KEYS: Final = 6
 _BACKSPACES: Final = b"\x08\x7f"
 _CTRL_D: Final = b"\x04"
 _ENDS: Final = (b"\n", _CTRL_D)
+_MORE: Final = "This is not complete yet. Paste the rest, or press Enter to give up: "
 
 
 def somebody_is_there() -> bool:
@@ -52,22 +59,24 @@ async def ask_hidden(prompt: str, workers: Workers) -> str:
     return await _ask(_Question(prompt, hidden=True, instead="Give --passphrase-file."), workers)
 
 
-async def ask_hidden_lines(prompt: str, missing: Callable[[str], str], workers: Workers) -> str:
-    """Ask as `ask_hidden`, for an answer of several lines, typed or pasted.
+def ask_hidden_lines(prompt: str, missing: Callable[[str], str]) -> str:
+    """Ask as `ask_hidden`, but before the event loop runs, for an answer of several lines, typed or pasted.
 
     After each paste `missing` is given all that came so far, and returns what to ask for next, nothing once it is
     enough. An empty line and the end of the input end the question, too.
     """
-    return await _ask(_Question(prompt, hidden=True, instead="Give --phrase-file.", missing=missing), workers)
+    return run(_ask_alone(_Question(prompt, hidden=True, instead="Give --phrase-file.", missing=missing)))
 
 
-async def ask_pasted(prompt: str, missing: Callable[[str], str], workers: Workers) -> str:
-    """Ask as `ask_hidden_lines`, for lines of any length, which a terminal cuts off otherwise.
+def read_or_paste(source: str, what: str) -> str:
+    """Read as `read_text` does; where stdin is a terminal, ask for `what` there, as `ask_hidden_lines` does.
 
-    What was typed before the question counts, too. Ctrl-D ends the question.
+    Lines may have any length, though a terminal cuts them off otherwise. What was typed before counts, too.
     """
-    question = _Question(prompt, hidden=True, instead="Give it in a file.", missing=missing, edited=False)
-    return await _ask(question, workers)
+    if source != STDIN or not is_terminal(sys.stdin) or not somebody_is_there():
+        return read_text(source)
+    prompt = f"Paste {what} (it is not shown), and press Enter: "
+    return run(_ask_alone(_Question(prompt, hidden=True, instead="Give it in a file.", missing=_missing, edited=False)))
 
 
 async def ask_whether(prompt: str, workers: Workers, *, instead: str) -> bool:
@@ -85,6 +94,11 @@ async def confirm(question: str, workers: Workers, *, unasked: CapsaError, decli
         raise unasked
     if not await ask_whether(f"{question} [y/N] ", workers, instead="Give --yes."):
         raise declined
+
+
+async def _ask_alone(question: _Question) -> str:
+    with closing(ThreadWorkers()) as workers:
+        return await _ask(question, workers)
 
 
 async def _ask(question: _Question, workers: Workers) -> str:
@@ -184,3 +198,14 @@ def _edited(typed: bytes) -> bytes:
         elif left:
             left.pop()
     return bytes(left)
+
+
+def _missing(text: str) -> str:
+    return "" if any(_holds(scheme, text) for scheme in SCHEMES) else _MORE
+
+
+def _holds(scheme: str, text: str) -> bool:
+    try:
+        return bool(find_armoured(scheme, text, size_max=INVITE_SIZE_MAX))
+    except UsageError:
+        return False
