@@ -16,7 +16,7 @@ import capsa
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.results import Copies, FailedFile, StoredFile
-from capsa.api.schedule.run import keep_once
+from capsa.api.schedule.run import run_once
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.core.files.mirror import MirrorLimit
@@ -49,14 +49,14 @@ async def test_only_what_changed_becomes_a_version_and_what_is_removed_stays(
     for name in ("sea", "hill", "draft.tmp"):
         (photos / name).write_text(name)
     order = order_for(home, photos)
-    assert (await keep_once(order)).locked
+    assert (await run_once(order)).locked
     monkeypatch.setenv("CAPSA_PASSPHRASE", "correct horse")
-    busy = await keep_once(replace(order, quiet_s=3600.0))
+    busy = await run_once(replace(order, quiet_s=3600.0))
     assert (busy.busy, busy.files, busy.problem) == (2, 0, "")
-    assert (await keep_once(order)).files == 2
+    assert (await run_once(order)).files == 2
     (photos / "sea").write_text("higher sea")
     (photos / "hill").unlink()
-    assert (await keep_once(order)).files == 1
+    assert (await run_once(order)).files == 1
     with capsa.Client(home) as client:
         assert [file.key for file in client.ls()] == ["photos/hill", "photos/sea"]
         assert len(client.history("photos/sea")) == 2
@@ -71,22 +71,22 @@ async def test_a_run_ends_with_a_snapshot_if_anything_changed_and_the_view_follo
     for number in range(8):
         (music / f"{number}").write_text(f"{number}")
     order = replace(order_for(home, music, mirror=MirrorLimit()), snapshot=True)
-    first = await keep_once(order)
+    first = await run_once(order)
     assert (first.files, first.snapshot, first.changed) == (8, True, False)
     order = replace(order, history=first.after(order.history, 1.0))
-    assert await keep_once(order) == Run(8)  # nothing to show
+    assert await run_once(order) == Run(8)  # nothing to show
     (music / "1").rename(music / "one")
-    waiting = await keep_once(replace(order, quiet_s=3600.0))  # what is renamed is not stored yet
+    waiting = await run_once(replace(order, quiet_s=3600.0))  # what is renamed is not stored yet
     assert (waiting.busy, waiting.snapshot) == (8, False)
-    assert (await keep_once(replace(order, snapshot=False))).changed
-    moved = await keep_once(replace(order, history=replace(order.history, changed=True)))
+    assert (await run_once(replace(order, snapshot=False))).changed
+    moved = await run_once(replace(order, history=replace(order.history, changed=True)))
     assert (moved.snapshot, moved.changed) == (True, False)  # the last snapshot shows the new view
     for number in range(2, 8):
         (music / f"{number}").unlink()
-    refused = await keep_once(order)
+    refused = await run_once(order)
     assert "6 of 8 files are no longer in" in refused.kept_back
     order = replace(order, snapshot=False, history=refused.after(order.history, 2.0))
-    assert (await keep_once(order)).kept_back == refused.kept_back
+    assert (await run_once(order)).kept_back == refused.kept_back
     with capsa.Client(home) as client:
         assert [file.key for file in client.ls("music/")] == [f"music/{name}" for name in (0, 2, 3, 4, 5, 6, 7, "one")]
 
@@ -99,11 +99,11 @@ async def test_rules_forget_snapshots_of_that_folder_alone(
         for name in ("notes", "plans"):
             (tmp_path / name).mkdir()
             (tmp_path / name / "file").write_text(name)
-            assert (await keep_once(order_for(home, tmp_path / name))).files == 1
+            assert (await run_once(order_for(home, tmp_path / name))).files == 1
             for snapshot in ("", "", f"{name} named", ""):
                 await make_snapshot(connection, name, snapshot)
         order = replace(order_for(home, tmp_path / "notes"), snapshot=True, forget=KeepRules(last=2))
-        assert (await keep_once(order)).snapshot
+        assert (await run_once(order)).snapshot
         found = await find_snapshots(connection)
         left = [f"{one.prefix}: {one.name}" for one in found if one.prefix in ("notes", "plans")]
     assert sorted(left) == [
@@ -115,9 +115,9 @@ async def test_rules_forget_snapshots_of_that_folder_alone(
 async def test_a_disk_that_is_not_mounted_is_no_empty_folder(home: Path, tmp_path: Path) -> None:
     stick = tmp_path / "stick"
     order = order_for(home, stick)
-    assert "stick cannot be read" in (await keep_once(order)).problem
+    assert "stick cannot be read" in (await run_once(order)).problem
     stick.mkdir()
-    assert "mounted" in (await keep_once(replace(order, history=FolderHistory(1.0, 2.0, 3)))).problem
+    assert "mounted" in (await run_once(replace(order, history=FolderHistory(1.0, 2.0, 3)))).problem
 
 
 async def test_a_full_disk_is_a_problem_and_one_bad_file_is_none(
@@ -132,14 +132,14 @@ async def test_a_full_disk_is_a_problem_and_one_bad_file_is_none(
 
     monkeypatch.setattr("capsa.api.schedule.run.put_sources", put)
     order = order_for(home, tmp_path)
-    assert await keep_once(order) == Run(files=1, failed=1, failure="It cannot be read", changed=True)
+    assert await run_once(order) == Run(files=1, failed=1, failure="It cannot be read", changed=True)
     outcomes[1] = FailedFile("b", DiskError("caf\udce9 cannot be read."))
-    assert json.decode(json.encode(await keep_once(order)))["failure"] == "caf\\xe9 cannot be read"
+    assert json.decode(json.encode(await run_once(order)))["failure"] == "caf\\xe9 cannot be read"
     outcomes[1] = FailedFile("b", ChangedError("It changes."))
-    assert await keep_once(replace(order, quiet_s=5.0)) == Run(files=1, busy=1, changed=True)
-    assert await keep_once(order) == Run(files=1, failed=1, busy=1, failure="It changes", changed=True)
+    assert await run_once(replace(order, quiet_s=5.0)) == Run(files=1, busy=1, changed=True)
+    assert await run_once(order) == Run(files=1, failed=1, busy=1, failure="It changes", changed=True)
     outcomes.append(FailedFile("c", NoSpaceError("The disk is full.")))
-    assert (await keep_once(order)).problem == "The disk is full"
+    assert (await run_once(order)).problem == "The disk is full"
 
 
 async def test_a_file_where_a_folder_was_removes_nothing(
@@ -150,11 +150,11 @@ async def test_a_file_where_a_folder_was_removes_nothing(
     (films / "2019").mkdir(parents=True)
     for name in ("2019/sea", "hill"):
         (films / name).write_text(name)
-    assert (await keep_once(order_for(home, films))).files == 2
+    assert (await run_once(order_for(home, films))).files == 2
     (films / "2019" / "sea").unlink()
     (films / "2019").rmdir()
     (films / "2019").write_text("a file now")
-    done = await keep_once(order_for(home, films))
+    done = await run_once(order_for(home, films))
     assert (done.files, done.failed) == (1, 1)
     assert "films/2019 cannot be stored" in done.failure
     with capsa.Client(home) as client:
@@ -184,9 +184,9 @@ async def test_files_of_another_device_are_not_mixed_with_unasked(tmp_path: Path
     (letters / "one").write_text("Dear Ben")
     phrase = capsa.create_home(ann, name="Ann", copies=0).phrase
     with NodeProcess.started(ann, "--listen", "tcp://127.0.0.1:0", "--http", "off"):
-        assert (await keep_once(order_for(ann, letters))).files == 1
+        assert (await run_once(order_for(ann, letters))).files == 1
         capsa.recover(phrase, run(ann, "card").last["card"], laptop)
         with NodeProcess.started(laptop, "--listen", "none", "--http", "off"):
             order = order_for(laptop, letters)
-            assert "another device" in (await keep_once(order)).problem
-            assert (await keep_once(replace(order, rule=replace(order.rule, named=True)))).files == 1
+            assert "another device" in (await run_once(order)).problem
+            assert (await run_once(replace(order, rule=replace(order.rule, named=True)))).files == 1

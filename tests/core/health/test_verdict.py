@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.health.verdict import FileCounts, HealthFacts, Safety, tell_end, tell_health, tell_since
+from capsa.core.health.verdict import FileCounts, HealthFacts, Safety, describe_health, tell_end, tell_since
 
 NOW = datetime(2026, 12, 15, 14, 0, tzinfo=UTC)  # a Tuesday
 SAFE = HealthFacts(FileCounts(4000, 4000, 4000), lacking=False, keepers=("Cleo", "Ben"), others=2, answering=2)
@@ -108,7 +108,7 @@ ALONE = HealthFacts(FileCounts(12, 0, 12), lacking=False, keepers=())
     ],
 )
 def test_the_sentence_says_where_how_many_and_what_to_do(facts: HealthFacts, safety: Safety, sentence: str) -> None:
-    assert tell_health(facts, NOW) == (safety, sentence)
+    assert describe_health(facts, NOW) == (safety, sentence)
 
 
 def test_it_is_never_green_while_anything_is_missing() -> None:
@@ -123,7 +123,7 @@ def test_it_is_never_green_while_anything_is_missing() -> None:
         for keepers in ((), ("Ben",)):
             for answering in (0, 1):
                 facts = HealthFacts(files, lacking=files is None, keepers=keepers, others=1, answering=answering)
-                assert tell_health(facts, NOW)[0] is not Safety.SAFE, facts
+                assert describe_health(facts, NOW)[0] is not Safety.SAFE, facts
 
 
 def test_times_are_told_as_people_do() -> None:

@@ -52,24 +52,24 @@ async def leave(connection: HomeConnection, *, now: bool = False) -> AsyncIterat
     Raises `RefusedError`, and this computer stays for now, if no other node answers or takes what is here. With `now`,
     it leaves at once, whatever lacks copies then.
     """
-    told = await connection.link.ask(Leave(LeaveStep.ASK if now else LeaveStep.BEGIN), LeaveReply)
-    stuck, before = 0, told
+    reply = await connection.link.ask(Leave(LeaveStep.ASK if now else LeaveStep.BEGIN), LeaveReply)
+    stuck, before = 0, reply
     async for _ in looks(None):
-        if now or told.left:
+        if now or reply.left:
             break
-        told = await connection.link.ask(Leave(), LeaveReply)
-        yield _departure(told)
-        readiness = judge_readiness(told)
+        reply = await connection.link.ask(Leave(), LeaveReply)
+        yield _departure(reply)
+        readiness = judge_readiness(reply)
         if readiness is Readiness.READY:
             break
-        same = (told.stuck, told.alone, told.others) == (before.stuck, before.alone, before.others)
+        same = (reply.stuck, reply.alone, reply.others) == (before.stuck, before.alone, before.others)
         stuck = stuck + 1 if same and readiness is not Readiness.MOVING else 0
-        before = told
+        before = reply
         if stuck >= _LOOKS_MIN:
-            raise _refusal(readiness, told)
-    if not told.left:
-        told = await connection.link.ask(Leave(LeaveStep.END, await _revoke(connection)), LeaveReply)
-    yield _departure(told)
+            raise _refusal(readiness, reply)
+    if not reply.left:
+        reply = await connection.link.ask(Leave(LeaveStep.END, await _revoke(connection)), LeaveReply)
+    yield _departure(reply)
 
 
 async def _revoke(connection: HomeConnection) -> bytes:
@@ -80,7 +80,7 @@ async def _revoke(connection: HomeConnection) -> bytes:
     return encode_signed(revoke(key, home.network, subject=home.node, created=created, keeps=keeps))
 
 
-def _refusal(readiness: Readiness, told: LeaveReply) -> RefusedError:
+def _refusal(readiness: Readiness, reply: LeaveReply) -> RefusedError:
     anyway = "Or leave with --now"
     if readiness is Readiness.NO_OTHERS:
         return RefusedError(
@@ -88,17 +88,17 @@ def _refusal(readiness: Readiness, told: LeaveReply) -> RefusedError:
             f"Try again when others are online. {anyway}: they learn it when they meet this node.",
         )
     if readiness is Readiness.ALONE:
-        files = count_of(told.alone, "version of your files is", "versions of your files are")
+        files = count_of(reply.alone, "version of your files is", "versions of your files are")
         return RefusedError(
             f"{files} on no other computer that answers now.",
             f"Try again when others are online, or store them with copies ('capsa verify' names them). {anyway}, and "
             "maybe lose them.",
         )
     return RefusedError(
-        f"No other node takes {show_size(told.stuck)} of what this one keeps for others.",
+        f"No other node takes {show_size(reply.stuck)} of what this one keeps for others.",
         f"Invite another person, or ask others for more space. {anyway}: there will be fewer copies than wanted.",
     )
 
 
-def _departure(told: LeaveReply) -> Departure:
-    return Departure(told.left, told.moving, told.stuck, told.alone, told.told)
+def _departure(reply: LeaveReply) -> Departure:
+    return Departure(reply.left, reply.moving, reply.stuck, reply.alone, reply.told)

@@ -25,7 +25,7 @@ _log = logging.getLogger("capsa")
 async def logged_life(look: Callable[[], Awaitable[Observation | None]]) -> AsyncIterator[Life]:
     """Log the life of the node that runs within this context, which `look` looks at once a minute."""
     life = Life()
-    diary = asyncio.create_task(_keep_diary(look))
+    logging_events = asyncio.create_task(_log_events(look))
     try:
         yield life
     except asyncio.CancelledError as cancelled:
@@ -38,7 +38,7 @@ async def logged_life(look: Callable[[], Awaitable[Observation | None]]) -> Asyn
         life.why = f"{type(error).__name__}."
         raise
     finally:
-        diary.cancel()
+        logging_events.cancel()
         life.end()
 
 
@@ -52,15 +52,15 @@ class Life:
     def began(self, ready: Callable[[Ready], None], capacity: int | None) -> Callable[[Ready], None]:
         """Return what to call once the node is ready: it logs that, and calls `ready`."""
 
-        def begin(told: Ready) -> None:
+        def begin(node: Ready) -> None:
             self._began = asyncio.get_running_loop().time()
-            build, where = this_build(), f"listens on {', '.join(told.listen)}" if told.listen else "does not listen"
+            build, where = this_build(), f"listens on {', '.join(node.listen)}" if node.listen else "does not listen"
             keeps = f"up to {show_size(capacity)}" if capacity else "nothing"
-            text = f"capsa {build} started: node {format_id(told.node)[:ID_SHOWN]} {where}, keeps {keeps} for others."
+            text = f"capsa {build} started: node {format_id(node.node)[:ID_SHOWN]} {where}, keeps {keeps} for others."
             _log_entry(
-                Entry(text, {"version": str(build), "node": format_id(told.node), "listen": " ".join(told.listen)})
+                Entry(text, {"version": str(build), "node": format_id(node.node), "listen": " ".join(node.listen)})
             )
-            ready(told)
+            ready(node)
 
         return begin
 
@@ -75,9 +75,9 @@ class Life:
             _log_entry(Entry(f"The node ended after {show_seconds(ran_s)}. {self.why}", {"seconds": round(ran_s)}))
 
 
-async def _keep_diary(look: Callable[[], Awaitable[Observation | None]]) -> None:
+async def _log_events(look: Callable[[], Awaitable[Observation | None]]) -> None:
     """Log what is new once a minute, until cancelled."""
-    diary = EventLog()
+    events = EventLog()
     while True:
         await asyncio.sleep(LOOK_SECONDS)
         try:
@@ -85,7 +85,7 @@ async def _keep_diary(look: Callable[[], Awaitable[Observation | None]]) -> None
         except Exception:  # noqa: BLE001 - such as a disk that cannot be asked: it may answer later
             _log.debug("could not look at the node", exc_info=True)
             continue
-        for entry in [] if seen is None else diary.read(seen, asyncio.get_running_loop().time()):
+        for entry in [] if seen is None else events.read(seen, asyncio.get_running_loop().time()):
             _log_entry(entry)
 
 

@@ -18,7 +18,7 @@ from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.counts import ask_copies, each_copies
 from capsa.core.catalog.gaps import describe
 from capsa.core.health.status import find_troubles
-from capsa.core.health.verdict import FileCounts, HealthFacts, Safety, tell_health
+from capsa.core.health.verdict import FileCounts, HealthFacts, Safety, describe_health
 from capsa.core.text.quantities import count_of
 
 _SHARE: Final = 20
@@ -148,7 +148,7 @@ async def ask_health(connection: HomeConnection, counter: FileCounter) -> Health
     facts = _find_facts(connection, reply, peers, counts, now, refilling=unfinished.refilling, wanted=counter.wanted)
     if gaps := await find_gaps(connection):
         facts = replace(facts, trouble=", and ".join(filter(None, (describe(gaps), facts.trouble))))
-    safety, sentence = tell_health(facts, now)
+    safety, sentence = describe_health(facts, now)
     return Health(
         safety,
         sentence,

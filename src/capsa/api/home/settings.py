@@ -17,7 +17,6 @@ from msgspec import Struct
 from capsa.api.home.addresses import NOWHERE, advertised_addresses, listen_addresses, peer_addresses
 from capsa.api.home.http_address import HTTP_EXAMPLE, check_http
 from capsa.api.home.schedule_settings import check_names, parse_command, parse_folders, parse_keep_rules
-from capsa.api.home.settings_template import ABOUT, template
 from capsa.core.members.statements import check_name
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules
@@ -41,9 +40,6 @@ from capsa.stores.ownership import write_file
 SETTINGS_FILE: Final = "capsa.toml"
 _SIZE_MAX: Final = 64 * 1024
 _REMEDY: Final = "Correct the file, or remove it."
-_OPTIONS: Final = tuple(name for name in ABOUT if name not in {"keep", "forget"})
-"""The settings that are written; people alone write the others."""
-
 _SEGMENT_SIZES: Final = (64 * 1024, 4 * 1024**3)
 _CARE_RATES: Final = (64 * 1024, 1024**4)
 _SCRUB_SECONDS: Final = (86400, 3650 * 86400)
@@ -56,6 +52,68 @@ _HOST: Final = re.compile(r"[\w-]+(\.[\w-]+)*", re.ASCII)
 
 _WORD_QUOTES: Final = " \t\r“”„«»"
 """What may surround a value that was copied from a word processor."""
+_HEADER: Final = """\
+# The options of the last 'capsa up'. Options on the command line replace these.
+# What you change here applies when the node starts again ('capsa restart'). Your comments stay. A missing setting has
+# its default.
+"""
+ABOUT: Final = {
+    "listen": ("addresses to listen on; [] means none, port 0 any free port", '["tcp://0.0.0.0:4747"]'),
+    "peers": ("addresses of members to connect to first, besides those in the invite or card", '["tcp://host:4747"]'),
+    "advertise": (
+        "addresses that others connect to, if not those of 'listen': a public name, or a router's\n"
+        "# forwarded port; [] means none",
+        '["tcp://home.example.net:4747"]',
+    ),
+    "capacity": ('most space for files of others: bytes, or a size such as "200GB"; 0 means none', '"200GB"'),
+    "zone": ("a place that may fail as a whole, such as a house", '"attic"'),
+    "segment_size": ("size of the files that hold the stored blocks; smaller ones suit a small disk", '"8MiB"'),
+    "preallocation": ("disk space that such a file reserves before it is needed; 0 means none", '"1MiB"'),
+    "care_rate": ("most data to read and write per second while freeing disk space", '"20MB"'),
+    "scrub": ("time in which everything stored here is read once, to find damage", '"30d"'),
+    "repair_after": ("time without an answer after which a node's copies are made on other nodes", '"12h"'),
+    "repair_share": ("most of the time that making lost copies again may use the network", '"20%"'),
+    "owner_limit": (
+        'most space for files of one other owner: a size, or a share of the capacity such as "25%"; "fair" means that\n'
+        "# heavy users get no more once space is scarce",
+        '"100GB"',
+    ),
+    "relay": (
+        "connections to pass on at once between members that cannot reach each other; each takes up to 2 MiB of\n"
+        "# memory; 0 means none",
+        "32",
+    ),
+    "limit_upload": ("most data a second to send to other nodes; 0 means no limit", '"2MB"'),
+    "limit_download": ("most data a second to receive from other nodes; 0 means no limit", '"50Mbit"'),
+    "lan": ("whether to find members in the local network, and to be found there, without an address", "true"),
+    "http": ('where this computer\'s programs and browsers find the node, or "off"', '"127.0.0.1:4748"'),
+    "http_hosts": ("names of web servers that pass requests on to it, and encrypt them", '["files.example.net"]'),
+    "log": ('how the log is written: "text", or "json" for programs', '"json"'),
+    "log_file": ('file to write a log to, besides stderr; "none" means no file', '"/var/log/capsa.log"'),
+    "log_size": ("size at which a new log file begins", '"10MB"'),
+    "log_files": ("how many such files are kept", "5"),
+    "tls_certificate": (
+        "certificate (PEM) that this node shows at its wss://, https:// and grpcs:// addresses",
+        '"/etc/capsa/cert.pem"',
+    ),
+    "tls_key": ("key (PEM) of that certificate, if it is in another file", '"/etc/capsa/key.pem"'),
+    "tls_authorities": (
+        "certificates (PEM) to trust at wss://, https:// and grpcs:// addresses, besides the system's",
+        '"/etc/capsa/ca.pem"',
+    ),
+    "on_problem": ("command that is run when something is wrong, and when it is over", '["/home/ann/bin/tell-me"]'),
+    "keep": (
+        "folders that this node keeps by itself; or write a [[keep]] table for each, at the end of this file",
+        '[{ folder = "~/Photos", every = "1d" }]',
+    ),
+    "forget": (
+        "which snapshots of these folders to keep; without it, all",
+        "{ keep_daily = 30, keep_monthly = 12 }",
+    ),
+}
+"""For each setting what it is for, and an example."""
+_OPTIONS: Final = tuple(name for name in ABOUT if name not in {"keep", "forget"})
+"""The settings that are written; people alone write the others."""
 
 
 class HomeSettings(Struct, frozen=True):
@@ -126,7 +184,7 @@ def write_settings(root: Path, settings: HomeSettings) -> None:
     }
     if changed or text is None:
         try:
-            write_file(path.resolve(), _revised(template() if text is None else text, changed).encode())
+            write_file(path.resolve(), _revised(_template() if text is None else text, changed).encode())
         except OSError as error:
             raise from_os_error(error, f"{path} cannot be written") from None
 
@@ -143,6 +201,11 @@ def _read(path: Path) -> str | None:
     if len(data) > _SIZE_MAX:
         raise UsageError(f"{path} is too long.", _REMEDY)
     return decode_text(data, str(path))
+
+
+def _template() -> str:
+    """Return a file that sets nothing, and explains each setting with an example."""
+    return _HEADER + "".join(f"\n# {about}\n# {name} = {example}\n" for name, (about, example) in ABOUT.items())
 
 
 def _revised(text: str, changed: Mapping[str, object]) -> str:

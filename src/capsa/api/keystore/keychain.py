@@ -49,13 +49,13 @@ def system_keychain() -> Keychain:
 
 def remember_keys(home: Home, entropy: bytes, find: FindKeychain = system_keychain) -> None:
     """Put the owner's keys into the keychain, which may ask to be unlocked."""
-    with _told():
+    with _as_refusal():
         find().set_password(_SERVICE, format_id(home.node), to_base32(entropy))
 
 
 def forget_keys(home: Home, find: FindKeychain = system_keychain) -> None:
     """Remove the owner's keys from the keychain; a repeat does nothing."""
-    with _told():
+    with _as_refusal():
         keychain = find()
         if keychain.get_password(_SERVICE, format_id(home.node)) is not None:
             keychain.delete_password(_SERVICE, format_id(home.node))
@@ -64,7 +64,7 @@ def forget_keys(home: Home, find: FindKeychain = system_keychain) -> None:
 def recall_keys(home: Home, find: FindKeychain = system_keychain) -> bytes | None:
     """Return the owner's entropy if the keychain has it and is open. It asks for nothing."""
     try:
-        with _told():
+        with _as_refusal():
             if find is system_keychain and not _is_open():
                 return None
             kept = find().get_password(_SERVICE, format_id(home.node))
@@ -83,7 +83,7 @@ def _is_open() -> bool:
 
 
 @contextmanager
-def _told() -> Iterator[None]:
+def _as_refusal() -> Iterator[None]:
     """Raise what goes wrong in the libraries as a `RefusedError`."""
     try:
         yield

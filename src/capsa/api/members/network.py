@@ -45,9 +45,9 @@ async def ask_balance(connection: HomeConnection) -> Balance:
 
 async def make_contact_card(connection: HomeConnection) -> ContactCard:
     """Return the network's contact card, as this home's node knows the network now."""
-    told = await connection.link.ask(Contacts(), ContactsReply)
-    contacts = tuple(Contact(line.node, line.owner, line.addresses) for line in told.contacts)
-    return make_card(decode_signed(told.founding), await newest_secret(connection), contacts)
+    reply = await connection.link.ask(Contacts(), ContactsReply)
+    contacts = tuple(Contact(line.node, line.owner, line.addresses) for line in reply.contacts)
+    return make_card(decode_signed(reply.founding), await newest_secret(connection), contacts)
 
 
 async def make_invite(connection: HomeConnection, seconds: int) -> tuple[Invitation, ContactCard]:

@@ -28,6 +28,7 @@ from capsa.api.keystore.unlock import unlock_with
 from capsa.api.publications.renewal import renewing
 from capsa.api.results import FailedFile, RemovedFile, StoredFile
 from capsa.api.schedule.settled import SettledSources, check_folder
+from capsa.api.schedule.status import as_note
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot
 from capsa.client.puts.jobs import PutOptions
@@ -47,7 +48,7 @@ _COPIES_S: Final = 120.0
 taken out of the view."""
 
 
-async def keep_once(order: RunOrder) -> Run:
+async def run_once(order: RunOrder) -> Run:
     """Store what is new in a folder; a file that fails does not stop the others."""
     try:
         check_folder(order.rule.folder, order.history.files)
@@ -61,12 +62,7 @@ async def keep_once(order: RunOrder) -> Run:
     except LockedError:
         return Run(problem="run 'capsa unlock'", locked=True)
     except CapsaError as error:
-        return Run(problem=_as_text(f"{error.message} {error.hint}".strip()))
-
-
-def _as_text(message: str) -> str:
-    """Return a message without its full stop, and with escapes for the bytes of a name that JSON cannot carry."""
-    return message.rstrip(".").encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
+        return Run(problem=as_note(f"{error.message} {error.hint}".strip()))
 
 
 async def _open_keys(connection: HomeConnection) -> OwnerKeys:
@@ -115,7 +111,7 @@ async def _keep(connection: HomeConnection, order: RunOrder) -> Run:
         raise full
     if first is not None and not (files or settled.busy):
         raise first
-    failure = _as_text(first.message) if first else ""
+    failure = as_note(first.message) if first else ""
     left = order.history.kept_back
     done = Run(files, failed, len(settled.busy), failure=failure, changed=changed, kept_back=left)
     if not order.snapshot:
@@ -162,17 +158,17 @@ def main() -> None:
     order = msgspec.json.decode(sys.stdin.buffer.readline(), type=RunOrder)
     threading.Thread(target=_end_with_node, daemon=True).start()
     os.nice(_NICENESS)
-    done = asyncio.run(keep_once(order))
+    done = asyncio.run(run_once(order))
     sys.stdout.buffer.write(msgspec.json.encode(done))
 
 
 def _end_with_node() -> None:
     """End this process when its node does, even if that is killed; until then, write empty lines while it works."""
-    told = time.process_time()
+    reported = time.process_time()
     with suppress(BrokenPipeError):
         while not select.select([0], [], [], _LOOK_S)[0]:  # not `sys.stdin`, for which the end of Python would wait
-            if time.process_time() - told >= _WORK_S:
-                told = time.process_time()
+            if time.process_time() - reported >= _WORK_S:
+                reported = time.process_time()
                 os.write(1, b"\n")
     os._exit(1)
 

@@ -119,7 +119,7 @@ class WatchNote(Protocol):
 @contextmanager
 def announce_watch(root: Path, folders: Sequence[str]) -> Iterator[WatchNote]:
     """Show these folders in `status`, with what is noted of them. If the disk is full, it does not."""
-    watched = {folder: WatchedFolder(_shown(Path(folder).absolute()), "") for folder in folders}
+    watched = {folder: WatchedFolder(_escaped(str(Path(folder).absolute())), "") for folder in folders}
     descriptor: int | None = None
 
     def write() -> None:
@@ -133,7 +133,7 @@ def announce_watch(root: Path, folders: Sequence[str]) -> Iterator[WatchNote]:
         watched[folder] = WatchedFolder(
             before.folder,
             before.slower if slower is None else slower,
-            before.problem if problem is None else _shown(problem).rstrip("."),
+            before.problem if problem is None else as_note(problem),
         )
         if watched[folder] != before:
             write()
@@ -157,8 +157,14 @@ def _take_file(folder: Path, held: ExitStack) -> int | None:
     return None
 
 
-def _shown(text: str | Path) -> str:
-    return str(text).encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
+def as_note(message: str) -> str:
+    """Return a message as the files of this module hold it: without its full stop."""
+    return _escaped(message.rstrip("."))
+
+
+def _escaped(text: str) -> str:
+    """Escape the bytes of a name that JSON cannot carry."""
+    return text.encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
 
 
 def watched_folders(root: Path) -> list[WatchedFolder]:

@@ -10,6 +10,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import astuple
 
+from capsa.core.text.quantities import count_of
 from capsa.core.text.times import MONTHS, WEEKDAYS
 
 _NAMED_MAX: Final = 3
@@ -29,8 +30,7 @@ class Safety(StrEnum):
 
 
 class FileCounts(Struct, frozen=True):
-    """All files: `away` of them have a copy on another computer, `complete` ones all copies that
-    they should have, `lost` ones none."""
+    """Of all `files`, `away` ones have a copy on another computer, `complete` ones all copies, `lost` ones none."""
 
     files: int
     away: int
@@ -69,7 +69,7 @@ class HealthFacts(Struct, frozen=True):
     back: datetime | None = None
 
 
-def tell_health(facts: HealthFacts, now: datetime) -> tuple[Safety, str]:
+def describe_health(facts: HealthFacts, now: datetime) -> tuple[Safety, str]:
     """Return how safe the files are, and the sentence that says so; times are told in the time zone of `now`."""
     safety, sentence = _of_files(facts, now)
     unknown = 0 if facts.counts is None else facts.counts.unknown
@@ -114,13 +114,10 @@ def _of_files(facts: HealthFacts, now: datetime) -> tuple[Safety, str]:
             return Safety.RISK, f"Safe {where}: {counts.away:,} of {_files(counts.files)}; {few}."
         return _unfinished(facts), f"Safe {where}: {counts.away:,} of {_files(counts.files)}, {_rest(facts, now)}."
     if facts.lacking or counts.complete < counts.files:
-        more = (
-            f"{_files(counts.files - counts.complete)} still" if counts.complete < counts.files else "some data still"
-        )
-        lack = "lacks" if more.startswith(("1 ", "some")) else "lack"
-        return _unfinished(
-            facts
-        ), f"Safe {where}: {_all(counts.files)}; {more} {lack} a copy{_until(facts) or f', {_rest(facts, now)}'}."
+        some = _files(counts.files - counts.complete) if counts.complete < counts.files else "some data"
+        lack = "lacks" if some.startswith(("1 ", "some")) else "lack"
+        until = _until(facts) or f", {_rest(facts, now)}"
+        return _unfinished(facts), f"Safe {where}: {_all(counts.files)}; {some} still {lack} a copy{until}."
     return _settled(facts), f"Safe {where}: {_all(counts.files)}{f', but {silent}' if silent else ''}."
 
 
@@ -183,7 +180,7 @@ def join(words: Sequence[str]) -> str:
 
 
 def _files(number: int) -> str:
-    return f"{number:,} file{'' if number == 1 else 's'}"
+    return count_of(number, "file")
 
 
 def _all(number: int) -> str:

@@ -83,9 +83,9 @@ def _failed(error: BaseException, screen: Screen) -> int:
         import traceback
 
         print(conceal("".join(traceback.format_exception(error))), end="", file=sys.stderr)
-    told = as_capsa_error(error)
+    explained = as_capsa_error(error)
     try:
-        screen.fail(told)
+        screen.fail(explained)
     except (OutputClosedError, OSError):
         forget(sys.stdout)
-    return exit_of(told)
+    return exit_of(explained)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from capsa.core.control.status import MemberRoads, Road
 from capsa.core.health.diagnosis.findings import Level
-from capsa.core.health.diagnosis.routes import SHOWN_MAX, check_roads
+from capsa.core.health.diagnosis.routes import SHOWN_MAX, check_routes
 
 OPEN, SHUT = Road("tcp://a:1"), Road("wss://b:2/capsa", "Cannot connect to wss://b:2/capsa: Connection refused.")
 DIRECT, RELAYED, NOWHERE = "tcp://192.0.2.1:50000", "relay://a/b", ""
@@ -15,10 +15,10 @@ def member(remote: str, *roads: Road, name: str = "Ben") -> MemberRoads:
 
 
 def test_one_finding_for_all_is_enough_if_all_is_well() -> None:
-    [finding] = check_roads([member(DIRECT, OPEN), member("ws://192.0.2.2:50000"), member(DIRECT)])
+    [finding] = check_routes([member(DIRECT, OPEN), member("ws://192.0.2.2:50000"), member(DIRECT)])
     told = "All addresses of 3 other nodes work. Connected by tcp (2), ws (1)."
     assert (finding.level, finding.message) == (Level.OK, told)
-    assert check_roads([]) == []
+    assert check_routes([]) == []
 
 
 def test_each_member_with_trouble_is_described() -> None:
@@ -32,7 +32,7 @@ def test_each_member_with_trouble_is_described() -> None:
         member(NOWHERE, OPEN): "Ben answers at tcp://a:1.",
         member(NOWHERE, name=""): "aaaaaaaaaaaa cannot be reached: it advertises no address.",
     }
-    findings = check_roads([*told, member(DIRECT, OPEN)])
+    findings = check_routes([*told, member(DIRECT, OPEN)])
     assert [finding.message for finding in findings] == [
         *told.values(),
         "All addresses of 1 other node work. Connected by tcp (1).",
@@ -41,7 +41,7 @@ def test_each_member_with_trouble_is_described() -> None:
 
 
 def test_programs_get_all_of_it_however_many_there_are() -> None:
-    findings = check_roads([member(NOWHERE, SHUT)] * (SHOWN_MAX + 2) + [member(DIRECT, OPEN)])
+    findings = check_routes([member(NOWHERE, SHUT)] * (SHOWN_MAX + 2) + [member(DIRECT, OPEN)])
     assert len(findings) == SHOWN_MAX + 2
     assert findings[SHOWN_MAX].message == "2 more nodes have addresses that do not work from here."
     nodes = [node for finding in findings for node in finding.details["nodes"]]  # type: ignore[attr-defined]

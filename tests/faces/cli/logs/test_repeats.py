@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from capsa.faces.cli.logs.repeats import WINDOW_SECONDS, Repeats
+from capsa.faces.cli.logs.writer import WINDOW_SECONDS, Repeats
 
 
 def record(text: str, *args: object, level: int = logging.WARNING) -> logging.LogRecord:

@@ -1,6 +1,4 @@
-"""What `doctor` finds out about a home without a node: its files, its databases, the machine. Gathered here, judged in
-`capsa.core.health.diagnosis`.
-"""
+"""Gather what `doctor` finds out without a node: about the files of a home, its databases, and the machine."""
 
 from __future__ import annotations
 
@@ -132,8 +130,8 @@ def _problem(path: Path, version_max: int | None) -> str:
                 return "a newer capsa wrote it: update capsa on this computer"
             if version_max is not None and not version:
                 return "it is empty"
-            told = str(next(iter(database.execute("PRAGMA quick_check(1)")))[0])
-            return "" if told == "ok" else told
+            verdict = str(next(iter(database.execute("PRAGMA quick_check(1)")))[0])
+            return "" if verdict == "ok" else verdict
         finally:
             database.close()
     except (apsw.InterruptError, apsw.BusyError):

@@ -1,4 +1,4 @@
-"""Making the index of a home's store anew from what is stored, while no node runs."""
+"""Rebuild the index of a home's store from its segments, while no node runs."""
 
 from __future__ import annotations
 

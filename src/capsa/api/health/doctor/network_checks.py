@@ -1,6 +1,4 @@
-"""What `doctor` finds out by the home's node: who is there, who answers where, what is short. Judged in
-`capsa.core.health.diagnosis.network`.
-"""
+"""Gather what `doctor` finds out from the home's node: who is there, who answers where, which copies are missing."""
 
 from __future__ import annotations
 
@@ -16,7 +14,7 @@ from capsa.api.health.doctor.home_checks import newest_file
 from capsa.api.home.builds import this_build
 from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.home.folder import Home
-from capsa.api.home.node_status import ask_peers
+from capsa.api.home.node_status import ask_peers, ask_status
 from capsa.api.home.running_node import link_to_node
 from capsa.client.link import HomeLink
 from capsa.client.members import read_roster
@@ -26,7 +24,7 @@ from capsa.core.health.diagnosis import machine
 from capsa.core.health.diagnosis import network as judge
 from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.diagnosis.home import Process
-from capsa.core.health.diagnosis.routes import check_roads
+from capsa.core.health.diagnosis.routes import check_routes
 from capsa.core.ids import format_id
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.text.times import rfc3339
@@ -66,30 +64,30 @@ def _holder(home: Home) -> str | None:
 
 async def check_network(root: Path, disk: machine.DiskFacts) -> list[Finding]:
     """Check what only a node can tell; raises what keeps it from telling."""
-    async with asyncio.timeout(NETWORK_SECONDS), connect_home(root, settle=SETTLE_SECONDS) as context:
-        link = context.link
-        status = await link.ask(q.Status(), q.StatusReply)
+    async with asyncio.timeout(NETWORK_SECONDS), connect_home(root, settle=SETTLE_SECONDS) as connection:
+        link = connection.link
+        status = await ask_status(link)
         lines = await ask_peers(link)
         facts = await link.ask(q.Examine(), q.Examined)
-        others = [line for line in lines if line.node != context.home.node]
+        others = [line for line in lines if line.node != connection.home.node]
         findings = [
-            judge.check_membership(admitted=status.admitted, refusal=context.facts.refusal, left=status.left),
+            judge.check_membership(admitted=status.admitted, refusal=connection.facts.refusal, left=status.left),
             machine.check_clock(time.time(), newest_file=newest_file(root), ahead=facts.clocks_ahead),
         ]
         async with asyncio.TaskGroup() as group:  # each of them may wait for silent addresses
-            roads = group.create_task(_roads(link))
-            gaps = group.create_task(find_gaps(context))
+            routes = group.create_task(_routes(link))
+            gaps = group.create_task(find_gaps(connection))
             answers = group.create_task(_answers(link, others))
-            own = group.create_task(_own_addresses(context, facts, status.reachable))
-        if context.facts.serving:
-            findings.append(machine.check_node_version(node=context.facts.version, command=str(this_build())))
+            own = group.create_task(_own_addresses(connection, facts, status.reachable))
+        if connection.facts.serving:
+            findings.append(machine.check_node_version(node=connection.facts.version, command=str(this_build())))
             findings.append(machine.check_capacity(capacity=facts.capacity, used=facts.used, disk=disk))
             if status.admitted:  # else it does not even let itself in
                 findings.append(own.result())
         findings += judge.check_peers([_peer(line) for line in others], copies=facts.copies, owners=facts.owners)
         findings += judge.check_vanished(status.vanished, len(others))
         findings += judge.check_answers(answers.result())
-        findings += check_roads(roads.result())
+        findings += check_routes(routes.result())
         findings += [
             judge.check_copies(
                 status.underreplicated,
@@ -106,7 +104,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> list[Finding]:
         forks = max(0, status.forks - status.joining)
         findings += judge.check_keys_elsewhere(duplicate=facts.duplicate, forks=forks, alarms=status.alarms)
         findings += judge.check_flooding(status.flooding)
-        findings += await _follower(context)
+        findings += await _follower(connection)
         findings += judge.check_copies_of_home(joining=status.joining, joined=status.joined, now=time.time())
         return findings
 
@@ -114,27 +112,27 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> list[Finding]:
 async def _without_secret(link: HomeLink) -> Sequence[q.NamedNode]:
     """Return the nodes that cannot take the network's new secret, if there is one and they may still use the old."""
     try:
-        told = await link.ask(ChangeSecret(), SecretChanged)
+        reply = await link.ask(ChangeSecret(), SecretChanged)
     except UnknownKindError:
         return ()
-    return told.outdated if told.number and not told.final else ()
+    return reply.outdated if reply.number and not reply.final else ()
 
 
-async def _follower(context: HomeConnection) -> list[Finding]:
+async def _follower(connection: HomeConnection) -> list[Finding]:
     """Check that somebody may take over, if this home's owner leads the network."""
     try:
-        roster = await read_roster(context.link, context.home.network)
+        roster = await read_roster(connection.link, connection.home.network)
     except UnknownKindError:  # the running node is too old to tell
         return []
     follower = roster.succession.follower is not None
     return judge.check_follower(
-        leads=roster.leader == context.home.owner, members=len(roster.members), follower=follower
+        leads=roster.leader == connection.home.owner, members=len(roster.members), follower=follower
     )
 
 
-async def _own_addresses(context: HomeConnection, facts: q.Examined, reachable: str) -> Finding:
-    probes = [("this node", address, context.home.node) for address in facts.advertised]
-    answers = await _probe(context.link, probes)
+async def _own_addresses(connection: HomeConnection, facts: q.Examined, reachable: str) -> Finding:
+    probes = [("this node", address, connection.home.node) for address in facts.advertised]
+    answers = await _probe(connection.link, probes)
     return judge.check_own_addresses(answers, listening=bool(facts.listening), reachable=reachable)
 
 
@@ -144,7 +142,7 @@ async def _answers(link: HomeLink, others: Sequence[q.PeerLine]) -> list[judge.A
     return await _probe(link, [(_called(line), line.addresses[0], line.node) for line in silent])
 
 
-async def _roads(link: HomeLink) -> Sequence[q.MemberRoads]:
+async def _routes(link: HomeLink) -> Sequence[q.MemberRoads]:
     """Return which addresses of the others work; nothing if the running node is too old to try them."""
     try:
         return (await link.ask(q.FindRoads(), q.RoadsFound)).nodes
@@ -154,8 +152,8 @@ async def _roads(link: HomeLink) -> Sequence[q.MemberRoads]:
 
 async def _probe(link: HomeLink, probes: Sequence[tuple[str, str, bytes]]) -> list[judge.Answer]:
     async def probe(whose: str, address: str, node: bytes) -> judge.Answer:
-        told = await link.ask(q.Probe(address, node), q.Probed)
-        return judge.Answer(whose, address, told.outcome)
+        reply = await link.ask(q.Probe(address, node), q.Probed)
+        return judge.Answer(whose, address, reply.outcome)
 
     async with asyncio.TaskGroup() as group:
         tasks = [group.create_task(probe(*each)) for each in probes]

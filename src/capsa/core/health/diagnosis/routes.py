@@ -17,7 +17,7 @@ SHOWN_MAX: Final = 10
 _ROADS: Final = "roads"
 
 
-def check_roads(members: Sequence[MemberRoads]) -> list[Finding]:
+def check_routes(members: Sequence[MemberRoads]) -> list[Finding]:
     """Return a finding for each member that some address does not lead to, and one for all others."""
     troubled = [member for member in members if _has_trouble(member)]
     well = [member for member in members if not _has_trouble(member)]
@@ -26,15 +26,15 @@ def check_roads(members: Sequence[MemberRoads]) -> list[Finding]:
         for member in troubled[:SHOWN_MAX]
     ]
     if more := troubled[SHOWN_MAX:]:
-        told = f"{count_of(len(more), 'more node has', 'more nodes have')} addresses that do not work from here."
-        findings.append(Finding(_ROADS, Level.NOTE, told, details={"nodes": _listed(more)}))
+        message = f"{count_of(len(more), 'more node has', 'more nodes have')} addresses that do not work from here."
+        findings.append(Finding(_ROADS, Level.NOTE, message, details={"nodes": _listed(more)}))
     if well:
         used = Counter(member.remote.partition(":")[0] for member in well)
-        told = (
+        message = (
             f"All addresses of {count_of(len(well), 'other node')} work. Connected by "
             f"{', '.join(f'{scheme} ({count})' for scheme, count in sorted(used.items()))}."
         )
-        findings.append(Finding(_ROADS, Level.OK, told, details={"nodes": _listed(well)}))
+        findings.append(Finding(_ROADS, Level.OK, message, details={"nodes": _listed(well)}))
     return findings
 
 

@@ -200,13 +200,13 @@ class _Steps:
 
     def _locate(self, key: str) -> list[str]:
         """Show how many blocks each node has, and return the names of those that have some, without Ann."""
-        told = run_well(self._home(_NAMES[0]), "info", key).last
-        held = {name: told["holders"].get(node.node, 0) for name, node in self._by_name.items()}
+        info = run_well(self._home(_NAMES[0]), "info", key).last
+        held = {name: info["holders"].get(node.node, 0) for name, node in self._by_name.items()}
         listed = ", ".join(f"{name.title()} {count}" for name, count in held.items())
         self._done(
             "locate",
-            f"its {told['blocks']} encrypted blocks are stored by: {listed}",
-            blocks=told["blocks"],
+            f"its {info['blocks']} encrypted blocks are stored by: {listed}",
+            blocks=info["blocks"],
             holders=held,
         )
         return [name for name in _NAMES[1:] if held[name]]

@@ -81,12 +81,12 @@ def show(findings: Iterable[Finding], *, width: int | None = None, style: Style 
 
 def _summary(findings: Iterable[Finding]) -> str:
     counts = Counter(each.level for each in findings)
-    told = [
+    parts = [
         f"{counts[level]} {level if counts[level] == 1 else plural}"
         for level, plural in _PLURALS.items()
         if counts[level]
     ]
-    return f"{' and '.join(told)}." if told else "Nothing is wrong."
+    return f"{' and '.join(parts)}." if parts else "Nothing is wrong."
 
 
 def _rebuild_index(root: Path, screen: Screen) -> None:

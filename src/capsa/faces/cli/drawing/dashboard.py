@@ -137,10 +137,10 @@ def _foot(sample: Sample, window: Window, style: Style) -> list[str]:
     if not lines:
         lines.append("all copies exist")
     keys = "q quits, s sorts as listed" if window.by_traffic else "q quits, s sorts by traffic"
-    told = [cut(line, window.width) for line in lines]
+    shown = [cut(line, window.width) for line in lines]
     if window.keys:
-        return ["", *told, "", style.paint(cut(keys, window.width), Paint.FAINT)]
-    return ["", *told]
+        return ["", *shown, "", style.paint(cut(keys, window.width), Paint.FAINT)]
+    return ["", *shown]
 
 
 def _space(line: PeerLine, size: int) -> str:

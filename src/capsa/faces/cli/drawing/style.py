@@ -82,10 +82,10 @@ def width_of(columns: Sequence[Column]) -> int:
 def ends(first: str, last: Sequence[str], width: int) -> tuple[str, str]:
     """Return a line's beginning and its right end: as many texts of `last`, from the last one, as there is room for."""
     for start in range(len(last)):
-        told = ", ".join(last[start:])
-        room = width - cells(told) - len(_GAP)
+        end = ", ".join(last[start:])
+        room = width - cells(end) - len(_GAP)
         if room >= min(cells(first), width // 2):
-            return left(first, room), _GAP + told
+            return left(first, room), _GAP + end
     return cut(first, width), ""
 
 

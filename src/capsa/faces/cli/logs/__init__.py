@@ -1,1 +1,1 @@
-"""The log of `up`: `setup` begins it, `formats` has its lines, `repeats` what is left out, `writer` its thread."""
+"""The log of `up`: `setup` begins it, `formats` has its lines, `writer` its thread."""

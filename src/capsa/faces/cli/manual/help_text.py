@@ -61,11 +61,11 @@ def paragraphs(name: str) -> list[str]:
 
 def show_actions(parser: argparse.ArgumentParser) -> str:
     """List the options of each action of a command, without those that every command has."""
-    shown, told = "", {each.help for each in parser._actions}
+    shown, common = "", {each.help for each in parser._actions}
     for actions in parser._actions:
         if isinstance(actions, argparse._SubParsersAction):
             for child in actions.choices.values():
-                own = [each for each in child._actions if each.help not in told]
+                own = [each for each in child._actions if each.help not in common]
                 formatter = HelpFormatter(child.prog)
                 formatter.add_usage(None, own, [], prefix="")
                 formatter.start_section(None)

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from capsa.api.health.doctor.checks import examine
 from capsa.api.home.builds import this_build
@@ -74,7 +74,10 @@ async def gather(root: Path) -> dict[str, bytes]:
     masker = _masker(home, settings, network.peers)
     documents: Mapping[str, tuple[str, object]] = {
         "settings.json": ("the settings in capsa.toml", {**_shown(settings), "problem": problem}),
-        "status.json": ("the node's health, and its transfers", _without_peers(network)),
+        "status.json": (
+            "the node's health, and its transfers",
+            {name: value for name, value in asdict(network).items() if name != "peers"},
+        ),
         "peers.json": ("the nodes of the network, as this one sees them", network.peers),
         "doctor.json": ("what 'capsa doctor' found", findings),
         "sizes.json": ("the sizes of the home's files", _sizes(root)),
@@ -115,10 +118,6 @@ def _masker(home: Home, settings: HomeSettings, peers: tuple[PeerLine, ...]) -> 
     return Masker(vocabulary(), names, ids)
 
 
-def _without_peers(network: Network) -> dict[str, object]:
-    return {name: getattr(network, name) for name in network.__struct_fields__ if name != "peers"}
-
-
 def _versions(node: str) -> dict[str, object]:
     packages = {}
     with suppress(PackageNotFoundError):
@@ -154,7 +153,7 @@ def _settings(root: Path) -> tuple[HomeSettings, str]:
 
 def _shown(settings: HomeSettings) -> dict[str, object]:
     """Return the settings that are set, without what may be a password in a command, or the name of a folder."""
-    shown = {name: value for name in settings.__struct_fields__ if (value := getattr(settings, name)) is not None}
+    shown = {name: value for name, value in asdict(settings).items() if value is not None}
     if settings.on_problem:
         shown["on_problem"] = HIDDEN
     if settings.keep:
