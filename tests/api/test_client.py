@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.api.home.shutdown import restart_node, stop_node
+from capsa.api.home.running_node import restart_node, stop_node
 from capsa.api.results import FailedFile, FetchedFile, RemovedFile, SkippedFile, StoredFile
 from capsa.errors import CapsaError, HomeError, LockedError, NotFoundError, RefusedError, UsageError
 from capsa.faces.cli.demo.processes import NodeProcess

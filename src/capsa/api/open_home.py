@@ -18,9 +18,8 @@ from capsa.api.health.status import Status, read_status, watch_events
 from capsa.api.health.verdict import FileCounter, Health, ask_health
 from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home
 from capsa.api.home.folder import home_folder
-from capsa.api.keystore.keyring import look_at_keys, unlock_home
 from capsa.api.keystore.kit import make_kit
-from capsa.api.keystore.unlock import Passphrase, are_lent, stop_keeping, unlock_with
+from capsa.api.keystore.unlock import Passphrase, are_lent, look_at_keys, stop_keeping, unlock_home, unlock_with
 from capsa.api.members import network
 from capsa.api.members.network import Absence, announce_absence
 from capsa.api.members.revoke import Revocation, RevokeArguments, revoke

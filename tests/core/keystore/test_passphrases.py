@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.keystore.passphrases import check_new_passphrase, passphrases_in
+from capsa.core.keystore.key_file import check_new_passphrase, passphrases_in
 from capsa.errors import UsageError
 
 SECRET = "correct horse"

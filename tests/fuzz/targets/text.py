@@ -24,9 +24,15 @@ from capsa.core.files.names import (
     spellings,
 )
 from capsa.core.ids import from_base32
-from capsa.core.keystore.key_file import Hardness, OpenKeystore, SealedKeystore, parse_keystore
+from capsa.core.keystore.key_file import (
+    Hardness,
+    OpenKeystore,
+    SealedKeystore,
+    check_new_passphrase,
+    parse_keystore,
+    passphrases_in,
+)
 from capsa.core.keystore.kit import Kit, format_kit
-from capsa.core.keystore.passphrases import check_new_passphrase, passphrases_in
 from capsa.core.members.cards import format_card, format_invite, parse_card, parse_invite
 from capsa.core.snapshots.moments import parse_moment, show_moment
 from capsa.core.text.armour import CHECKSUM_SIZE, SCHEME_CAP, SCHEME_CARD, SCHEME_INVITE, armour

@@ -15,7 +15,7 @@ from capsa.api.health.verdict import FileCounter, Health, ask_health
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
 from capsa.api.home.node_status import ask_care, ask_status
-from capsa.api.keystore.keyring import look_at_keys
+from capsa.api.keystore.unlock import look_at_keys
 from capsa.api.members.network import ask_peers
 from capsa.api.results import (
     Event,

@@ -25,8 +25,7 @@ from capsa.client.link import HomeLink
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.ids import NetworkId, format_id
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
-from capsa.core.keystore.key_file import SALT_SIZE, SealedKeystore
-from capsa.core.keystore.passphrases import check_new_passphrase
+from capsa.core.keystore.key_file import SALT_SIZE, SealedKeystore, check_new_passphrase
 from capsa.core.members import statements
 from capsa.core.members.cards import ContactCard, Invite, parse_card_or_invite, parse_invite
 from capsa.core.signatures import encode_signed

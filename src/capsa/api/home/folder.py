@@ -19,16 +19,16 @@ import errno
 import fcntl
 import json
 import os
-from collections.abc import Iterator
+import pwd
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 from msgspec import Struct
 
-from capsa.api.home.access import access_error, check_access
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import NetworkId, NodeId, OwnerId, format_id, from_base32, parse_id, to_base32
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
@@ -55,6 +55,11 @@ _NUMBER_SIZE_MAX = 20
 _PATH_SIZE_MAX = 480
 """Bytes. SQLite opens nothing whose whole path, with the name of a database and what it adds, is longer than 512."""
 _RESTORE = "Restore the file from a backup of this home, or make a new home with the recovery words."
+_READ: Final = ("home.json", "papers", "keys")
+"""What is only read once it is made: careful people take the permission to write it away."""
+_WRITTEN: Final = ("lock", "control.sock", "state.db", "state.db-wal", "state.db-shm", "store")
+"""Beside them in the home's folder, other things may lie."""
+_BY_EFFECTIVE_USER: Final = os.access in os.supports_effective_ids
 
 
 class Credentials(msgspec.Struct, frozen=True, array_like=True):
@@ -347,3 +352,61 @@ def _exactly(data: bytes, size: int) -> bytes:
     if len(data) != size:
         raise ValueError("wrong length")
     return data
+
+
+def user_name(number: int | None = None) -> str:
+    """Return the name of a user, by default that of this process; the number if there is no name."""
+    number = os.geteuid() if number is None else number
+    try:
+        return pwd.getpwuid(number).pw_name
+    except KeyError:
+        return str(number)
+
+
+def check_access(root: Path) -> None:
+    """Raise `HomeError` if this user may not use all files of the home in `root`, before any of them counts as lost.
+
+    A command that was run as root, or a copied disk, leaves files of other users.
+    """
+    read_only = os.statvfs(root).f_flag & os.ST_RDONLY
+    to_write = os.R_OK if read_only else os.R_OK | os.W_OK
+    if barred := [*_barred(root, _READ, os.R_OK), *_barred(root, _WRITTEN, to_write)]:
+        raise access_error(root, barred)
+
+
+def access_error(root: Path, barred: Sequence[Path]) -> HomeError:
+    """Return the error that says why this user may not use some files of a home."""
+    from capsa.core.health.diagnosis.home import no_access  # here, since every command loads this module
+
+    owner, user = _owner(barred[0]), os.geteuid()
+    return no_access(
+        str(root),
+        [str(path.relative_to(root)) for path in barred],
+        owner=user_name(owner),
+        user=user_name(user),
+        others_home=user not in (_owner(root), _owner(root.parent)),
+    )
+
+
+def _may(path: Path, wanted: int) -> bool:
+    return os.access(path, wanted, effective_ids=_BY_EFFECTIVE_USER)
+
+
+def _barred(root: Path, names: Sequence[str], wanted: int) -> list[Path]:
+    """Return those of these files, and of the files in these folders, that this user may not use so."""
+    return [path for name in names for path in _with_content(root / name) if not _may(path, wanted) and path.exists()]
+
+
+def _with_content(path: Path) -> Iterator[Path]:
+    yield path
+    for folder, folders, files in os.walk(path):
+        yield from (Path(folder, each) for each in (*folders, *files))
+
+
+def _owner(path: Path) -> int:
+    """Return the user who owns a file; if it cannot be seen, the owner of the folder that hides it."""
+    while True:
+        try:
+            return path.stat().st_uid
+        except OSError:
+            path = path.parent

@@ -14,8 +14,14 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from capsa.api.home.addresses import NOWHERE, advertised_addresses, listen_addresses, peer_addresses
-from capsa.api.home.http_address import HTTP_EXAMPLE, check_http
+from capsa.api.home.addresses import (
+    HTTP_EXAMPLE,
+    NOWHERE,
+    advertised_addresses,
+    check_http,
+    listen_addresses,
+    peer_addresses,
+)
 from capsa.api.home.schedule_settings import check_names, parse_command, parse_folders, parse_keep_rules
 from capsa.core.members.statements import check_name
 from capsa.core.schedule import FolderRule

@@ -1,1 +1,1 @@
-"""The owner's keys: opened, lent for a while, kept in the keychain, printed."""
+"""The owner's keys: `unlock` them, keep them in the system's `keychain`, print them as a `kit`."""

@@ -1,34 +1,41 @@
-"""Open the owner's keys of a home, and change their passphrase."""
+"""Open the owner's keys of a home, have its node keep them open for a while, and change their passphrase."""
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from functools import partial
 from typing import Final, TypeAlias
 
+from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
+from capsa.api.results import KeysState, moment
 from capsa.api.runtime import SystemEntropy, ThreadWorkers
 from capsa.client.link import HomeLink
 from capsa.core.control.commands import (
+    KEYS_SECONDS_MAX,
     AreKeysKept,
     Done,
     DropKeys,
+    KeepKeys,
     KeysKept,
     KeysTaken,
     TakeKeys,
 )
 from capsa.core.keys import OwnerKeys
-from capsa.core.keystore.key_file import SALT_SIZE, Keystore, OpenKeystore, SealedKeystore
-from capsa.core.keystore.passphrases import passphrases_in
-from capsa.errors import LockedError, UnknownKindError
+from capsa.core.keystore.key_file import SALT_SIZE, Keystore, OpenKeystore, SealedKeystore, passphrases_in
+from capsa.core.text.quantities import parse_duration
+from capsa.errors import LockedError, RefusedError, UnknownKindError, UsageError
 from capsa.runtime import Lane, Workers
 
 VARIABLE: Final = "CAPSA_PASSPHRASE"
 
 Passphrase: TypeAlias = str | Callable[[], str] | None
 """A passphrase, or what asks for one; it is called only where it is needed, on a thread."""
+OPEN_SECONDS_MAX: Final = KEYS_SECONDS_MAX
+"""For how long a node keeps keys open at most."""
 
 
 def only_unlocked() -> str:
@@ -81,6 +88,43 @@ def are_lent(home: Home, passphrase: Passphrase) -> bool:
     """Whether a program without a passphrase of its own has keys only as long as the home's node keeps them open."""
     has_none = passphrase is only_unlocked or (passphrase is None and not os.environ.get(VARIABLE))
     return has_none and isinstance(home.keystore(), SealedKeystore)
+
+
+async def unlock_home(
+    connection: HomeConnection, unlocker: Unlocker, time: str, *, keychain: bool = False
+) -> KeysState:
+    """Have the home's running node keep the keys open for so long, and the system's `keychain` until they are removed.
+
+    Raises `LockedError` if the passphrase is wrong.
+    """
+    home, seconds = connection.home, parse_duration(time)
+    if seconds > OPEN_SECONDS_MAX:
+        raise UsageError(f"Keys cannot be unlocked for {time}.", f"Give at most {OPEN_SECONDS_MAX // 86400}d.")
+    if isinstance(home.keystore(), OpenKeystore):
+        return KeysState(passphrase=False, unlocked=True)
+    if not connection.facts.serving:
+        raise RefusedError(
+            "No node runs in this home, and only a node can keep the keys unlocked.",
+            "Start one with 'capsa up', then run 'capsa unlock' again.",
+        )
+    entropy = await unlocker.reveal(home)  # not from the node: only the passphrase can make the keys stay longer
+    if keychain:
+        from capsa.api.keystore.keychain import remember_keys  # here, since every command loads this module
+
+        await asyncio.to_thread(remember_keys, home, entropy)
+    return _kept_for(connection, (await connection.link.ask(KeepKeys(entropy, seconds), KeysKept)).seconds)
+
+
+async def look_at_keys(connection: HomeConnection) -> KeysState:
+    """Return whether the keys have a passphrase, and until when they are open."""
+    if isinstance(connection.home.keystore(), OpenKeystore):
+        return KeysState(passphrase=False, unlocked=True)
+    return _kept_for(connection, await ask_how_long(connection.link))
+
+
+def _kept_for(connection: HomeConnection, seconds: int) -> KeysState:
+    until = moment(connection.clock.now() + seconds) if seconds else None
+    return KeysState(passphrase=True, unlocked=seconds > 0, until=until)
 
 
 async def stop_keeping(link: HomeLink) -> None:

@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
+from capsa.api.home.addresses import HTTP_PORT, HttpAddress
 from capsa.api.home.folder import Home
-from capsa.api.home.http_address import HTTP_PORT, HttpAddress
 from capsa.api.home.running_node import START_SECONDS, has_node
 from capsa.api.runtime import SystemEntropy
 from capsa.errors import RefusedError, UnreachableError, from_os_error

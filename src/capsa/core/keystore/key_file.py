@@ -6,6 +6,7 @@ Argon2id (RFC 9106) derives the key from the passphrase.
 from __future__ import annotations
 
 import json
+import re
 import unicodedata
 from dataclasses import dataclass
 from typing import Final, Literal, TypeAlias
@@ -42,6 +43,8 @@ _WORK_KIB_MAX: Final = 4 * 1024 * 1024
 _MEMORY_KIB_A_LANE: Final = 8
 """The least that Argon2 works with (RFC 9106, section 3.1)."""
 _PHRASE_HINT: Final = "Restore the file from a backup of this home, or make a new home with the recovery words."
+_UNTYPED: Final = re.compile("[\x00-\x08\x0a-\x1f\x7f-\x9f\u00ad\u200b\u2028\u2029\u2060\ufeff]")
+"""Control characters except the tab, and characters without width."""
 
 
 class Hardness(Struct, frozen=True):
@@ -262,3 +265,27 @@ def _sized(text: str, least: int, most: int) -> bytes:
 
 def _damaged() -> HomeError:
     return HomeError("The keystore of this home is damaged.", _PHRASE_HINT)
+
+
+def passphrases_in(text: str, exact: str | None = None) -> tuple[str, ...]:
+    """Return what a text may mean as a passphrase, likeliest first: its only line, trimmed and not, then `exact`.
+
+    Editors and shells add byte-order marks, blank lines and spaces, which people do not type.
+    `exact` (default: the text) is what earlier versions took for the passphrase: existing homes may have it.
+    """
+    lines = [line for line in re.split(r"[\r\n]+", text.removeprefix("\ufeff")) if line.strip()]
+    trimmed = [lines[0].strip(), lines[0]] if len(lines) == 1 else []
+    return tuple(dict.fromkeys((*trimmed, text if exact is None else exact)))
+
+
+def check_new_passphrase(text: str) -> str:
+    """Return the passphrase; `UsageError` as `check_passphrase`, or if it is blank or cannot be typed."""
+    check_passphrase(text)
+    if not text.strip():
+        raise UsageError("A passphrase of spaces alone protects nothing.", "Choose one of several words.")
+    if _UNTYPED.search(text):
+        raise UsageError(
+            "This passphrase has several lines, or an invisible character that cannot be typed.",
+            "Choose one line of letters, digits, signs and spaces.",
+        )
+    return text

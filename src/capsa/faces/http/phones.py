@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.home.http_address import HttpAddress
+from capsa.api.home.addresses import HttpAddress
 from capsa.api.home.node_factory import own_hosts
 from capsa.api.results import moment
 from capsa.api.runtime import SystemClock

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.http_address import parse_http
+from capsa.api.home.addresses import parse_http
 from capsa.api.home.settings import HomeSettings
 from capsa.api.web.endpoint import listen_for_http, save_address
 from capsa.faces.http.tls import certificate_of, make_context

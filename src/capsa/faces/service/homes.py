@@ -12,7 +12,7 @@ from typing import Final
 
 import platformdirs
 
-from capsa.api.home.shutdown import stop_node, wait_for_node
+from capsa.api.home.running_node import stop_node, wait_for_node
 from capsa.errors import CapsaError, HomeInUseError, RefusedError
 from capsa.faces.service.managers import Manager, manager_of
 from capsa.faces.service.unit_files import Service

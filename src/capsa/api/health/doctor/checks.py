@@ -11,8 +11,7 @@ from typing import Final
 
 from capsa.api.health.doctor import home_checks
 from capsa.api.health.doctor.network_checks import check_network, look_at_process
-from capsa.api.home.access import check_access
-from capsa.api.home.folder import FORMAT, Home
+from capsa.api.home.folder import FORMAT, Home, check_access
 from capsa.api.home.node_factory import default_listen
 from capsa.api.home.settings import settings_or_defaults
 from capsa.core.health.diagnosis.findings import Finding, Level

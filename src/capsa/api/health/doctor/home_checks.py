@@ -13,9 +13,8 @@ from typing import Final
 
 import apsw
 
-from capsa.api.home.access import user_name
 from capsa.api.home.builds import this_build
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import Home, user_name
 from capsa.api.home.settings import read_settings
 from capsa.client.files.mount_table import read_mounts
 from capsa.core.health.diagnosis import home as judge

@@ -9,7 +9,7 @@ from typing import Final
 from capsa.api.home.folder import Home
 from capsa.api.keystore.unlock import change_passphrase
 from capsa.api.runtime import ThreadWorkers
-from capsa.core.keystore.passphrases import check_new_passphrase
+from capsa.core.keystore.key_file import check_new_passphrase
 from capsa.errors import UsageError
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.keys.passphrases import NO_PASSPHRASE, CommandUnlocker, ask_new

@@ -5,8 +5,8 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import Final
 
+from capsa.api.home.running_node import restart_node
 from capsa.api.home.settings import read_settings
-from capsa.api.home.shutdown import restart_node
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import tell_of_silence

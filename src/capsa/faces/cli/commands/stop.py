@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import Final
 
-from capsa.api.home.shutdown import stop_node
+from capsa.api.home.running_node import stop_node
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import tell_of_silence

@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.home.folder import Home
-from capsa.api.keystore.keyring import OPEN_SECONDS_MAX, unlock_home
+from capsa.api.keystore.unlock import OPEN_SECONDS_MAX, unlock_home
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.core.text.quantities import parse_duration, show_seconds
 from capsa.errors import UsageError

@@ -7,9 +7,8 @@ from argparse import ArgumentParser, Namespace
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.addresses import NOWHERE, advertised_addresses, listen_addresses, peer_addresses
+from capsa.api.home.addresses import NOWHERE, advertised_addresses, check_http, listen_addresses, peer_addresses
 from capsa.api.home.folder import Home
-from capsa.api.home.http_address import check_http
 from capsa.api.home.settings import LOG_FORMATS, HomeSettings, check_relay
 from capsa.core.members.statements import check_name
 from capsa.core.store.owner_limit import parse_limit

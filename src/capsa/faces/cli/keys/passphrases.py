@@ -11,8 +11,7 @@ from typing import Final
 from capsa.api.home.folder import Home
 from capsa.api.keystore.unlock import VARIABLE, Unlocker, only_unlocked
 from capsa.api.runtime import ThreadWorkers
-from capsa.core.keystore.key_file import SealedKeystore
-from capsa.core.keystore.passphrases import check_new_passphrase
+from capsa.core.keystore.key_file import SealedKeystore, check_new_passphrase
 from capsa.errors import LockedError, UsageError
 from capsa.faces.cli.output import Screen
 from capsa.runtime import Lane, Workers

@@ -9,8 +9,7 @@ import stat
 import sys
 from typing import Final
 
-from capsa.core.keystore.key_file import PASSPHRASE_SIZE_MAX
-from capsa.core.keystore.passphrases import passphrases_in
+from capsa.core.keystore.key_file import PASSPHRASE_SIZE_MAX, passphrases_in
 from capsa.core.text.charsets import decode_text
 from capsa.errors import NotFoundError, UsageError, from_os_error
 from capsa.faces.cli.descriptors import Wakeable
