@@ -38,12 +38,20 @@ def listen_addresses(urls: Sequence[str], what: str) -> tuple[str, ...]:
 
 def peer_addresses(urls: Sequence[str], what: str) -> tuple[str, ...]:
     """Return the URLs at which members may be dialled; `UsageError`."""
-    return _dialled(urls, what)
+    urls = [_spelt_out(url, what) for url in urls]
+    for url in urls:
+        parts = parse_url(url)
+        if parts.host in WILDCARDS or not parts.port:
+            raise UsageError(
+                f"{what} {url} is not an address that nodes can connect to.",
+                "Give a host name or IP address and a port above 0, as in tcp://home.example.net:4747.",
+            )
+    return _checked(urls, what)
 
 
 def advertised_addresses(urls: Sequence[str], what: str) -> tuple[str, ...]:
     """Return the URLs to tell others in place of those listened on, none for `none`; `UsageError`."""
-    return _dialled(_alone(urls, what), what)
+    return peer_addresses(_alone(urls, what), what)
 
 
 def _alone(urls: Sequence[str], what: str) -> Sequence[str]:
@@ -102,18 +110,6 @@ def _is_ipv6(text: str) -> bool:
         return ipaddress.ip_address(text).version == 6
     except ValueError:
         return False
-
-
-def _dialled(urls: Sequence[str], what: str) -> tuple[str, ...]:
-    urls = [_spelt_out(url, what) for url in urls]
-    for url in urls:
-        parts = parse_url(url)
-        if parts.host in WILDCARDS or not parts.port:
-            raise UsageError(
-                f"{what} {url} is not an address that nodes can connect to.",
-                "Give a host name or IP address and a port above 0, as in tcp://home.example.net:4747.",
-            )
-    return _checked(urls, what)
 
 
 def _checked(urls: Sequence[str], what: str) -> tuple[str, ...]:

@@ -9,9 +9,9 @@ import os
 import sys
 from collections.abc import Coroutine, Sequence
 
-from capsa.faces.cli.commands import load
 from capsa.faces.cli.exits import Exit, as_capsa_error, exit_of
 from capsa.faces.cli.inputs import check_stdin, read_keys_as_utf8
+from capsa.faces.cli.loader import load
 from capsa.faces.cli.options import VersionAsked
 from capsa.faces.cli.output import (
     OutputClosedError,

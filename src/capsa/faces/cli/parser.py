@@ -13,7 +13,8 @@ from typing import Final, NoReturn
 
 from capsa.errors import UsageError
 from capsa.faces.cli.argument_order import arranged, known_options
-from capsa.faces.cli.commands import SUMMARIES, load
+from capsa.faces.cli.commands import SUMMARIES
+from capsa.faces.cli.loader import load
 from capsa.faces.cli.options import add_common
 
 _UNKNOWN_COMMAND: Final = re.compile(r"argument COMMAND: invalid choice: ('[^']*'|\"[^\"]*\")")

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Final
 
 from capsa.errors import CapsaError, UsageError, from_os_error
-from capsa.faces.cli.descriptors import Wakeable
+from capsa.faces.cli.inputs import Wakeable
 
 _ENDING_SECONDS: Final = 1.0
 

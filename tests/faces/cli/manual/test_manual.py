@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from capsa.faces.cli import main
-from capsa.faces.cli.commands import PURPOSES, SUMMARIES, load
+from capsa.faces.cli.commands import PURPOSES, SUMMARIES
 from capsa.faces.cli.exits import MEANINGS, Exit
+from capsa.faces.cli.loader import load
 from capsa.faces.cli.manual.help_text import WIDTH
 from capsa.faces.cli.manual.pages import page, page_name
 from capsa.faces.cli.manual.roff import bold, escape, line, literal, placeholder

@@ -6,14 +6,7 @@ Such a module has `main`, which does the work, and EXAMPLES; where there is more
 
 from __future__ import annotations
 
-from argparse import ArgumentParser, Namespace
-from collections.abc import Callable, Coroutine, Sequence
-from importlib import import_module
-from typing import Final, TypeAlias
-
-from msgspec import Struct
-
-from capsa.faces.cli.output import Screen
+from typing import Final
 
 PURPOSES: Final = {
     "getting started": {
@@ -83,26 +76,3 @@ PURPOSES: Final = {
 }
 """Commands by what people want, as the help lists them."""
 SUMMARIES: Final = {name: summary for commands in PURPOSES.values() for name, summary in commands.items()}
-
-
-Ended: TypeAlias = int | None
-"""An exit code; None where all went well."""
-
-
-class Command(Struct, frozen=True):
-    """What a command's module has; `main` may be a coroutine.
-
-    Examples are pairs of what is typed and what it does. The explanation is whole sentences, in paragraphs.
-    """
-
-    main: Callable[[Namespace, Screen], Ended | Coroutine[None, None, Ended]]
-    examples: Sequence[tuple[str, str]]
-    explanation: str = ""
-    add_options: Callable[[ArgumentParser], None] = lambda _: None
-
-
-def load(name: str) -> Command:
-    """Import a command when it is typed or explained, and no other: start-up stays fast."""
-    module = vars(import_module(f"capsa.faces.cli.commands.{name.replace('-', '_')}"))
-    optional = {each.lower(): module[each] for each in ("EXPLANATION", "add_options") if each in module}
-    return Command(module["main"], module["EXAMPLES"], **optional)

@@ -12,8 +12,7 @@ from typing import Final
 from capsa.core.keystore.key_file import PASSPHRASE_SIZE_MAX, passphrases_in
 from capsa.core.text.charsets import decode_text
 from capsa.errors import NotFoundError, UsageError, from_os_error
-from capsa.faces.cli.descriptors import Wakeable
-from capsa.faces.cli.inputs import STDIN
+from capsa.faces.cli.inputs import STDIN, Wakeable
 from capsa.faces.cli.output import Screen
 from capsa.runtime import Lane, Workers
 

@@ -7,8 +7,9 @@ import shutil
 import textwrap
 from typing import Any, Final
 
-from capsa.faces.cli.commands import PURPOSES, SUMMARIES, load
+from capsa.faces.cli.commands import PURPOSES, SUMMARIES
 from capsa.faces.cli.exits import MEANINGS
+from capsa.faces.cli.loader import load
 
 WIDTH: Final = 79
 _WIDTH_MIN: Final = 32

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from capsa import __version__
-from capsa.faces.cli.commands import PURPOSES, SUMMARIES, load
+from capsa.faces.cli.commands import PURPOSES, SUMMARIES
 from capsa.faces.cli.exits import MEANINGS
+from capsa.faces.cli.loader import load
 from capsa.faces.cli.manual.help_text import paragraphs
 from capsa.faces.cli.manual.roff import bold, document, escape, heading, line, paragraph, placeholder, tagged
 from capsa.faces.cli.manual.syntax import Argument, arguments_of, common_options
