@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
-from capsa.runtime import batches_of
+from capsa.errors import NotFoundError
+from capsa.runtime import batches_of, concurrently, flat_task_group
 
 
 @pytest.mark.parametrize(("total", "batches"), [(0, []), (1, [[0]]), (2, [[0, 1]]), (5, [[0, 1], [2, 3], [4]])])
@@ -14,3 +17,29 @@ async def test_items_come_in_batches(total, batches):
             yield number
 
     assert [batch async for batch in batches_of(numbers(), 2)] == batches
+from capsa.errors import NotFoundError
+from capsa.runtime import concurrently, flat_task_group
+
+
+async def after(turns, outcome):
+    for _ in range(turns):
+        await asyncio.sleep(0)
+    if isinstance(outcome, Exception):
+        raise outcome
+    return outcome
+
+
+async def test_results_come_in_the_order_of_the_jobs_not_of_their_ends():
+    assert await concurrently([after(3, "slow"), after(0, "quick")]) == ["slow", "quick"]
+
+
+async def test_a_job_that_fails_cancels_the_others():
+    with pytest.raises(ExceptionGroup):
+        await concurrently([asyncio.Event().wait(), after(1, ValueError())])
+
+
+async def test_a_flat_group_raises_capsas_own_error_first():
+    with pytest.raises(NotFoundError):
+        async with flat_task_group() as group:
+            group.create_task(after(0, ValueError()))
+            group.create_task(after(0, NotFoundError("It is not here.")))

@@ -7,7 +7,7 @@ Intervals and deadlines come from the event loop (`loop_time`, `asyncio.timeout`
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
 from contextlib import asynccontextmanager
 from enum import StrEnum
 from typing import Any, ParamSpec, Protocol, TypeVar
@@ -90,6 +90,13 @@ async def wait_uncancelled(job: asyncio.Future[Any]) -> None:
             cancelled = error
     if cancelled is not None:
         raise cancelled
+
+
+async def concurrently(jobs: Iterable[Coroutine[Any, Any, R]]) -> list[R]:
+    """Run jobs in one task group, and return their results in order; if one fails, the others are cancelled."""
+    async with asyncio.TaskGroup() as group:
+        tasks = [group.create_task(job) for job in jobs]
+    return [task.result() for task in tasks]
 
 
 @asynccontextmanager

@@ -79,7 +79,7 @@ class Liar:
             return Pong(), ()
         if isinstance(message, Sync):
             await self._members.absorb(message)
-            return self._members.answer(message), ()
+            return self._members.gossip.answer(message), ()
         self.asked.append(message)
         return self.lie(session, message, payload)
 

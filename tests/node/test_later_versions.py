@@ -58,7 +58,7 @@ async def test_what_is_not_understood_is_told_again_after_a_restart(home: Home) 
     oath = home.signed("oath", b"\x91\x03")
     await members.absorb(Sync(statements=(oath,), others=tuple(later)))
     members = await home.members()
-    told = members.answer(Sync(others=()))
+    told = members.gossip.answer(Sync(others=()))
     assert set(told.others or ()) == set(later)
     assert oath in told.statements
 
@@ -67,9 +67,9 @@ async def test_a_later_capsa_understands_what_an_earlier_one_kept_for_it(home: H
     """As if this one were the later: the earlier one laid a record it could not read with the statements."""
     home.state.learnt([(digest_of(home.record(7)), home.record(7))], [], [])
     members = await home.members()
-    assert members.answer(Sync()).records == (home.record(7),)
+    assert members.gossip.answer(Sync()).records == (home.record(7),)
     await members.learn(records=[home.record(8)])
-    assert (await home.members()).answer(Sync()).records == (home.record(8),)
+    assert (await home.members()).gossip.answer(Sync()).records == (home.record(8),)
     assert home.record(7) not in home.state.known()[0]
 
 
@@ -88,4 +88,4 @@ async def test_what_makes_room_leaves_the_disk_too(home: Home, monkeypatch: pyte
 async def test_a_damaged_value_in_the_state_takes_no_other_along(home: Home) -> None:
     damaged = [home.record(9)[:-1] + b"x", b"", home.signed("oath", b"")[:-1] + b"x"]
     home.state.learnt([(digest_of(blob), blob) for blob in damaged], [(home.config.node, home.record(3))], [])
-    assert (await home.members()).answer(Sync()).records == (home.record(3),)
+    assert (await home.members()).gossip.answer(Sync()).records == (home.record(3),)

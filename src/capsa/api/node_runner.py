@@ -23,8 +23,9 @@ from capsa.api.web.endpoint import save_address
 from capsa.core.members.statements import check_name
 from capsa.core.store.owner_limit import parse_limit
 from capsa.core.text.quantities import check_rate_limit, parse_rate_limit, parse_size
-from capsa.errors import CapsaError, HomeInUseError, leading
+from capsa.errors import CapsaError, HomeInUseError
 from capsa.node.app import Node, Ready
+from capsa.runtime import flat_task_group
 
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
@@ -157,20 +158,17 @@ async def _run_until_asked(
         ready(is_ready)
         others.extend(group.create_task(run(one)) for one in beside)
 
-    try:
-        async with asyncio.TaskGroup() as group:
-            running = group.create_task(node.run(begin))
-            try:
-                again = await node.shutdown.asked()
-                asked(again)
-            finally:  # they use the node, and end first
-                for task in others:
-                    task.cancel()
-                if others:
-                    await asyncio.wait(others)
-            running.cancel()
-    except BaseExceptionGroup as errors:
-        raise leading(errors) from None
+    async with flat_task_group() as group:
+        running = group.create_task(node.run(begin))
+        try:
+            again = await node.shutdown.asked()
+            asked(again)
+        finally:  # they use the node, and end first
+            for task in others:
+                task.cancel()
+            if others:
+                await asyncio.wait(others)
+        running.cancel()
     return again
 
 

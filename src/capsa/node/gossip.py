@@ -9,6 +9,7 @@ import asyncio
 import logging
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import compress
 from typing import Final
 
 from msgspec.structs import asdict, replace
@@ -27,7 +28,7 @@ from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links
 from capsa.node.peers.prober import Prober
 from capsa.node.periodic import wait_at_most
-from capsa.runtime import loop_time
+from capsa.runtime import concurrently, loop_time
 
 _log = logging.getLogger(__name__)
 _EXCHANGE_ROUNDS = 4
@@ -73,15 +74,6 @@ class Gossiper(Component):
             if session.peer.node not in self._heard_out or not self._members.table.probing:
                 self._opened.put_nowait(session)
 
-    def closed(self, session: Session) -> None:
-        """Note that a session ended."""
-        self._links.changed()
-        self.prober.closed(session)
-
-    def heard(self, session: Session) -> None:
-        """Note that a message came from a peer."""
-        self.prober.heard(session)
-
     async def answer(self, session: Session, sync: Sync) -> Sync:
         """Take in a peer's list, pass on what is news, and return what the peer lacks.
 
@@ -89,7 +81,7 @@ class Gossiper(Component):
         """
         learned = await self._members.absorb(sync)
         self.pass_on(learned, session.peer.node)
-        reply, owner = self._members.answer(sync), self._members.roster.owner_of(session.peer.node)
+        reply, owner = self._members.gossip.answer(sync), self._members.roster.owner_of(session.peer.node)
         doubtful = [head.signed for head in learned.doubtful if head.owner == owner and not head.grown]
         return replace(reply, heads=(*doubtful, *reply.heads)[:LIST_MAX]) if doubtful else reply
 
@@ -114,9 +106,8 @@ class Gossiper(Component):
         answered: set[NodeId] = set()
         in_turn = asyncio.Semaphore(_ASKED_AT_ONCE)
         while asked := set(self._links.within_reach()) - answered:
-            async with asyncio.TaskGroup() as group:
-                tasks = {node: group.create_task(self._hear_out(node, in_turn)) for node in asked}
-            there = {node for node, task in tasks.items() if task.result()}
+            heard = await concurrently(self._hear_out(node, in_turn) for node in asked)
+            there = set(compress(asked, heard))
             if not there:
                 break
             answered |= there
@@ -164,9 +155,7 @@ class Gossiper(Component):
 
     async def spread(self, news: Sync) -> int:
         """Tell all connected members now; return how many have the news."""
-        async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(self._tell(news, node)) for node in self._links.connected()]
-        return sum(task.result() for task in tasks)
+        return sum(await concurrently(self._tell(news, node) for node in self._links.connected()))
 
     async def publish(self, statements: Sequence[bytes]) -> int:
         """Tell all connected members of new statements, and act on them here; return how many have them."""
@@ -213,12 +202,12 @@ class Gossiper(Component):
         """
         news = False
         try:
-            reply = await session.call(self._members.compare(), timeout=self._timing.ask)
+            reply = await session.call(self._members.gossip.compare(), timeout=self._timing.ask)
             if not isinstance(reply.body, Sync):
                 return None
-            self.heard(session)
+            self.prober.heard(session)
             news = await self._take_in(reply.body, session)
-            for offer in self._members.offers(reply.body):
+            for offer in self._members.gossip.offers(reply.body):
                 news = await self._compare_names(offer, session) or news
         except CapsaError as error:
             _log.debug("could not exchange lists of members with %s: %s", session.remote, error.message)
@@ -236,9 +225,9 @@ class Gossiper(Component):
             reply = await session.call(say, timeout=self._timing.ask)
             if not isinstance(reply.body, Sync):
                 break
-            self.heard(session)
+            self.prober.heard(session)
             news = await self._take_in(reply.body, session) or news
-            say = self._members.answer(reply.body)
+            say = self._members.gossip.answer(reply.body)
             blobs = {*say.statements, *say.records, *say.heads, *(say.others or ())}
             if blobs <= sent:
                 break

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 
 from capsa.node.context import NodeContext
@@ -10,13 +9,13 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
 from capsa.node.store.active_puts import ActivePuts
 from capsa.node.store.allowance import PageAllowance
-from capsa.node.store.balances import Balances
 from capsa.node.store.block_repair import BlockRepairer
 from capsa.node.store.collector import Collector
 from capsa.node.store.former_members import FormerMemberClaims
-from capsa.node.store.owner_limits import OwnerLimits
+from capsa.node.store.owner_limits import Balances, OwnerLimits
 from capsa.node.store.refill import Refiller
 from capsa.node.store.scrubber import Scrubber
+from capsa.runtime import concurrently
 
 _log = logging.getLogger(__name__)
 
@@ -40,12 +39,8 @@ class Maintenance:
 
     async def run(self) -> None:
         """Maintain the store until cancelled."""
-        async with asyncio.TaskGroup() as group:
-            group.create_task(self.collector.run())
-            group.create_task(self.scrubber.run())
-            group.create_task(self._repairer.run())
-            group.create_task(self._refiller.run())
-            group.create_task(self._tell_of_losses())
+        jobs = (self.collector, self.scrubber, self._repairer, self._refiller)
+        await concurrently([*(job.run() for job in jobs), self._tell_of_losses()])
 
     async def _tell_of_losses(self) -> None:
         """End all sessions when files of the store are lost: with the next one, a home asks for proof of its copies."""

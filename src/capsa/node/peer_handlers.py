@@ -141,7 +141,7 @@ class PeerHandlers(Component):
         if session.peer.admitted and self._members.roster.owner_of(session.peer.node) is None:
             session.retire()  # it may have begun when the node was a member's
             raise NotMemberError("This node belongs to no member of the network.")
-        self._gossiper.heard(session)
+        self._gossiper.prober.heard(session)
         return await handler(session, message, payload)
 
     async def _ping(self, session: Session, message: Ping, payload: memoryview) -> Answer:

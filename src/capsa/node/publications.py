@@ -39,6 +39,7 @@ from capsa.node.gossip import FANOUT
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import supports
 from capsa.node.periodic import wait_at_most
+from capsa.runtime import concurrently
 
 _log = logging.getLogger(__name__)
 _KEY: Final = "publication "
@@ -190,9 +191,7 @@ class PublicationKeeper(Component):
 
     async def _tell(self) -> int:
         """Exchange publications with connected nodes, in a large network with some; return how many have ours now."""
-        async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(self._exchange(session)) for session in self._some(FANOUT)]
-        return sum(task.result() for task in tasks)
+        return sum(await concurrently(map(self._exchange, self._some(FANOUT))))
 
     def _some(self, count: int) -> list[Session]:
         able = [session for _, session in sorted(self._pool.sessions.items()) if supports(session, PUBLICATIONS)]

@@ -91,10 +91,6 @@ class Storage:
         except (IntegrityError, NotFoundError):
             return None
 
-    async def damaged_count(self) -> int:
-        """Return how many blocks are damaged."""
-        return len(await self.segments.damaged())
-
     async def is_full(self) -> bool:
         """Whether the disk takes no new blocks."""
         with suppress(CapsaError):  # a disk that cannot be asked now is as it was

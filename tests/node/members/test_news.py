@@ -63,9 +63,9 @@ class Scene:
                     tick=lambda now, connected: TickResult([], []), heard=lambda node, now: None, probing=False
                 ),
                 roster=SimpleNamespace(owner_of=lambda node: None if node in self.revoked else node),
-                compare=Sync,
-                offers=lambda reply: [Sync()],
-                answer=lambda sync: Sync(statements=tuple(self.known)),
+                gossip=SimpleNamespace(
+                    compare=Sync, offers=lambda reply: [Sync()], answer=lambda sync: Sync(statements=tuple(self.known))
+                ),
                 absorb=self.absorb,
             ),
             "links": SimpleNamespace(

@@ -30,8 +30,9 @@ from capsa.core.catalog.pages import Page
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.ids import BlockId
 from capsa.core.keys import OwnerKeys
-from capsa.errors import HomeInUseError, leading
+from capsa.errors import HomeInUseError
 from capsa.net.session import Session
+from capsa.runtime import flat_task_group
 
 if TYPE_CHECKING:
     from capsa.client.gets.reader import FileReader
@@ -122,30 +123,27 @@ async def connect_home(
     """
     home = Home.open(root)
     with ExitStack() as copied, closing(ThreadWorkers()) as workers:
-        try:
-            async with asyncio.TaskGroup() as group:
-                done = asyncio.Event()
-                joined = await join_node(home, on_silent)
-                lasting = joined is not None and joined[1].serving
-                if joined is None and is_read_only(home):
-                    from capsa.api.home.read_only import writable_copy  # here, since it is rarely needed
+        async with flat_task_group() as group:
+            done = asyncio.Event()
+            joined = await join_node(home, on_silent)
+            lasting = joined is not None and joined[1].serving
+            if joined is None and is_read_only(home):
+                from capsa.api.home.read_only import writable_copy  # here, since it is rarely needed
 
-                    home, settle = copied.enter_context(writable_copy(home)), 0.0
-                    group.create_task(_serve_until(home, workers, done, read_only=True))
-                elif not lasting:
-                    group.create_task(_serve_until(home, workers, done))
-                session, facts = joined or await _join_patiently(home)
-                link = link_to_node(home, session, patience=PATIENCE_SECONDS, on_lost=on_lost)
-                try:
-                    keys = None if unlock is None else await unlock(home, link)
-                    facts = facts if lasting else await _settled(link, facts, settle)
-                    with closing(ThreadWorkers()) as file_workers:
-                        yield HomeConnection(home, link, facts, workers, keys, file_workers=file_workers)
-                finally:
-                    link.close()
-                    done.set()
-        except BaseExceptionGroup as errors:
-            raise leading(errors) from None
+                home, settle = copied.enter_context(writable_copy(home)), 0.0
+                group.create_task(_serve_until(home, workers, done, read_only=True))
+            elif not lasting:
+                group.create_task(_serve_until(home, workers, done))
+            session, facts = joined or await _join_patiently(home)
+            link = link_to_node(home, session, patience=PATIENCE_SECONDS, on_lost=on_lost)
+            try:
+                keys = None if unlock is None else await unlock(home, link)
+                facts = facts if lasting else await _settled(link, facts, settle)
+                with closing(ThreadWorkers()) as file_workers:
+                    yield HomeConnection(home, link, facts, workers, keys, file_workers=file_workers)
+            finally:
+                link.close()
+                done.set()
 
 
 def is_read_only(home: Home) -> bool:

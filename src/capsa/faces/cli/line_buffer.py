@@ -8,8 +8,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Final
 
-from capsa.errors import leading
 from capsa.faces.cli.output import Screen, is_terminal
+from capsa.runtime import flat_task_group
 
 _FLUSH_SECONDS: Final = 1.0
 
@@ -22,14 +22,12 @@ async def gathering(screen: Screen) -> AsyncIterator[None]:
         return
     screen.gathers = True
     try:
-        async with asyncio.TaskGroup() as group:
+        async with flat_task_group() as group:
             flushing = group.create_task(_flush_often(screen))
             try:
                 yield
             finally:
                 flushing.cancel()
-    except BaseExceptionGroup as errors:
-        raise leading(errors) from None
     finally:
         screen.gathers = False
     screen.flush()

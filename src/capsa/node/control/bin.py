@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Sequence
 from typing import TypeAlias
 
 from msgspec import Struct
 
 from capsa.core.control.claims import TakeBack, TakenBack, Whereabouts, WhereaboutsReply
-from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
-from capsa.core.messages import Find, Found
-from capsa.errors import CapsaError, IntegrityError, NotFoundError, UnreachableError
+from capsa.core.ids import BlockId, Buffer, ClaimId
+from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.blocks.fetcher import Fetcher
@@ -37,7 +34,6 @@ class BinHandlers(Component):
         super().__init__(context)
         self._store = self._storage.store
         self._members = peers.members
-        self._links = peers.links
         self._fetcher = fetcher
         self.handlers: Handlers = {Whereabouts: self._whereabouts, TakeBack: self._take_back}
 
@@ -45,35 +41,17 @@ class BinHandlers(Component):
         blocks = [BlockId(block) for block in message.ids]
         since = await self._store.binned_since(blocks)
         missing = list(dict.fromkeys(await self._store.missing(blocks)))
-        found, silent = await self._find(missing) if missing else (set[BlockId](), 0)
-        gone = set(missing)
+        asked = self._members.others() if missing else []
+        answers = await self._fetcher.find(dict.fromkeys(asked, missing))
+        gone, found = set(missing), set[BlockId]().union(*answers.values())
         binned = tuple(index for index, block in enumerate(blocks) if block in since)
         return WhereaboutsReply(
             here=tuple(index for index, block in enumerate(blocks) if block not in gone),
             binned=binned,
             since=tuple(max(0, since[blocks[index]]) for index in binned),
-            elsewhere=tuple(index for index, block in enumerate(blocks) if block in gone & found),
-            silent=silent,
+            elsewhere=tuple(index for index, block in enumerate(blocks) if block in found),
+            silent=len(asked) - len(answers),
         ), ()
-
-    async def _find(self, blocks: Sequence[BlockId]) -> tuple[set[BlockId], int]:
-        """Return the blocks that other nodes say they have, binned or not, and how many nodes did not answer."""
-        found: set[BlockId] = set()
-        silent: list[NodeId] = []
-
-        async def ask(node: NodeId) -> None:
-            try:
-                reply = await self._links.ask(node, Find(tuple(blocks)))
-            except CapsaError:
-                silent.append(node)
-                return
-            if isinstance(reply, Found):
-                found.update(blocks[index] for index in reply.indexes if index < len(blocks))
-
-        async with asyncio.TaskGroup() as group:
-            for node in self._members.others():
-                group.create_task(ask(node))
-        return found, len(silent)
 
     async def _take_back(self, session: Session, message: TakeBack, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]

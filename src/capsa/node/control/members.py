@@ -36,7 +36,7 @@ class MemberHandlers(Component):
 
     async def _list(self, session: Session, message: ListStatements, payload: memoryview) -> Answer:
         room, taken = BLOBS_SIZE_MAX, list[bytes]()
-        left = self._members.statements_after(message.after, LIST_MAX + 1)
+        left = self._members.gossip.statements_after(message.after, LIST_MAX + 1)
         for blob in left[:LIST_MAX]:
             room -= len(blob)
             if room < 0:

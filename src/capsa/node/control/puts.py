@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-
 from capsa.core.batches import BATCH_MAX, MEASURED_SECONDS, batch_at, unpack
 from capsa.core.claims import ClaimPart
 from capsa.core.control import commands as c
@@ -49,7 +47,7 @@ class PutHandlers(Component):
             c.ForgetPuts: self._forget_puts,
             c.StalePuts: self._stale_puts,
             c.Copies: self._copies,
-            c.CopiesWithout: self._copies_without,
+            c.CopiesWithout: self._copies,
             c.EndClaims: self._end_claims,
             c.Recall: self._recall,
             c.Remember: self._remember,
@@ -124,13 +122,8 @@ class PutHandlers(Component):
         await self._on_disk(self._claims.touch, sorted(self._active.all()), now)
         return c.PutsStale(tuple(await self._on_disk(self._claims.take_due, before))), ()
 
-    async def _copies(self, session: Session, message: c.Copies, payload: memoryview) -> Answer:
-        return await self._count(message.claims)
-
-    async def _copies_without(self, session: Session, message: c.CopiesWithout, payload: memoryview) -> Answer:
-        return await self._count(message.claims, message.nodes)
-
-    async def _count(self, claims: Sequence[bytes], without: Collection[bytes] = ()) -> Answer:
+    async def _copies(self, session: Session, message: c.Copies | c.CopiesWithout, payload: memoryview) -> Answer:
+        claims, without = message.claims, message.nodes if isinstance(message, c.CopiesWithout) else ()
         statuses = self._liveness.holders() | {NodeId(node): HolderStatus.LOST for node in without}
         known, offline = await self._on_disk(self._state.copies.statuses, claims, statuses)
         found = [one or CopyStatus(0, 0) for one in known]

@@ -10,6 +10,7 @@ from msgspec.structs import astuple, replace
 from capsa.core.control import status as q
 from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.ids import BlockId, NodeId
+from capsa.core.members.features import FEATURES
 from capsa.core.messages import LIST_MAX
 from capsa.core.store.owner_limit import is_reached
 from capsa.errors import CapsaError, DiskError
@@ -83,7 +84,7 @@ class StatusHandlers(Component):
             duplicate=peers.duplicates.found,
             full=await storage.is_full(),
             failure=failure.message[:_FAILURE_SIZE_MAX] if failure else "",
-            outdated=peers.features.outdated(),
+            outdated=peers.features.without(*FEATURES),
             away=self._away(blocks),
             repair_size=sum(repair.left for repair in repairs),
             repair_seconds=max(repair.remaining_s for repair in repairs),
@@ -104,7 +105,7 @@ class StatusHandlers(Component):
         """Return what the store holds, how many blocks are damaged, and how it failed; zeros if it cannot count."""
         storage = self._storage
         try:
-            return await storage.store.stats(), await storage.damaged_count(), storage.segments.failure
+            return await storage.store.stats(), len(await storage.segments.damaged()), storage.segments.failure
         except DiskError as error:
             return StoreStats(0, 0, 0, 0), 0, error
 

@@ -20,7 +20,7 @@ from capsa.net.secret_choice import UnprovenError
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.runtime import loop_time
+from capsa.runtime import concurrently, loop_time
 
 _log = logging.getLogger(__name__)
 _ASKED_AT_ONCE = 8
@@ -113,9 +113,7 @@ class Admissions(Component):
                     except CapsaError as error:
                         self._note(address, error, returning=True)
 
-        async with asyncio.TaskGroup() as group:
-            for address in order_addresses(self._config.bootstrap):
-                group.create_task(ask(address))
+        await concurrently(map(ask, order_addresses(self._config.bootstrap)))
 
     async def _ask_in_turn(self, pool: Pool) -> None:
         """Ask the member that answers first, and the next one if it refuses: a silent address holds up no other."""
@@ -203,7 +201,7 @@ class Admissions(Component):
 
     async def _learn_membership(self, session: Session) -> None:
         """Take in what a member knows, until it shows that our owner is a member. The session stays: it is in full."""
-        say = self._members.offer()
+        say = self._members.gossip.offer()
         for _ in range(_ROUNDS):
             reply = await session.call(say, timeout=self._timing.ask)
             if not isinstance(reply.body, Sync):
@@ -211,5 +209,5 @@ class Admissions(Component):
             await self._members.absorb(reply.body)
             if self._members.admitted:
                 return
-            say = self._members.answer(reply.body)
+            say = self._members.gossip.answer(reply.body)
         raise NotMemberError("A member does not know yet that the owner of this node is a member, too.")

@@ -35,7 +35,7 @@ class NodeFeatures(Component):
 
     async def tell(self) -> None:
         """Sign and spread what this node can read, unless that is what it said last."""
-        said = said_features(self._members.statements()).get(self._config.node)
+        said = said_features(self._members.gossip.statements()).get(self._config.node)
         if not self._members.admitted or (said is not None and set(said.names) == set(FEATURES)):
             return
         created = max(int(self._clock.now()), said.created + 1 if said else 0)
@@ -50,10 +50,6 @@ class NodeFeatures(Component):
         """Whether a node that is there did not say so."""
         return self._is_there(node) and not self.can(node, feature)
 
-    def outdated(self) -> tuple[NamedNode, ...]:
-        """Return the members' nodes that cannot read all that this one can, as far as is known; at most `LIST_MAX`."""
-        return self.without(*FEATURES)
-
     def without(self, *features: str) -> tuple[NamedNode, ...]:
         """Return the members' nodes that lack any of these features, as far as is known; at most `LIST_MAX`."""
         nodes = self._members.roster.nodes
@@ -62,7 +58,7 @@ class NodeFeatures(Component):
     def lacking(self, feature: str, nodes: Collection[NodeId]) -> list[NodeId]:
         """Return those of these nodes that do not have a feature, as far as is known."""
         can: dict[NodeId, Collection[str]] = {
-            node: said.names for node, said in said_features(self._members.statements()).items()
+            node: said.names for node, said in said_features(self._members.gossip.statements()).items()
         }
         can |= {node: session.hello.features for node, session in self._pool.sessions.items() if session.hello}
         can[self._config.node] = FEATURES

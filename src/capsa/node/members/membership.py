@@ -28,7 +28,7 @@ from capsa.core.messages import Sync
 from capsa.core.peers.absences import away_until
 from capsa.core.peers.failure_detector import FailureDetector, NodeView, Settings
 from capsa.core.peers.rumours import sign_rumour
-from capsa.core.signatures import KIND_FOUNDING, Signed, decode_signed, encode_signed
+from capsa.core.signatures import KIND_FOUNDING, decode_signed, encode_signed
 from capsa.errors import DiskError, HomeError, IntegrityError, NoSpaceError
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.own_chain import ChainKeeper
@@ -60,7 +60,8 @@ class Members(Component):
                 "Restore it from a backup.",
             )
         self.founding = founding
-        self._gossip = Gossip(founding, Roster.evaluate)
+        self.gossip = Gossip(founding, Roster.evaluate)
+        """The statements, records and heads, to be read only: `absorb` and `learn` add to them durably."""
         self.table = FailureDetector(
             config.node, Settings(), sign=lambda rumour: sign_rumour(config.device, config.network, rumour)
         )
@@ -86,8 +87,8 @@ class Members(Component):
             self._folds = Folds(published, {fold.head: fold.entries for fold in stored.folds})
         values = [value for blob in (*statements, *records, *heads) if (value := self._recalled(blob)) is not None]
         await self._on_disk(self.chain.recall, [value for value in values if isinstance(value, Head)])
-        self._gossip.learn(statements=[*self._config.credentials, *self.chain.own.statements])
-        self._note(self._gossip.take(values))
+        self.gossip.learn(statements=[*self._config.credentials, *self.chain.own.statements])
+        self._note(self.gossip.take(values))
         self._warn()
         await self._forget_outdone(values)
 
@@ -109,8 +110,8 @@ class Members(Component):
         heads = [value for value in values if isinstance(value, Head)]
         outdone = {head.digest for head in heads} - {head.digest for head in keep(heads)}
         said = (digest_of(value.blob) for value in values if isinstance(value, Statement | Unread))
-        outdone |= {digest for digest in said if not self._gossip.keeps(digest)}
-        newest_records = {record.signed for record in self._gossip.records()}  # others may lie with the statements
+        outdone |= {digest for digest in said if not self.gossip.keeps(digest)}
+        newest_records = {record.signed for record in self.gossip.records()}  # others may lie with the statements
         outdone |= {digest_of(v.signed) for v in values if isinstance(v, Record) and v.signed not in newest_records}
         try:
             await self._on_disk(self._state.forget, outdone)
@@ -121,7 +122,7 @@ class Members(Component):
 
     @property
     def roster(self) -> Roster:
-        return self._gossip.roster
+        return self.gossip.roster
 
     @property
     def admitted(self) -> bool:
@@ -140,14 +141,10 @@ class Members(Component):
         """Return all other nodes that have a record."""
         return [node for node in self.records_by_node() if node != self._config.node]
 
-    def records(self) -> list[Record]:
-        """Return the newest record of each member's node, this one's too, by id."""
-        return self._gossip.records()
-
     def records_by_node(self) -> Mapping[NodeId, Record]:
-        """Return `records` by node: the same object until something is learnt."""
+        """Return the newest record of each member's node, this one's too: the same object until something is learnt."""
         if self._listed is None:
-            self._listed = {record.node: record for record in self._gossip.records()}
+            self._listed = {record.node: record for record in self.gossip.records()}
         return self._listed
 
     def record(self, node: NodeId) -> NodeRecord | None:
@@ -170,7 +167,7 @@ class Members(Component):
         In the order of devices, without those whose whole catalog is in that of this home. If this home's chain has
         forked, there are several of one device: the older ones may have entries that the newest has not.
         """
-        known = {head.digest: head for head in self._gossip.heads() if head.owner == self._config.owner}
+        known = {head.digest: head for head in self.gossip.heads() if head.owner == self._config.owner}
         best = newest(known.values())
         own = best.get((self._config.owner, self.chain.own.device))
         split = forked(known.values())
@@ -182,7 +179,7 @@ class Members(Component):
 
     def earlier_heads(self, device: NodeId) -> list[Head]:
         """Return the heads before the newest of one of our devices, newest first, back to the complete one."""
-        return keep(head for head in self._gossip.heads() if head.chain == (self._config.owner, device))[1:]
+        return keep(head for head in self.gossip.heads() if head.chain == (self._config.owner, device))[1:]
 
     def folds(self) -> tuple[Fold, ...]:
         """Return what this home's catalog has merged of the catalogs that are read beside it."""
@@ -194,7 +191,7 @@ class Members(Component):
 
     def own_newest(self) -> list[tuple[Head, Head | None]]:
         """Return each own device's newest head, and the one that it names as complete, if that is known."""
-        known = [head for head in self._gossip.heads() if head.owner == self._config.owner]
+        known = [head for head in self.gossip.heads() if head.owner == self._config.owner]
         by_chain = {(head.chain, head.ref): head for head in known}
         best = [head for _, head in sorted(newest(known).items())]
         return [(head, by_chain.get((head.chain, head.complete)) if head.complete else None) for head in best]
@@ -220,23 +217,11 @@ class Members(Component):
 
     def flooding(self) -> list[str]:
         """Return the names of members who state more than there is room for, or brought in very many others."""
-        return sorted(self.name_of(owner) for owner in self._gossip.flooding() | self.roster.crowding())
+        return sorted(self.name_of(owner) for owner in self.gossip.flooding() | self.roster.crowding())
 
     def forked(self) -> set[Chain]:
         """Return the members' devices that signed several heads of one number, as far back as heads are kept."""
-        return forked(self._gossip.heads())
-
-    def statements(self) -> list[Signed]:
-        """Return all known statements."""
-        return self._gossip.statements()
-
-    def statements_after(self, digest: bytes, count: int) -> list[bytes]:
-        """Return at most `count` signed statements, from after this digest on."""
-        return self._gossip.statements_after(digest, count)
-
-    def knows(self, digest: bytes) -> bool:
-        """Whether the statement of this digest is known."""
-        return self._gossip.keeps(digest)
+        return forked(self.gossip.heads())
 
     def orders(self) -> Orders:
         """Return the placement over the nodes that were not absent for too long, unless they announced it."""
@@ -254,26 +239,10 @@ class Members(Component):
 
     # --- learning
 
-    def offer(self) -> Sync:
-        """Return what we have, by name."""
-        return self._gossip.offer()
-
-    def compare(self) -> Sync:
-        """Return sums over what we have."""
-        return self._gossip.compare()
-
-    def offers(self, reply: Sync) -> list[Sync]:
-        """Return what we have by name, where a peer that replied to `compare` has something else."""
-        return self._gossip.offers(reply)
-
-    def answer(self, sync: Sync) -> Sync:
-        """Return what we have, and what the sender lacks."""
-        return self._gossip.answer(sync)
-
     async def absorb(self, sync: Sync) -> Learned:
         """Take in what a peer sent, durably; `ProtocolError` if it does not hold."""
-        learned = self._gossip.absorb(sync, self.floods.admits)
-        self.floods.crowding(self._gossip.flooding())
+        learned = self.gossip.absorb(sync, self.floods.admits)
+        self.floods.crowding(self.gossip.flooding())
         for head in learned.outdone:
             if head.owner == self._config.owner and head.sequence < self.floor(head.device):
                 _log.debug("received an old head (number %d) of node %s again", head.sequence, head.device.hex()[:8])
@@ -284,7 +253,7 @@ class Members(Component):
         self, *, statements: Sequence[bytes] = (), records: Sequence[bytes] = (), heads: Sequence[bytes] = ()
     ) -> Learned:
         """Take in what this node itself says; durably."""
-        return await self._keep(self._gossip.learn(statements=statements, records=records, heads=heads))
+        return await self._keep(self.gossip.learn(statements=statements, records=records, heads=heads))
 
     async def publish(
         self,
@@ -306,7 +275,7 @@ class Members(Component):
             floors = self._floors.raised((head,))
             folds = self._folds.after(head.previous, head.digest, news)
             chain, values = self.chain.values_after(head, folds.has)
-            folds = folds.only({each.digest for each in (*self._gossip.heads(), *chain.branches)})
+            folds = folds.only({each.digest for each in (*self.gossip.heads(), *chain.branches)})
             if folds.taken != self._folds.taken:
                 stored = _StoredFolds(tuple(Fold(digest, folds.taken[digest]) for digest in sorted(folds.taken)))
                 values = {**values, _FOLDS: encode(stored)}
@@ -319,7 +288,7 @@ class Members(Component):
                 await wait_uncancelled(job)
             finally:
                 if not job.cancelled() and job.exception() is None:
-                    self._note(self._gossip.learn(heads=(head.signed,)))
+                    self._note(self.gossip.learn(heads=(head.signed,)))
                     self._folds, self.chain.own = folds, chain
             job.result()
 
@@ -328,7 +297,7 @@ class Members(Component):
 
         A handshake cannot wait for the disk, and what it taught is in no later exchange: both sides have it by then.
         """
-        learned = self._gossip.absorb(Sync(statements=tuple(statements)))
+        learned = self.gossip.absorb(Sync(statements=tuple(statements)))
         self._note(learned)
         self._warn()
         self._owed.append(learned)
@@ -362,7 +331,7 @@ class Members(Component):
         records = [(record.node, record.signed) for record in learned.records]
         heads = [(head.digest, head.signed) for head in learned.heads]
         replaced = (head.digest for head in learned.replaced if head.owner != self._config.owner)
-        gone = [digest for digest in (*learned.gone, *replaced) if not self._gossip.keeps(digest)]
+        gone = [digest for digest in (*learned.gone, *replaced) if not self.gossip.keeps(digest)]
         await self._on_disk(self._state.learnt, statements, records, heads, self._floors.sequences, gone)
 
     def _note(self, learned: Learned) -> None:

@@ -43,7 +43,7 @@ def name_slowed(members: Members) -> tuple[SlowedOwner, ...]:
 def contacts(members: Members, here: NodeId) -> list[ContactLine]:
     """Return nodes that listen, the one that is `here` first, then those that are alive."""
     views = _views(members)
-    listed = [record for record in members.records() if record.values.addresses]
+    listed = [record for record in members.gossip.records() if record.values.addresses]
 
     def away(record: Record) -> tuple[bool, bool]:
         view = views.get(record.node)
@@ -56,7 +56,7 @@ def contacts(members: Members, here: NodeId) -> list[ContactLine]:
 def peer_lines(members: Members, here: NodeId) -> list[PeerLine]:
     """Return every node, the one that is `here` first, the others by id."""
     views, lines = _views(members), []
-    for record in sorted(members.records(), key=lambda record: record.node != here):
+    for record in sorted(members.gossip.records(), key=lambda record: record.node != here):
         view, values, owner = views.get(record.node), record.values, OwnerId(record.values.owner)
         age = 0.0 if record.node == here else view.seen_age_s if view and view.seen_age_s is not None else -1.0
         state = NodeState.ALIVE if record.node == here else view.state if view else NodeState.SUSPECT

@@ -29,6 +29,7 @@ from capsa.node.gossip import Gossiper
 from capsa.node.members.features import NodeFeatures
 from capsa.node.members.membership import Members
 from capsa.node.members.secrets import NetworkSecrets
+from capsa.runtime import concurrently
 
 _log = logging.getLogger(__name__)
 _PATIENCE = 64
@@ -124,15 +125,10 @@ class SecretExchange(Component):
             await self._members.learn(statements=[message.statement])
             await self._gossiper.publish([message.statement])
             self._end_sessions()
-            taken = await self._hand_out(message.secret) if message.secret else 0
+            if message.secret:
+                taken = sum(await concurrently(self._hand_to(node, message.secret) for node in self._able()))
         order, outdated = self._secrets.order, self._features.without(SECRETS)
         return SecretChanged(self._secrets.held[0], taken, outdated, order.newest[0], order.final), ()
-
-    async def _hand_out(self, secret: bytes) -> int:
-        """Hand a secret to all connected members; return how many have taken it."""
-        async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(self._hand_to(node, secret)) for node in self._able()]
-        return sum(task.result() for task in tasks)
 
     async def _hand_to(self, node: NodeId, secret: bytes) -> bool:
         session = self._pool.sessions.get(node)

@@ -54,7 +54,8 @@ class NetworkSecrets(Component):
         """Return the network's secrets by the statements known now."""
         if self._seen != self._members.changes:
             self._seen = self._members.changes
-            self._order = order_secrets(self._members.statements(), self._members.roster, self._members.knows)
+            gossip = self._members.gossip
+            self._order = order_secrets(gossip.statements(), gossip.roster, gossip.keeps)
             self._sort()
         return self._order
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import math
 from collections.abc import Callable
 from typing import Final
@@ -17,7 +16,7 @@ from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links
-from capsa.runtime import loop_time
+from capsa.runtime import concurrently, loop_time
 
 _ASKED_MAX: Final = 64
 """Nodes that are asked for the time at once; three owners would do."""
@@ -66,9 +65,7 @@ class Clocks(Component):
     async def ask(self) -> None:
         """Greet other owners' nodes that are connected once more, so that what is known of their clocks is fresh."""
         nodes = [node for node in self._links.connected() if self._is_others(node)]
-        async with asyncio.TaskGroup() as group:
-            for node in nodes[:_ASKED_MAX]:
-                group.create_task(self._ask(node))
+        await concurrently(map(self._ask, nodes[:_ASKED_MAX]))
 
     async def _ask(self, node: NodeId) -> None:
         try:

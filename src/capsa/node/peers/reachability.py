@@ -17,6 +17,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import came_in, supports
 from capsa.node.periodic import wait_at_most
+from capsa.runtime import concurrently
 
 ASK_AGAIN_SECONDS: Final = 1800.0
 ASKED_MAX: Final = 3
@@ -91,11 +92,10 @@ class Reachability(Component):
             return DialledBack(None), ()
         self._askers.add(node)
         try:
-            async with asyncio.TaskGroup() as group:
-                tasks = [group.create_task(self._answers(address, node)) for address in addresses]
+            answers = await concurrently(self._answers(address, node) for address in addresses)
         finally:
             self._askers.discard(node)
-        if any(task.result() for task in tasks):
+        if any(answers):
             return DialledBack(True), ()
         return DialledBack(False if any(map(is_telling, addresses)) else None), ()
 

@@ -90,7 +90,9 @@ class PeerStack:
         self.reachability = Reachability(context, pool, members)
         self.routes = Routes(context, pool, members, on_moved=self.reachability.moved)
         self.listeners = listeners = Listeners(context, pool, members, gossiper, features)
-        self._neighbours = Neighbours(context, discovery, pool, members, secrets, listeners) if discovery else None
+        self._neighbours = None
+        if discovery is not None:
+            self._neighbours = Neighbours(context, discovery, pool, members, secrets, listeners)
 
     async def open(self) -> None:
         """Load what `state.db` has of the other nodes."""
@@ -148,7 +150,8 @@ class PeerStack:
 
     def _closed(self, session: Session) -> None:
         self.relays.closed(session)
-        self.gossiper.closed(session)
+        self.links.changed()
+        self.gossiper.prober.closed(session)
 
     def _greet(self, session: Session) -> Hello:
         return Hello(VERSION, self._clock.now(), self._boot, self._abilities, observed=session.remote)

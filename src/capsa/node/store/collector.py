@@ -27,7 +27,7 @@ from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.tables import REFILLING
 from capsa.node.store.active_puts import ActivePuts
 from capsa.node.store.former_members import FormerMemberClaims
-from capsa.runtime import loop_time
+from capsa.runtime import concurrently, loop_time
 from capsa.stores.base import COLLECTED_MAX, BlockStore
 
 FIRST_SECONDS: Final = 300.0
@@ -75,9 +75,7 @@ class Collector(Component):
 
     async def run(self) -> None:
         """Collect every `Timing.collect`, and compact, until cancelled."""
-        async with asyncio.TaskGroup() as group:
-            group.create_task(self._tend())
-            group.create_task(self._compactor.run())
+        await concurrently([self._tend(), self._compactor.run()])
 
     async def _tend(self) -> None:
         every = self._timing.collect

@@ -6,20 +6,23 @@ claim comes, they count for the owner whose node sent them, or whose claim it ha
 
 from __future__ import annotations
 
+import asyncio
 import math
 from collections import Counter
-from collections.abc import AsyncIterator, Collection, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
 from typing import Final, TypeVar
 
 from capsa.core.batches import BlockBatch
 from capsa.core.claims import ClaimPart
-from capsa.core.ids import BlockId, OwnerId
+from capsa.core.copies.held_sizes import HeldSizes
+from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.ids import BlockId, NodeId, OwnerId
 from capsa.core.messages import PAYLOAD_SIZE_MAX
 from capsa.core.store.owner_limit import fair_share, is_scarce
-from capsa.errors import NoSpaceError
+from capsa.errors import IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.context import Component, NodeContext
-from capsa.node.store.balances import Balances
+from capsa.node.peers.stack import PeerStack
 from capsa.runtime import loop_time
 
 T = TypeVar("T")
@@ -28,6 +31,58 @@ _BALANCE_SECONDS: Final = 60.0
 """How long it counts who stores here and who keeps how much in return."""
 _REMEMBERED_MAX: Final = 32 * 1024
 """Blocks without a claim that are remembered with their owner. Those beyond count for none until they are claimed."""
+
+
+class Balances(Component):
+    """How much this node keeps for other owners, and they for this home."""
+
+    def __init__(self, context: NodeContext, peers: PeerStack) -> None:
+        super().__init__(context)
+        self._peers = peers
+        self._adding = asyncio.Lock()
+        self._sizes: dict[NodeId, int] = {}
+        self._added_for: tuple[dict[NodeId, int], int] | None = None
+
+    def others(self) -> list[OwnerId]:
+        """Return the other owners that have nodes."""
+        members = self._peers.members
+        owners = {owner for node in members.others() if (owner := members.roster.owner_of(node))}
+        return sorted(owners - {self._config.owner})
+
+    async def kept_for(self, owner: OwnerId) -> int:
+        """Return the bytes that this node keeps for an owner."""
+        return await self._storage.segments.size_of(owner)
+
+    async def kept_by(self) -> Counter[OwnerId | None]:
+        """Return about how many bytes the nodes of each owner keep for this home's claims that are not released."""
+        roster, statuses = self._peers.members.roster, self._peers.liveness.holders()
+        kept_by = Counter[OwnerId | None]()
+        for node, size in (await self._held_sizes()).items():
+            if statuses.get(node) is not HolderStatus.LOST:
+                kept_by[roster.owner_of(node)] += size
+        return kept_by
+
+    async def _held_sizes(self) -> Mapping[NodeId, int]:
+        """Return the bytes that each node holds. They are added up anew only when receipts or claims have changed."""
+        store, copies = self._storage.store, self._state.copies
+        async with self._adding:
+            receipts = await self._on_disk(copies.holders)
+            claims = (await store.stats()).claims - (await store.stats(self._config.owner)).claims
+            if (receipts, claims) != self._added_for:
+                self._sizes = await self._add_up(receipts)
+                self._added_for = receipts, claims
+            return self._sizes
+
+    async def _add_up(self, receipts: Mapping[NodeId, int]) -> dict[NodeId, int]:
+        copies, sizes = self._state.copies, HeldSizes(receipts)
+        for digest in await self._on_disk(copies.known_parts):
+            if sizes.has_enough:
+                break
+            with suppress(IntegrityError, NotFoundError):  # lost here: the other parts stand for it
+                part = await self._storage.load_part(digest)
+                held = await self._on_disk(copies.held, digest)
+                sizes.add(part, held, set(await self._storage.segments.released_in(digest)))
+        return sizes.result()
 
 
 class OwnerLimits(Component):

@@ -101,13 +101,13 @@ class Judge:
 
     def _check_records(self, home: str, peers: PeerStack) -> None:
         node = self._number(home)
-        for record in peers.members.records():
+        for record in peers.members.gossip.records():
             self._values[record.signed] = None
             key, incarnation = (node, record.node), record.values.incarnation
             if incarnation < self._newest.get(key, 0):
                 violated(Invariant.NOTHING_OLD, f"{home} went back to an older record of a node")
             self._newest[key] = incarnation
-        self._values |= dict.fromkeys(map(encode_signed, peers.members.statements()))
+        self._values |= dict.fromkeys(map(encode_signed, peers.members.gossip.statements()))
 
     def _check_outsiders(self, home: str, roster: Roster) -> None:
         unsure = self._cast.restored | self._cast.revoked  # what they admitted may be unknown, or count for nothing
@@ -122,7 +122,7 @@ class Judge:
             if home in self._cast.revoked or not peers.members.admitted:
                 continue
             newest: dict[NodeId, int] = {}
-            for head in peers.members._gossip.heads():
+            for head in peers.members.gossip.heads():
                 self._values[head.signed] = None
                 newest[head.device] = max(head.sequence, newest.get(head.device, 0))
             known.append((home, newest))
@@ -144,7 +144,7 @@ class Judge:
         for _ in cast.homes:
             known: dict[bytes, Signed] = {}
             for home in inside:
-                known |= {digest(one): one for one in everyone[home].members.statements()}
+                known |= {digest(one): one for one in everyone[home].members.gossip.statements()}
             roster = Roster.evaluate(cast.circle.network, known.values())
             now = [home for home in everyone if home in self.were_in and roster.owner_of(cast.device(home))]
             if now == inside:
