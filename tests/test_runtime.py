@@ -17,8 +17,6 @@ async def test_items_come_in_batches(total, batches):
             yield number
 
     assert [batch async for batch in batches_of(numbers(), 2)] == batches
-from capsa.errors import NotFoundError
-from capsa.runtime import concurrently, flat_task_group
 
 
 async def after(turns, outcome):

@@ -1,6 +1,6 @@
 """Keep what members publish, and hand it on: so it can be read while its owner's computers are off.
 
-Only what the owner signed counts, whoever brings it. `capsa.core.publications` decides which values are kept.
+Only what the owner signed counts, whichever node brings it. `capsa.core.publications` decides what is kept.
 """
 
 from __future__ import annotations

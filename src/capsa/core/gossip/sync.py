@@ -342,7 +342,7 @@ class Gossip(Generic[R]):
         if not new:
             return ()
         kept, crowded = hold_to_room(keep((*self._heads.values(), *new)))
-        wanted = {head.digest for head in kept}  # only these are counted: anybody can repeat somebody's old ones
+        wanted = {head.digest for head in kept}  # only these count: any node can repeat an owner's old ones
         refused = {head.digest for head in new if head.digest in wanted and not admits(head)}
         if refused:
             new = [head for head in new if head.digest not in refused]

@@ -51,7 +51,7 @@ InviteChains: TypeAlias = dict[OwnerId, dict[tuple[Scope, bool], InviteChain]]
 
 
 def derive(ledger: Ledger) -> InviteChains:
-    """Find out how each owner became a member; who leads the network is one, whoever let it in was revoked."""
+    """Find out how each owner became a member; the leader is one even if its inviter was revoked."""
     chains = _let_in(ledger, InviteChain(ledger.founder, 0, True, ledger.founder_scope(), (ledger.founding.digest,)))
     leaders = chains.get(ledger.leader, {})
     if any(each.scope is None and each.invites and each.depth < CHAIN_DEPTH_MAX for each in leaders.values()):

@@ -51,7 +51,7 @@ def plan_revocation(
 ) -> RevocationPlan:
     """Sign what revokes an owner or a device, with the keys of the revoker and of the device that it uses.
 
-    Everybody whom the revoked brought in stays, unless `with_invitees` is set: then go those whom nobody else invited,
+    The revoked owner's invitees stay, unless `with_invitees` is set: then those go whom no other member invited,
     directly or through others. Raises `NotFoundError` for a stranger, and `RefusedError`, which names who may, if this
     owner may not revoke it.
     """
@@ -153,7 +153,7 @@ def _with(roster: Roster, drafts: Iterable[Signed]) -> Roster:
 def _split(roster: Roster, works: Iterable[bytes]) -> tuple[list[bytes], list[bytes]]:
     """Return which statements a revocation names, and which the revoker signs again because they do not fit.
 
-    Revocations come first, since nobody else can repeat them, then invites: a new one changes who invited whom.
+    Revocations come first, since no other member can repeat them, then invites: a new one changes who invited whom.
     """
     bodies = {each: read_statement(roster.ledger.signed[each]) for each in works}
 
@@ -205,7 +205,7 @@ def _inviters(roster: Roster) -> Mapping[OwnerId, set[OwnerId]]:
 
 
 def _invited_without(roster: Roster, owner: OwnerId) -> set[OwnerId]:
-    """Return everybody whose chain of invites from the founder or the leader can do without this owner."""
+    """Return all owners whose chain of invites from the founder or the leader can do without this owner."""
     invitees: defaultdict[OwnerId, set[OwnerId]] = defaultdict(set)
     for invited, inviters in _inviters(roster).items():
         for inviter in inviters - {owner}:

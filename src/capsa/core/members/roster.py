@@ -46,7 +46,7 @@ BRANCH_MAX: Final = 2048
 
 
 class InviteConflict(Struct, frozen=True):
-    """An invite that was used by several owners. All of them are members until somebody revokes one."""
+    """An invite that was used by several owners. All of them are members until one is revoked."""
 
     inviters: tuple[OwnerId, ...]
     owners: tuple[OwnerId, ...]
@@ -114,7 +114,7 @@ class Roster:
 
     @property
     def leader(self) -> OwnerId:
-        """Return the owner who can revoke any other, and always invite: the founder, until somebody took over."""
+        """Return the owner who can revoke any other, and always invite: the founder, until a takeover."""
         return self._ledger.leader
 
     @property

@@ -2,7 +2,7 @@
 
 A network begins with the secret that is on its first contact card. Any member may replace it by a statement, signed
 with the owner's key, that commits to a new one. The statement spreads by gossip, the secret itself only over sessions
-between members. Secrets hide a network and authorise nobody, so each node accepts all that it knows, and dials with the
+between members. Secrets hide a network and authorise no one, so each node accepts all that it knows, and dials with the
 newest.
 """
 
@@ -119,7 +119,7 @@ def read_change(signed: Signed) -> SecretChange | None:
 def order_secrets(statements: Iterable[Signed], roster: SecretKeepers, knows: Callable[[bytes], bool]) -> SecretOrder:
     """Put the secrets in order by the changes that members signed; `knows` tells whether a statement is known.
 
-    A member who signs any number of changes reaches a bound, and can push out nobody's but its own: it is revoked, and
+    A member who signs any number of changes reaches a bound, and can push out only its own: it is revoked, and
     its changes with it.
     """
     signed = ((digest(one), OwnerId(one.signer), change) for one in statements if (change := read_change(one)))

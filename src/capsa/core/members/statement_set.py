@@ -21,10 +21,10 @@ STATEMENTS_SIZE_MAX: Final = 16 * 1024 * 1024
 """Bytes of statements: some sixty thousand. Further ones are ignored, except the leader's, who could not revoke a
 flooding member otherwise."""
 SHARE_SIZE_MAX: Final = 256 * 1024
-"""Bytes of what one member states with all its devices, without that by which anybody is a member. The oldest stay: so
+"""Bytes of what one member states with all its devices, except what proves a membership. The oldest stay: so
 what is dropped changes nothing for others, and all nodes keep the same."""
 JOINS_SIZE_MAX: Final = 2 * 1024
-"""Bytes of what one invite's key signed, without that by which anybody is a member: several joins."""
+"""Bytes of what one invite's key signed, except what proves a membership: several joins."""
 STRANGERS_SIZE_MAX: Final = 1024 * 1024
 """Bytes of statements that neither come from members nor affect who is one: more than one message carries, so that the
 order in which statements come does not matter."""
@@ -239,7 +239,7 @@ class StatementSet(Generic[R]):
     def _let_unread_go(self) -> None:
         """Keep what present members and their devices signed, as far as there is room.
 
-        The leader has a room of its own: members that somebody made up could push out a change of the secret otherwise.
+        The leader has a room of its own: made-up members could push out a change of the secret otherwise.
         """
         accounts = {digest: self._account(value.signed.signer) for digest, value in self._unread.items()}
         items = [Item(digest, owner, len(self._unread[digest].blob)) for digest, owner in accounts.items() if owner]

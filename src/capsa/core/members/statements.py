@@ -353,7 +353,7 @@ def revoke(
 def name_follower(
     leader: SigningKey, network: NetworkId, *, follower: bytes, witnesses: tuple[bytes, ...], created: int
 ) -> Signed:
-    """Name the owner who may take over from the leader; nobody may, if `follower` is empty."""
+    """Name the owner who may take over from the leader; an empty `follower` takes that back."""
     return sign(leader, KIND_NAMING, network, encode(Naming(follower, tuple(sorted(witnesses)), created)))
 
 

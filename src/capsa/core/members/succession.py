@@ -8,7 +8,7 @@ majority, and of two halves of a network only one has it.
 `follow` is a pure function of the set of statements, and asks neither clocks nor who is a member. If there should be
 two successors, the older naming counts: each node that confirmed a newer one knew it. Whoever has a former leader's key
 can still sign a naming that looks older, with witnesses of its own. No function of the statements alone can tell that
-from the truth, so nodes that saw somebody take over do not take it in (`Succession.comes_too_late`).
+from the truth, so nodes that saw a takeover do not take it in (`Succession.comes_too_late`).
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class Succession(Struct, frozen=True):
     """Digests of the statements that show it to those who know only the founding."""
     upheld: frozenset[bytes] = frozenset()
     ended: Mapping[bytes, _Age] = {}
-    """By former leader: the naming by which somebody took over from it last."""
+    """By former leader: the naming by which a successor took over from it last."""
     naming: SignedBody[Naming] | None = None
     """The leader's newest."""
     pending: tuple[SignedBody[Takeover], ...] = ()

@@ -135,7 +135,7 @@ class Isolation:
                 self._since, self._cut_off = None, False
 
     def judge(self, now: float, patience_s: float, *, silent: bool) -> None:
-        """Look whom this node heard within its patience; `silent`: nobody, though it did not sleep."""
+        """Count the nodes heard within `patience_s`; `silent`: none was, though this node did not sleep."""
         while self._recent and now - next(iter(self._recent.values())) >= patience_s:
             del self._recent[next(iter(self._recent))]
         if silent:
@@ -269,7 +269,7 @@ class FailureDetector:
         return [rumour for rumour in rumours if self._swim.news(rumour)]
 
     def take(self, rumours: Iterable[Rumour], now: float) -> None:
-        """Take in verified rumours, whoever passed them on."""
+        """Take in verified rumours, whichever node passed them on."""
         for rumour in rumours:
             self._swim.take(rumour, now)
 
@@ -420,7 +420,7 @@ class FailureDetector:
                 self._silent[node] = entry
 
     def _probe(self, node: NodeId, entry: _Node, now: float) -> None:
-        """Leave a node that was heard to the prober from now on."""
+        """Leave a node that was heard to `SwimDetector` from now on."""
         if entry.record is not None and node not in self._swim:
             self._swim.add(node, OwnerId(entry.record.owner), entry.record.incarnation, now)
             self._silent.pop(node, None)

@@ -20,7 +20,7 @@ WAIT_SECONDS_MAX: Final = 5.0
 OWNERS_MAX: Final = 4096
 """Owners who are counted. Beyond it, the one who was counted longest ago is forgotten."""
 NAMED_SECONDS: Final = 24 * 3600.0
-"""How long somebody who was slowed down is named."""
+"""How long a member who was slowed down is named."""
 
 
 class Work(StrEnum):

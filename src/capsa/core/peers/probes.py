@@ -6,7 +6,7 @@ answer, some others are asked to try. If they do not reach it either, it is susp
 is gone unless it answers in time, or says itself, signed and with a higher incarnation, that it is there. The more
 owners' nodes suspect it, the sooner.
 
-What differs, since a member may lie: others' word counts only from several owners; nobody but the node itself can say
+What differs, since a member may lie: others' word counts only from several owners; only the node itself can say
 that it is there.
 """
 
@@ -309,7 +309,7 @@ class SwimDetector:
         return self._peers[node].suspected_at is not None
 
     def seen_at(self, node: NodeId) -> float:
-        """Return until when a node was there, as far as known: if nobody misses it, until this node heard anybody."""
+        """Return until when a node was there, as far as known: unless it is suspected, until `heard_at`."""
         peer = self._peers[node]
         until = self._heard_at if peer.suspected_at is None else peer.suspected_at
         return max(peer.heard_at, until)
@@ -321,11 +321,11 @@ class SwimDetector:
 
     @property
     def heard_at(self) -> float:
-        """When anything was heard of anybody."""
+        """When any node was heard last."""
         return self._heard_at
 
     def slept(self, seconds: float) -> None:
-        """Note that this computer slept: nobody is to blame for that time."""
+        """Note that this computer slept: that time counts against no node."""
         self._heard_at += seconds
         for node, peer in list(self._open.items()):
             self._close(node, peer)
@@ -379,7 +379,7 @@ class SwimDetector:
         return None
 
     def _failed(self, node: NodeId, peer: ProbedPeer, now: float) -> None:
-        """Suspect a node that neither this one nor others reached; if nobody at all was heard since, doubt oneself."""
+        """Suspect a node that neither this one nor others reached; if no node was heard since, doubt this one."""
         assert peer.asked_at is not None
         if not peer.answers:
             self.slowness = min(_SLOWNESS_MAX, self.slowness + 1)

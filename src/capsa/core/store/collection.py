@@ -86,7 +86,7 @@ class Unconfirmed(msgspec.Struct, frozen=True, array_like=True):
         return Unconfirmed(up, tuple(slot for slot in self.slots if up - (slot[0] + 1) * width < bin_seconds))
 
     def binning(self, now: float, bin_seconds: float) -> Unconfirmed:
-        """Return this with the slot of blocks that go to the bin at a time `now` that nobody confirms."""
+        """Return this with the slot of blocks that go to the bin at a time `now` that no member confirms."""
         slot = int(self.up_seconds / (bin_seconds / _SLOTS_IN_A_BIN))
         slots = dict(self.slots)
         slots[slot] = min(int(now), slots.get(slot, int(now)))

@@ -2,7 +2,7 @@
 
 They are kept for a while, so that an owner who is let in again finds all files. The time counts from when this node
 itself noted that the owner is out, by a clock that other owners confirmed both then and at the end; a node whose clock
-nobody confirms counts the time for which it runs. So no clock that jumps ends a claim early.
+is unconfirmed counts the time for which it runs. So no clock that jumps ends a claim early.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def judge(
     """Return what to note of `outsiders`, who have claims here and are no members.
 
     `confirmed` says whether other owners confirm the clock that shows `now`; `passed_s` is for how long this node has
-    run since the last time. Whoever is not among `outsiders` is forgotten, so that the next time counts anew.
+    run since the last time. An owner not among `outsiders` is forgotten, so that the next time counts anew.
     """
     before = {OwnerId(one.owner): one for one in known}
     return tuple(

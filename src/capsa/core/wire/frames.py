@@ -181,7 +181,7 @@ def _fresh(size: int) -> memoryview:
 
 
 class FrameReader:
-    """Turns plaintexts into messages; each is delivered as a view of memory that nobody else uses.
+    """Turns plaintexts into messages; each is delivered as a view of memory of its own.
 
     Memory is taken when a header announces it, at most `SMALL_SIZE_MAX` + `size_max` at a time. Raises
     `ProtocolError` on a header that breaks the rules; the reader is of no use afterwards.

@@ -103,7 +103,7 @@ class ClaimHandlers(Component):
             lost = {block for block, _, item in part.blocks if item.claim in damaged}
             await self._store.quarantine(sorted(lost & missing))  # they are fetched as damaged blocks are
         if message.wait:
-            await self._gossiper.catch_up()  # a node that has just started knows of nobody who has copies
+            await self._gossiper.catch_up()  # a node that has just started knows no holder yet
         replicate = self._replicator.replicate if message.wait else self._replicator.replicate_later
         durable = await replicate(part, elsewhere)
         if message.listed and elsewhere:  # unlike a snapshot's, these come home if too few others have them

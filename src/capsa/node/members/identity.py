@@ -114,7 +114,7 @@ class Identity(Component):
         """Return the owner whose device this is as far as these statements know; None if they do not make it one.
 
         A member's proof does. All that is known here, revocations above all, may only then have its say: to evaluate
-        it costs much more, and whoever knows the network's secret can make us look at a proof.
+        it costs much more, and any node with the network's secret can make us look at a proof.
         """
         try:
             return Roster.evaluate(self._config.network, statements).owner_of(node)

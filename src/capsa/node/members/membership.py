@@ -339,7 +339,7 @@ class Members(Component):
             self._listed = self._orders = None
         if learned.statements or learned.gone:
             self.changes += 1
-        # Only our own owner signs what its devices have seen: nobody else can raise these, or make them many.
+        # Only our own owner signs what its devices have seen: no other member can raise these, or make them many.
         self._floors = self._floors.raised(head for head in learned.heads if head.owner == self._config.owner)
         for name in learned.gone:
             self.table.forget(NodeId(name))

@@ -93,5 +93,5 @@ class ChainKeeper(Component):
 
 
 def _name(head: bytes) -> str:
-    """The key under which a head, by its digest, is known as one of this home's own."""
+    """Return the key under which a head, by its digest, is known as one of this home's own."""
     return f"head {head.hex()}"

@@ -32,35 +32,35 @@ class Database:
         self._writing = False
 
     def close(self) -> None:
-        """Let go of the connection."""
+        """Close the connection."""
         self._connection.close()
 
     def count_on(self, reserve: Reserve) -> None:
-        """Let what is written have this room where there is no other."""
+        """Let writes use this reserve when the disk is full."""
         self._reserve = reserve
 
     def rows(self, sql: str, *values: apsw.SQLiteValue) -> list[tuple[apsw.SQLiteValue, ...]]:
-        """What a statement comes to."""
-        with _telling():
+        """Return the rows of a statement."""
+        with _own_errors():
             return list(self._connection.execute(sql, values))
 
     def blobs(self, sql: str, *values: apsw.SQLiteValue) -> list[bytes]:
-        """The first column of what a statement comes to, where it holds bytes."""
+        """Return the first column of a statement's rows, where it holds bytes."""
         return [bytes(row[0]) for row in self.rows(sql, *values) if isinstance(row[0], bytes)]
 
     def among(self, sql: str, values: Sequence[bytes], *others: apsw.SQLiteValue) -> list[tuple[apsw.SQLiteValue, ...]]:
-        """What one statement comes to for many values, which are its table `carray(?1)`; nothing where there are none.
+        """Return the rows of one statement over many values, which are its table `carray(?1)`; none without values.
 
         For a thousand values that is ten times as fast as a thousand statements.
         """
         if not values:
             return []
-        with _telling():
+        with _own_errors():
             return list(self._connection.execute(sql, (apsw.carray(tuple(values)), *others)))
 
     def each(self, sql: str, lines: Iterable[Sequence[apsw.SQLiteValue]]) -> None:
-        """Carry a statement out for each line of values."""
-        with _telling():
+        """Execute a statement for each row of values."""
+        with _own_errors():
             self._connection.executemany(sql, lines)
 
     def value(self, key: str) -> bytes | None:
@@ -74,27 +74,27 @@ class Database:
         self.write(lambda: self.rows(sql, key, value))
 
     def script(self, sql: str) -> None:
-        """Carry out several statements without values."""
-        with _telling():
+        """Execute several statements without values."""
+        with _own_errors():
             self._connection.execute(sql)
 
     def write(self, work: Callable[[], R]) -> R:
-        """All of what `work` does, or nothing; within other such work it is part of that.
+        """Run `work` in one transaction; inside another `write`, in that one.
 
-        Where it finds no room it is called once more, with what the reserve held.
+        If the disk is full, `work` is called once more, with the space that the reserve held.
         """
         if self._writing:
             return work()
         if self._reserve is None:
             return self._once(work)
-        # SQLite cannot always tell the lack of room from a failing disk, so that it had better not come to it.
+        # SQLite cannot always tell the lack of room from a failing disk, so make room beforehand.
         self._reserve.ease()
         return self._reserve.retrying(self._once, work)
 
     def _once(self, work: Callable[[], R]) -> R:
         self._writing = True
         try:
-            with _telling():
+            with _own_errors():
                 self._connection.execute("BEGIN IMMEDIATE")
                 outcome = work()
                 if self._pins is not None:
@@ -104,7 +104,7 @@ class Database:
         finally:
             self._writing = False
             if self._connection.in_transaction:  # SQLite itself has rolled back where the disk is full, or failed
-                with _telling():
+                with _own_errors():
                     self._connection.execute("ROLLBACK")
 
 
@@ -128,7 +128,7 @@ def durably(method: Callable[Concatenate[K, P], R]) -> Callable[Concatenate[K, P
 
 
 @contextmanager
-def _telling() -> Iterator[None]:
+def _own_errors() -> Iterator[None]:
     """Turn the database's errors into ours."""
     try:
         yield

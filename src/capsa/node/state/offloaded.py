@@ -94,10 +94,3 @@ class OffloadedClaims:
         """Return those claims of which all parts are offloaded, and the copies that their blocks should have."""
         rows = self.database.among(_WHOLE, claims)
         return {ClaimId(claim): Redundancy(int(str(n)), at_home=False) for claim, n in rows if isinstance(claim, bytes)}
-
-    def total(self) -> tuple[int, int]:
-        """Return how many blocks need not be here, and their bytes."""
-        [(blocks, size)] = self.database.rows(
-            "SELECT coalesce(sum(blocks), 0), coalesce(sum(size), 0) FROM offloaded WHERE size >= 0"
-        )
-        return int(str(blocks)), int(str(size))

@@ -216,7 +216,7 @@ class OwnerLimits(Component):
         return self._sizes[owner] + size <= self._limit(owner)
 
     async def _balance(self) -> None:
-        """Where that matters, find out from time to time which owners store here, and what they keep in return."""
+        """If space is scarce, find out from time to time which owners store here, and what they keep in return."""
         now = loop_time()
         if self._config.owner_limit is not None or now - self._balanced_at < _BALANCE_SECONDS:
             return
