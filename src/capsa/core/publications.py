@@ -16,6 +16,7 @@ import msgspec
 from blake3 import blake3
 from msgspec import Meta, Struct
 
+from capsa.core.batches import batched
 from capsa.core.catalog.pages import PageRef
 from capsa.core.encoding import decode, encode
 from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR, is_sound
@@ -63,11 +64,6 @@ class Folder(msgspec.Struct, frozen=True, array_like=True):
     begun: Mark
     renewed: Number
     listing: PageRef | None
-
-    @property
-    def prefix(self) -> str:
-        """Return the beginning of the keys of its files."""
-        return self.key + SEPARATOR
 
 
 class Publication(msgspec.Struct, frozen=True, array_like=True):
@@ -318,12 +314,8 @@ class PublishReply(Message, frozen=True, array_like=True):
 
 def fitting(values: Sequence[SignedPublication]) -> tuple[SignedPublication, ...]:
     """Return the first values, as many as one message has room for."""
-    size = 0
-    for place, value in enumerate(values[:TRADED_MAX]):
-        size += len(value.signed)
-        if place and size > TRADED_SIZE_MAX:
-            return tuple(values[:place])
-    return tuple(values[:TRADED_MAX])
+    batches = batched(values, TRADED_MAX, size_max=TRADED_SIZE_MAX, size=lambda value: len(value.signed))
+    return tuple(next(batches, ()))
 
 
 def sum_of(digests: Iterable[bytes]) -> bytes:

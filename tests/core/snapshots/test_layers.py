@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import pairwise
 
-from capsa.core.snapshots.layers import layers
+from capsa.core.snapshots.listing import layers
 
 KEYS = ["a", "docs", "docs-2", "docs/a", "docs/sub", "docs/sub/b", "docs/z", "docs0", "photos", "photos/a", "z"]
 

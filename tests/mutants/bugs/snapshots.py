@@ -38,7 +38,7 @@ SNAPSHOTS: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/snapshots/forget.py",
             """
-    return [one for one in found if one is not None]
+    return snapshot.neighbours(whole) + snapshot.neighbours(ending)
 """,
             """
     return []

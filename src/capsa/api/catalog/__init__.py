@@ -1,1 +1,1 @@
-"""The catalog: look up and list what is stored, share it, remove and restore it."""
+"""The catalog: a `lookup` of one key, a `listing` of many, and the `gaps` that unreadable parts of it leave."""

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from contextlib import closing
+from pathlib import Path
 from typing import Final
 
 from capsa.api.catalog.lookup import find_version, find_view
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import HomeConnection, Unlock
+from capsa.api.home.folder import Home
+from capsa.api.home.running_node import link_to_node
 from capsa.api.results import File, Listing, Version, VersionCopies, file_of
+from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
 from capsa.client.catalog.versions import number_versions, version_id
 from capsa.client.copies.counts import ask_copies, each_copies
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import UnionCursor
+from capsa.core.catalog.view import Siblings, UnionCursor
 from capsa.core.files.names import Spellings, prefix_spellings, spellings
 from capsa.errors import UsageError
 
@@ -96,3 +101,16 @@ async def list_versions(connection: HomeConnection, key: Spellings) -> list[tupl
 async def read_link(connection: HomeConnection, link: VersionEntry) -> str:
     """Return where a stored link leads; this reads its first block."""
     return (await connection.reader().open(link.cap)).link_target
+
+
+async def complete_key(root: Path, prefix: str, unlock: Unlock, limit: int) -> AsyncIterator[str]:
+    """Yield up to `limit` keys and folders that begin with a prefix. Needs the home's running node, and starts none."""
+    home = Home.open(root)
+    with closing(link_to_node(home)) as link:
+        owner = Owner(await unlock(home, link), home.network, home.node, 0)
+        contents = await CurrentContents(link, owner, await ask_heads(link), {}).read()
+        names = Siblings(contents.roots.values(), prefix)
+        for _ in range(limit):
+            if (name := await contents.drive(names.next_name())) is None:
+                return
+            yield name

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from capsa.api.catalog.lookup import find_keys
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, RemovedFile, removal_result
-from capsa.api.snapshots.shown import ShownKeys, find_showing, ranges_for, take_out
+from capsa.api.snapshots.forget import ShownKeys, find_showing, ranges_for, take_out
 from capsa.client.catalog.removal import Removed, Remover
 from capsa.client.catalog.writer import Expected
 from capsa.core.files.caps import looks_like_cap

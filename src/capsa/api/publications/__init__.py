@@ -1,1 +1,1 @@
-"""Publications: `folders` that all members may read, and their `renewal` after each change."""
+"""What other members may read: published `folders`, their `renewal` after each change, and `sharing` by a cap."""

@@ -25,9 +25,9 @@ from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR, prefix_spellings
 from capsa.core.files.pages import Kind
 from capsa.core.messages import LIST_MAX
-from capsa.core.search.bounds import parse_since
 from capsa.core.search.patterns import Pattern, parse_name, parse_pattern, parse_words
 from capsa.core.search.selection import Hit, Query, Scope, Selector
+from capsa.core.snapshots.moments import parse_since
 from capsa.core.snapshots.selector import means_now
 from capsa.core.text.quantities import parse_size
 from capsa.errors import UsageError

@@ -99,7 +99,7 @@ async def _add_snapshots(connection: HomeConnection, contents: Contents, usage: 
 
     for snapshot in await read_snapshots(connection.link, contents, without_lost=True):
         unread = UnreadLeaves([snapshot.record.listing], known, wanted)
-        while (found := await contents.drive(unread.next_key())) is not None:
+        while (found := await contents.drive(unread.next_entries())) is not None:
             key, entries = found
             removed = usage.removed.get(key, {})
             for entry in entries:

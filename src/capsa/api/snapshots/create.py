@@ -1,4 +1,4 @@
-"""Make snapshots, one command at a time."""
+"""Make snapshots, one command at a time: to keep a folder, or to share it."""
 
 from __future__ import annotations
 

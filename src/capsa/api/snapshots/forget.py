@@ -1,4 +1,4 @@
-"""Forget snapshots: those that are named, or those that no rule keeps."""
+"""Forget snapshots, by their names or by rules; or only some files that they show."""
 
 from __future__ import annotations
 
@@ -10,9 +10,13 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.client.snapshots.forget import NOT_FORGOTTEN
-from capsa.client.snapshots.lookup import StoredSnapshot, read_snapshots
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
 from capsa.client.snapshots.prune import find_shown_only_by, remove_superseded, superseded
+from capsa.core.catalog.pages import Page
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import Spellings
+from capsa.core.ids import BlockId
+from capsa.core.snapshots.listing import ranges_of
 from capsa.core.snapshots.rules import KeepRules, KeptSnapshot, apply_rules
 from capsa.core.snapshots.selector import find_exactly
 from capsa.errors import NotFoundError, UsageError
@@ -102,3 +106,40 @@ async def _size_to_free(
         for version in set(view.versions).difference(superseded(view, dots, now))
     }
     return sum({version.digest: version.size for version in versions if version.digest not in kept}.values())
+
+
+# --- single files
+
+
+class ShownKeys(Struct, frozen=True):
+    """The snapshots that show some keys: those of this computer, and those that another one made, the oldest first."""
+
+    own: list[StoredSnapshot]
+    others: list[StoredSnapshot]
+
+
+def ranges_for(keys: Sequence[str], prefixes: Sequence[str]) -> list[KeyRange]:
+    """Return the range of each key, and all that lies in these folders."""
+    return [*map(KeyRange.only, keys), *(keys for prefix in prefixes for keys in ranges_of(prefix))]
+
+
+async def find_showing(connection: HomeConnection, ranges: Sequence[KeyRange]) -> ShownKeys:
+    """Return the snapshots that show any file in these ranges."""
+    pages: dict[BlockId, Page] = {}
+    found = ShownKeys([], [])
+    for snapshot in await find_snapshots(connection):
+        contents = open_snapshot(connection.link, snapshot, pages)
+        for keys in ranges:
+            if await contents.views(keys, 1):
+                (found.own if snapshot.device == connection.home.node else found.others).append(snapshot)
+                break
+    return found
+
+
+async def take_out(connection: HomeConnection, ranges: Sequence[KeyRange]) -> ShownKeys:
+    """Remove files from the snapshots of this computer, and return what showed them."""
+    async with snapshot_service(connection) as service:
+        showing = await find_showing(connection, ranges)
+        if showing.own:
+            await service.take_out(ranges, showing.own)
+    return showing

@@ -22,7 +22,7 @@ from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, prefix_spellings, usual
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Difference, Differences
-from capsa.core.snapshots.layers import ranges_of
+from capsa.core.snapshots.listing import ranges_of
 from capsa.core.snapshots.selector import means_now, select_snapshots, shows
 from capsa.errors import NotFoundError, UsageError
 

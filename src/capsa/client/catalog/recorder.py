@@ -123,6 +123,16 @@ class Recorder:
         device, statements = new_chain(self.owner.keys, self.owner.network, seed, created)
         await self.link.ask_on(session, ChangeChain(device, statements), Done)
 
+    async def store_pages(self, pages: Sequence[NewPage]) -> int:
+        """Store pages, each under its own claim; return the durable copies of the worst one, including the home's."""
+        copies = self.owner.copies
+        if not pages:  # as when what is taken over was there already
+            return Redundancy(copies).wanted
+        blocks = [Block(page.id, memoryview(page.block)) for page in pages]
+        await keep_small(self.link, pages[0].claim, copies, blocks, record=True)
+        items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in pages]
+        return min(await self.signer.commit_all(items))
+
     async def release(self, claims: Sequence[ClaimId]) -> None:
         """Release claims that no catalog names."""
         for note in self.releases(claims):
@@ -231,7 +241,7 @@ class CatalogTransaction:
         recorder, owner = self._recorder, self._recorder.owner
         update, folds = await self._insert(entries, shares)
         folds = [*folds, *forks.settled(self.before, self.chain)][:FOLDS_MAX]
-        copies = await self._store_pages(update.pages)
+        copies = await self._recorder.store_pages(update.pages)
         complete = copies > owner.copies and self._builds_on_complete
         claims = list(ended)
         replaced = [page.claim for page in update.replaced]
@@ -281,16 +291,6 @@ class CatalogTransaction:
         """Whether all pages of the catalog as it was have their copies: the new one needs most of them, too."""
         previous = self.before.newest.get(self.chain)
         return previous is None or previous.digest == self._taken.complete
-
-    async def _store_pages(self, pages: Sequence[NewPage]) -> int:
-        """Store and claim new pages; return the durable copies of the worst one, including the home's."""
-        link, copies = self._recorder.link, self._recorder.owner.copies
-        if not pages:  # as when what is taken over was there already
-            return Redundancy(copies).wanted
-        blocks = [Block(page.id, memoryview(page.block)) for page in pages]
-        await keep_small(link, pages[0].claim, copies, blocks, record=True)
-        items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in pages]
-        return min(await self._recorder.signer.commit_all(items))
 
     def _next_head(self, update: Update) -> Head:
         before, taken, owner = self.before, self._taken, self._recorder.owner

@@ -41,7 +41,7 @@ from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, Root, Shape, name_on_p
 from capsa.core.files.tree import SealedPage
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.layers import ranges_of
+from capsa.core.snapshots.listing import ranges_of
 from capsa.errors import (
     CapsaError,
     ChangedError,

@@ -25,7 +25,7 @@ from capsa.client.snapshots.listings import (
     find_changed,
     new_claim_in,
     note_name,
-    store_pages,
+    store_written,
 )
 from capsa.client.snapshots.lookup import LISTING
 from capsa.core.catalog.pages import PageRef, Place
@@ -83,8 +83,8 @@ class Publisher:
         """Return what this owner publishes."""
         return combine(await read_publications(self._link, self._owner.network, own=True))
 
-    async def publish(self, key: str, name: str) -> int:
-        """Publish the folder of this key under a name, in place of another of that name; return how many nodes know."""
+    async def publish(self, key: str, name: str) -> None:
+        """Publish the folder of this key under a name, in place of another of that name."""
 
         async def add(now: Published) -> Sequence[Folder]:
             number, contents = now.next_number, await self._recorder.contents()
@@ -93,10 +93,10 @@ class Publisher:
             new = Folder(name, key, Mark(self._owner.device, number), number, await self._list(contents, key, None))
             return [*(one for one in now.folders if one.name != name), new]
 
-        return await self._change(add)
+        await self._change(add)
 
-    async def unpublish(self, name: str) -> int:
-        """Publish a folder no longer; return how many other nodes know. `NotFoundError` if it was not published."""
+    async def unpublish(self, name: str) -> None:
+        """Stop publishing a folder; `NotFoundError` if it was not published."""
 
         async def remove(now: Published) -> Sequence[Folder]:
             left = [one for one in now.folders if one.name != name]
@@ -104,7 +104,7 @@ class Publisher:
                 raise NotFoundError(f"No folder is published as {name}.", "'capsa publish' lists what you publish.")
             return left
 
-        return await self._change(remove)
+        await self._change(remove)
 
     async def renew(self) -> None:
         """Let others see what changed in the published folders; costs next to nothing if there are none."""
@@ -122,18 +122,17 @@ class Publisher:
             for one, listing in zip(now.folders, listings, strict=True)
         ]
 
-    async def _change(self, change: Change) -> int:
+    async def _change(self, change: Change) -> None:
         for _ in range(_TRIES):
             now = await self.published()
             folders = tuple(sorted(await change(now), key=lambda folder: folder.name))
             if folders == now.folders:
-                return 0
-            said = now.next(self._owner.device, int(self._recorder.clock.now()), folders)
-            value = sign_publication(self._owner.keys.signing, self._owner.network, said)
-            reply = await self._link.ask(Publish(value.signed), PublishReply)
-            if reply.kept:
+                return
+            publication = now.next(self._owner.device, int(self._recorder.clock.now()), folders)
+            value = sign_publication(self._owner.keys.signing, self._owner.network, publication)
+            if (await self._link.ask(Publish(value.signed), PublishReply)).kept:
                 await self._tidy(folders)
-                return reply.told
+                return
         raise ChangedError("Another device publishes folders all the time.", "Run the command again.")
 
     # --- listings
@@ -155,9 +154,9 @@ class Publisher:
             async for entries in current_in(contents, Selection(key), span):
                 for entry in entries:
                     writer.add(entry)
-            await store_pages(self._recorder, writer.take_pages())
+            await store_written(self._recorder, writer)
         root = writer.finish()
-        await store_pages(self._recorder, writer.take_pages())
+        await store_written(self._recorder, writer)
         self._notes.write(
             note_name(self._recorder, f"published {key}"), b"" if root is None else encode(root) + now_seen
         )

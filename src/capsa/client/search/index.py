@@ -96,7 +96,7 @@ class NameIndex:
         """Return the table of what the catalog has now; None if it cannot be written."""
         table = await self._workers.run(Lane.READ, self._load_table)
         unread, types = UnreadLeaves(self._contents.roots.values(), table.leaves), _Types(table.types)
-        first = await self._contents.drive(unread.next_key())
+        first = await self._contents.drive(unread.next_entries())
         if first is None and unread.leaves == table.leaves:
             return table
         try:
@@ -117,7 +117,7 @@ class NameIndex:
     ) -> AsyncIterator[PartRef | Part]:
         """Yield all parts in order: as they are on the disk if nothing of theirs is new, else with what is."""
         refs = deque(table.parts)
-        change = change or await self._contents.drive(unread.next_key())
+        change = change or await self._contents.drive(unread.next_entries())
         while refs or change:
             ref = refs.popleft() if refs else None
             end = refs[0].first if refs else None
@@ -128,7 +128,7 @@ class NameIndex:
             while change and (end is None or change[0] < end):
                 if lines.merge(*change, types.place_of) >= 2 * PART_KEYS:  # what lies before will not change any more
                     yield lines.cut(PART_KEYS)
-                change = await self._contents.drive(unread.next_key())
+                change = await self._contents.drive(unread.next_entries())
             while lines.keys:
                 yield lines.cut(len(lines.keys) if len(lines.keys) < 2 * PART_KEYS else PART_KEYS)
 

@@ -16,7 +16,7 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder
 from capsa.client.snapshots.listings import claims_in
-from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapshot, read_snapshots
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.batches import batched
 from capsa.core.catalog.pages import PageRef, Place
@@ -172,12 +172,9 @@ def _is_pending(one: StoredSnapshot) -> bool:
 
 def _nearest(snapshot: StoredSnapshot, left: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
     """Return the snapshots before and behind one: of those that are whole, and of those that are being forgotten."""
-    found = []
-    for state in (SnapshotState.WHOLE, SnapshotState.ENDING):
-        some = [one for one in left if one.record.state is state]
-        found.append(max((one for one in some if one.is_before(snapshot)), key=by_number, default=None))
-        found.append(min((one for one in some if snapshot.is_before(one)), key=by_number, default=None))
-    return [one for one in found if one is not None]
+    whole = [one for one in left if one.record.state is SnapshotState.WHOLE]
+    ending = [one for one in left if one.record.state is SnapshotState.ENDING]
+    return snapshot.neighbours(whole) + snapshot.neighbours(ending)
 
 
 async def _pages(contents: Contents) -> tuple[list[Place], dict[bytes, PageRef]]:

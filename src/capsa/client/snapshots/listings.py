@@ -8,26 +8,22 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import AsyncIterator, Iterable, Sequence
+from itertools import accumulate
 from typing import Final, Protocol
 
 from blake3 import blake3
 
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.recorder import Recorder
-from capsa.client.puts.sealer import Block
-from capsa.client.puts.upload import keep_small
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, UnionCursor
-from capsa.core.claims import ClaimItem
 from capsa.core.control.claims import BATCH_SIZE, BatchClaims, ClaimsOfBatch
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.layers import ranges_of
-from capsa.core.snapshots.listing import pages_of
+from capsa.core.snapshots.listing import ListingWriter, pages_of, ranges_of
 
 _VERSIONS_TOGETHER: Final = 1024
 """More entries than a leaf holds."""
@@ -52,22 +48,15 @@ class ChangedKeys:
     """The ranges of keys in which a catalog may have changed."""
 
     def __init__(self, ranges: Iterable[KeyRange]) -> None:
-        self._ranges: list[KeyRange] = []
-        for keys in sorted(ranges, key=lambda one: one.low):
-            if self._ranges and _reaches(self._ranges[-1], keys.low):
-                last = self._ranges.pop()
-                self._ranges.append(KeyRange(last.low, _later(last.high, keys.high)))
-            else:
-                self._ranges.append(keys)
+        in_order = sorted(ranges, key=lambda one: one.low)
+        self._lows = [keys.low for keys in in_order]
+        self._highs = list(accumulate((keys.high for keys in in_order), _later))
+        """How far each range reaches, or any before it."""
 
     def within(self, keys: KeyRange) -> bool:
         """Whether any lie in this range."""
-        place = len(self._ranges) if keys.high is None else bisect_left(self._ranges, keys.high, key=lambda r: r.low)
-        return place > 0 and _reaches(self._ranges[place - 1], keys.low, equal=False)
-
-
-def _reaches(keys: KeyRange, key: str, *, equal: bool = True) -> bool:
-    return keys.high is None or keys.high > key or (equal and keys.high == key)
+        place = len(self._lows) if keys.high is None else bisect_left(self._lows, keys.high)
+        return place > 0 and ((high := self._highs[place - 1]) is None or high > keys.low)
 
 
 def _later(one: str | None, other: str | None) -> str | None:
@@ -119,14 +108,10 @@ def note_name(recorder: Recorder, subject: str) -> str:
     return blake3(subject.encode(), key=recorder.owner.keys.catalog).hexdigest()[:32]
 
 
-async def store_pages(recorder: Recorder, pages: Sequence[NewPage]) -> None:
-    """Store the pages of a listing, each under its own claim."""
-    copies = recorder.owner.copies
-    for some in batched(pages, _PAGES_TOGETHER):
-        blocks = [Block(page.id, memoryview(page.block)) for page in some]
-        await keep_small(recorder.link, some[0].claim, copies, blocks, record=True)
-        items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in some]
-        await recorder.signer.commit_all(items)
+async def store_written(recorder: Recorder, writer: ListingWriter) -> None:
+    """Store the pages of a listing that were written since the last call."""
+    for pages in batched(writer.take_pages(), _PAGES_TOGETHER):
+        await recorder.store_pages(pages)
 
 
 def new_claim_in(recorder: Recorder, batch: bytes) -> ClaimId:

@@ -22,8 +22,7 @@ from capsa.core.files.pages import parse_root
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.layers import layers
-from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, pages_of, spans_of, versions_on
+from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, layers, pages_of, spans_of, versions_on
 from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
@@ -73,6 +72,12 @@ class StoredSnapshot(Struct, frozen=True):
     def is_before(self, other: StoredSnapshot) -> bool:
         """Whether it was made before another one by the same device, and of the same folder."""
         return (self.device, self.prefix) == (other.device, other.prefix) and self.record.number < other.record.number
+
+    def neighbours(self, others: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
+        """Return those of some snapshots that its device made of the same folder right before and after it."""
+        in_order = sorted(others, key=by_number)
+        before = [one for one in in_order if one.is_before(self)]
+        return before[-1:] + [one for one in in_order if self.is_before(one)][:1]
 
 
 def by_number(snapshot: StoredSnapshot) -> int:

@@ -22,7 +22,7 @@ from capsa.client.snapshots.listings import (
     find_changed,
     new_claim_in,
     note_name,
-    store_pages,
+    store_written,
 )
 from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapshot, read_snapshots, recount
 from capsa.client.snapshots.recorder import SnapshotFiles
@@ -265,7 +265,7 @@ class _Draft:
         """Write and claim what is left; return what the snapshot shows."""
         await self._claim()
         root = self._writer.finish()
-        await store_pages(self._recorder, self._writer.take_pages())
+        await store_written(self._recorder, self._writer)
         return replace(self._record, listing=root, files=self._files, size=self._size, lacking=self._lacking)
 
     async def _claim(self) -> None:
@@ -290,7 +290,7 @@ class _Draft:
                 self._writer.take_over(one)
             else:
                 self._writer.add(replace(one, claim=UNCLAIMED) if one.claim in failed else one)
-        await store_pages(self._recorder, self._writer.take_pages())
+        await store_written(self._recorder, self._writer)
 
     def _new_claim(self) -> ClaimId:
         return new_claim_in(self._recorder, self._record.batch)

@@ -76,8 +76,7 @@ def _nearest(snapshot: StoredSnapshot, staying: Sequence[StoredSnapshot]) -> Ite
         yield from sorted(earlier, key=_age)[-1:]
         yield from sorted(later, key=_age)[:1]
         # Of the same device and folder, the numbers tell, too: the clock may have jumped.
-        yield from sorted((one for one in group if one.is_before(snapshot)), key=by_number)[-1:]
-        yield from sorted((one for one in group if snapshot.is_before(one)), key=by_number)[:1]
+        yield from snapshot.neighbours(group)
 
 
 def _age(snapshot: StoredSnapshot) -> tuple[int, int]:

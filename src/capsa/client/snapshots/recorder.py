@@ -5,22 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from blake3 import blake3
 from msgspec.structs import replace
 
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder
 from capsa.client.catalog.writer import UNPLACED
 from capsa.client.puts.jobs import Job
 from capsa.client.puts.journal import Journal
-from capsa.client.puts.sealer import Block
 from capsa.client.puts.sources import Source
-from capsa.client.puts.upload import keep_small
 from capsa.client.snapshots.lookup import FOLDER, StoredSnapshot
 from capsa.core.catalog.entries import Entry, RemovalEntry, VersionEntry
-from capsa.core.claims import ClaimItem
+from capsa.core.catalog.pages import NewPage
 from capsa.core.files.names import last_part
-from capsa.core.files.pages import DEFAULT_SHAPE, MEDIA_TYPE_SNAPSHOT, ROOT_VERSION, Kind, Root
-from capsa.core.files.tree import seal_page
+from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT, Kind, Root
+from capsa.core.files.tree import Metadata, inline_root, seal_page
 from capsa.core.ids import NodeId, format_id
 from capsa.core.snapshots.record import BATCH_SIZE, VERSION, SnapshotRecord, SnapshotState
 from capsa.core.text.times import rfc3339
@@ -76,13 +73,8 @@ class SnapshotFiles:
         roots = [_root(key, record) for key, (record, _) in zip(keys, records, strict=True)]
         pages = [seal_page(owner.keys.convergence, root) for root in roots]
         openings = await self._journal.open([Job(key, _unread) for key in keys], private=False)
-        blocks = [Block(page.id, memoryview(page.block)) for page in pages]
-        await keep_small(recorder.link, openings[0].claim, owner.copies, blocks, record=True)
-        items = [
-            ClaimItem(opening.claim, owner.copies, 0, (page.id,), (len(page.block),))
-            for opening, page in zip(openings, pages, strict=True)
-        ]
-        await recorder.signer.commit_all(items)
+        claimed = zip(pages, openings, strict=True)
+        await recorder.store_pages([NewPage(page.id, page.block, opening.claim) for page, opening in claimed])
         entries = [
             VersionEntry(
                 key=key,
@@ -164,22 +156,7 @@ def _key_of(record: SnapshotRecord) -> str:
 
 
 def _root(key: str, record: SnapshotRecord) -> Root:
-    content = record.encode()
-    return Root(
-        version=ROOT_VERSION,
-        kind=Kind.FILE,
-        chunk_size=DEFAULT_SHAPE.chunk_size,
-        size=len(content),
-        digest=blake3(content).digest(),
-        name=last_part(key),
-        media_type=MEDIA_TYPE_SNAPSHOT,
-        mtime_ns=record.created * 10**9,
-        mode=_MODE,
-        link_target="",
-        inline=content,
-        height=0,
-        entries=(),
-    )
+    return inline_root(Metadata(last_part(key), MEDIA_TYPE_SNAPSHOT, record.created * 10**9, _MODE), record.encode())
 
 
 def _unread() -> Source:

@@ -37,6 +37,11 @@ class KeyRange(Struct, frozen=True):
         low, high = max(self.low, other.low), min(highs, default=None)
         return None if high is not None and low >= high else KeyRange(low, high)
 
+    def may_reach(self, place: Place) -> bool:
+        """Whether the page at a place may have keys of this range."""
+        starts_in_time = self.high is None or place.child.key < self.high
+        return starts_in_time and (place.below is None or place.below[0] >= self.low)
+
     def __contains__(self, key: str) -> bool:
         return self.low <= key and (self.high is None or key < self.high)
 
@@ -58,7 +63,7 @@ class Cursor:
             page, below = yield from fetch_at(self._ahead[-1])
             self._ahead.pop()
             if isinstance(page, Inner):
-                self._ahead += reversed([child for child in places_in(page, below) if self._may_hold(child)])
+                self._ahead += reversed([child for child in places_in(page, below) if self._keys.may_reach(child)])
             elif found := tuple(entry for entry in page.items if entry.key in self._keys):
                 return found
         return ()
@@ -66,9 +71,5 @@ class Cursor:
     def skip_to(self, key: str) -> None:
         """Leave out what lies before `key`, as far as no leaf has it already."""
         self._keys = KeyRange(max(self._keys.low, key), self._keys.high)
-        while self._ahead and isinstance(place := self._ahead[-1], Place) and not self._may_hold(place):
+        while self._ahead and isinstance(place := self._ahead[-1], Place) and not self._keys.may_reach(place):
             self._ahead.pop()
-
-    def _may_hold(self, place: Place) -> bool:
-        starts_in_time = self._keys.high is None or place.child.key < self._keys.high
-        return starts_in_time and (place.below is None or place.below[0] >= self._keys.low)

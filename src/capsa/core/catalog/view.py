@@ -7,7 +7,7 @@ highest (Lamport time, dot). The union does not depend on the order of the catal
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from msgspec import Struct
 
@@ -90,8 +90,13 @@ def _age(entry: Entry) -> tuple[int, Dot, bytes]:
 class UnionCursor:
     """A place in the union of several trees, moving through a range of keys in order."""
 
-    def __init__(self, roots: Iterable[PageRef | None], keys: KeyRange) -> None:
-        self._sources = [_Source(Cursor(root, keys)) for root in roots]
+    def __init__(
+        self,
+        roots: Iterable[PageRef | None],
+        keys: KeyRange,
+        cursor: Callable[[PageRef | None, KeyRange], Cursor] = Cursor,
+    ) -> None:
+        self._sources = [_Source(cursor(root, keys)) for root in roots]
 
     def skip_to(self, key: str) -> None:
         """Leave out the keys before this one."""
@@ -100,6 +105,11 @@ class UnionCursor:
 
     def next_key(self) -> Steps[KeyView | None]:
         """Return the view of the next key of any tree; None at the end. Raises as `Cursor.next_leaf`."""
+        found = yield from self.next_entries()
+        return found and KeyView.of(*found)
+
+    def next_entries(self) -> Steps[tuple[str, list[StoredEntry]] | None]:
+        """Return the next key with its entries in all trees, as `next_key` finds them."""
         for source in self._sources:
             if not source.ahead:
                 yield from source.fill()
@@ -113,7 +123,7 @@ class UnionCursor:
                 entries.append(source.ahead.popleft())
                 if not source.ahead:  # the rest of this key may be in the next leaf
                     yield from source.fill()
-        return KeyView.of(key, entries)
+        return key, entries
 
     def next_keys(self, count: int) -> Steps[list[KeyView]]:
         """Return the views of so many of the next keys, fewer at the end. Raises as `Cursor.next_leaf`."""

@@ -1,1 +1,1 @@
-"""Finding names: patterns, and the lines of an index that can be made again from the catalog at any time."""
+"""Search by name: `patterns`, the `lines` of an index that the catalog can rebuild, and their `selection`."""

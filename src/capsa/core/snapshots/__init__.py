@@ -1,5 +1,5 @@
 """Snapshots: what an owner's catalog was at one moment.
 
-`moments` reads the times that people write, `when` finds the snapshot that they mean, and `rules` says which to keep.
-`differences` compares two moments.
+A snapshot is a `record` and a `listing`. `moments` parses the times that people write, `selector` finds the snapshot
+that they mean, `rules` says which to keep, and `differences` compares two.
 """

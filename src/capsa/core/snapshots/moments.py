@@ -1,4 +1,4 @@
-"""Read the days and times that people write, as the last second that they include; and show a time to people."""
+"""Parse the days and times that people write, and show a time to people."""
 
 from __future__ import annotations
 
@@ -27,6 +27,8 @@ _TIME: Final = re.compile(
 _AGO: Final = re.compile(r"([0-9]{1,5}) ?(d|days?|w|weeks?|mo|months?|y|yrs?|years?) ago")
 _SHORT_YEAR: Final = re.compile(r"[0-9]{1,2}([-./])[0-9]{1,2}\1[0-9]{2}")
 _ORDINAL: Final = re.compile(r"([0-9])(?:st|nd|rd|th)\b")
+_YEAR_OR_MONTH: Final = re.compile(r"\s*([0-9]{4})(-[0-9]{1,2})?\s*")
+_MINUTE: Final = 60
 
 
 def parse_moment(text: str, now: float, zone: tzinfo | None = None) -> float | None:
@@ -42,6 +44,23 @@ def parse_moment(text: str, now: float, zone: tzinfo | None = None) -> float | N
         return _parse(plain, now, zone)
     except (ValueError, OverflowError, OSError):
         raise UsageError(f"There is no such day or time as {text!r}.", f"Write it like {EXAMPLES}.") from None
+
+
+def parse_since(text: str, now: float, zone: tzinfo | None = None) -> float:
+    """Return when the day or minute begins that a text means, or the time of an age such as `7d` (Unix seconds).
+
+    Raises `UsageError`. `zone` is the system's if None.
+    """
+    if found := _YEAR_OR_MONTH.fullmatch(text):
+        text = f"{found[1]}{found[2] or '-01'}-01"
+    if (end := parse_moment(text, now, zone)) is None:
+        try:
+            return now - parse_duration(text)
+        except UsageError:
+            raise UsageError(f"{text!r} is no date and no duration.", f"Write 7d, 48h, {EXAMPLES}.") from None
+    if _local(end, zone).time() != time():
+        return end - _MINUTE
+    return _unix(datetime.combine(_local(end - 1, zone).date(), time()), zone)
 
 
 def show_moment(unix_seconds: float, zone: tzinfo | None = None) -> str:
@@ -68,7 +87,9 @@ def _parse(plain: str, now: float, zone: tzinfo | None) -> float | None:
         day = _day(text, today)
         return None if day is None else _end_of(day, at, zone)
     end = _end_of(today, at, zone)
-    return end if end - 60 <= now else _end_of(today - timedelta(days=1), at, zone)  # in the morning, 23:00 is over
+    return (
+        end if end - _MINUTE <= now else _end_of(today - timedelta(days=1), at, zone)
+    )  # in the morning, 23:00 is over
 
 
 def _hour(found: re.Match[str]) -> int:

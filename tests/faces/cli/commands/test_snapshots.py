@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.snapshots import shown
+from capsa.api.snapshots import forget
 from capsa.client.snapshots.lookup import StoredSnapshot
 from capsa.errors import UnreachableError
 from capsa.faces.cli.commands.snapshots import tell_apart
@@ -143,7 +143,7 @@ def test_a_file_is_removed_although_a_snapshot_cannot_be_read(
     async def fail(_: HomeConnection) -> list[StoredSnapshot]:
         raise UnreachableError("No node that answers has it.")
 
-    monkeypatch.setattr(shown, "find_snapshots", fail)
+    monkeypatch.setattr(forget, "find_snapshots", fail)
     assert run(network.ann, "rm", "--from-snapshots", "away/file").code == 6
     assert "Snapshots may still show it" in run_well(network.ann, "rm", "away/file").stderr
 

@@ -7,7 +7,7 @@ from argparse import SUPPRESS, ArgumentParser, Namespace
 from contextlib import suppress
 from typing import Final
 
-from capsa.api.catalog.completion import complete_key
+from capsa.api.catalog.listing import complete_key
 from capsa.core.files.names import check_prefix
 from capsa.errors import CapsaError
 from capsa.faces.cli.homes import home_root

@@ -7,7 +7,7 @@ from typing import Final
 
 from capsa.api.files.remove import Removal
 from capsa.api.results import FailedFile, RemovedFile
-from capsa.api.snapshots.shown import ShownKeys
+from capsa.api.snapshots.forget import ShownKeys
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.record import SHARED
 from capsa.core.text.quantities import count_of, show_size

@@ -1,0 +1,24 @@
+"""Which keys a new listing must look at."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsa.client.snapshots.listings import ChangedKeys
+from capsa.core.catalog.scan import KeyRange
+
+
+@pytest.mark.parametrize(
+    ("changed", "asked", "expected"),
+    [
+        ([], ("", None), False),
+        ([("b", "d")], ("a", "b"), False),
+        ([("b", "d")], ("d", None), False),
+        ([("b", "d")], ("c", "e"), True),
+        ([("b", None)], ("x", "y"), True),
+        ([("c", "d"), ("a", "k")], ("e", "f"), True),
+        ([("e", "f"), ("a", "b")], ("b", "e"), False),
+    ],
+)
+def test_a_range_has_changed_if_any_changed_one_overlaps_it(changed, asked, expected):
+    assert ChangedKeys(KeyRange(*keys) for keys in changed).within(KeyRange(*asked)) is expected
