@@ -153,10 +153,6 @@ class Gossip(Generic[R]):
         self.learn(statements=[founding])
 
     @property
-    def network(self) -> NetworkId:
-        return self._network
-
-    @property
     def roster(self) -> R:
         """Return the members according to the statements; evaluated again only after new ones came."""
         return self._statements.roster

@@ -16,8 +16,8 @@ from capsa.core.encoding import decode, encode
 from capsa.core.ids import NetworkId
 from capsa.core.keys import Ed25519Key
 from capsa.core.members.statements import (
-    ADDRESS_LENGTH_MAX,
     ADDRESSES_MAX,
+    Address,
     Founding,
     Grant,
     Hash32,
@@ -41,9 +41,7 @@ class Contact(msgspec.Struct, frozen=True, array_like=True):
 
     node: Hash32
     owner: Hash32
-    addresses: Annotated[
-        tuple[Annotated[str, Meta(max_length=ADDRESS_LENGTH_MAX)], ...], Meta(max_length=ADDRESSES_MAX)
-    ]
+    addresses: Annotated[tuple[Address, ...], Meta(max_length=ADDRESSES_MAX)]
 
 
 class ContactCard(msgspec.Struct, frozen=True, array_like=True):

@@ -56,7 +56,8 @@ class Roster:
     """The members of a network and their devices, derived from one set of statements. Immutable."""
 
     def __init__(self, ledger: Ledger) -> None:
-        self._ledger = ledger
+        self.ledger = ledger
+        """The statements, by kind."""
         self._chains = derive(ledger)
         self._full: dict[OwnerId, InviteChain] = {}
         self._devices: dict[NodeId, SignedBody[Certificate]] = {}
@@ -79,7 +80,7 @@ class Roster:
 
     def supposing(self, statements: Iterable[Signed]) -> Roster:
         """Return the members if these were stated, too; what would come too late is left out."""
-        new = [each for each in statements if digest(each) not in self._ledger.signed and not self.comes_too_late(each)]
+        new = [each for each in statements if digest(each) not in self.ledger.signed and not self.comes_too_late(each)]
         return Roster.evaluate(self.network, (*self.statements, *new)) if new else self
 
     def keeps_out(self, owner: OwnerId, statements: Iterable[Signed]) -> bool:
@@ -87,7 +88,7 @@ class Roster:
 
         Only statements about who leads could change that: then all has to be evaluated.
         """
-        revoked = (self.leader, owner) in self._ledger.revocations
+        revoked = (self.leader, owner) in self.ledger.revocations
         return revoked and not any(each.kind in (KIND_NAMING, KIND_TAKEOVER) for each in statements)
 
     def comes_too_late(self, signed: Signed) -> bool:
@@ -97,25 +98,20 @@ class Roster:
 
     @property
     def network(self) -> NetworkId:
-        return self._ledger.network
-
-    @property
-    def ledger(self) -> Ledger:
-        """Return the statements, by kind."""
-        return self._ledger
+        return self.ledger.network
 
     @property
     def founding(self) -> Founding:
-        return self._ledger.founding.body
+        return self.ledger.founding.body
 
     @property
     def founder(self) -> OwnerId:
-        return self._ledger.founder
+        return self.ledger.founder
 
     @property
     def leader(self) -> OwnerId:
         """Return the owner who can revoke any other, and always invite: the founder, until a takeover."""
-        return self._ledger.leader
+        return self.ledger.leader
 
     @property
     def leaders(self) -> tuple[OwnerId, ...]:
@@ -125,18 +121,18 @@ class Roster:
     @property
     def succession(self) -> Succession:
         """Return who led the network, and who may follow."""
-        return self._ledger.succession
+        return self.ledger.succession
 
     @property
     def leaders_revocations(self) -> tuple[bytes, ...]:
         """Return the digests of the revocations that bear on any owner: who takes over goes on with them."""
-        revocations = self._ledger.revocations.items()
+        revocations = self.ledger.revocations.items()
         return tuple(sorted(each.digest for (signer, _), each in revocations if signer == self.leader))
 
     @property
     def statements(self) -> tuple[Signed, ...]:
         """Return all statements, those without effect and of unknown kinds too, in the order of their digests."""
-        return tuple(self._ledger.signed.values())
+        return tuple(self.ledger.signed.values())
 
     @property
     def members(self) -> frozenset[OwnerId]:
@@ -158,14 +154,14 @@ class Roster:
 
     def owners_without(self, nodes: Container[NodeId]) -> set[OwnerId]:
         """Return the members who have, or had, a device that is not one of these nodes."""
-        certificates = self._ledger.certificates.items()
+        certificates = self.ledger.certificates.items()
         others = (each for node, some in certificates if node not in nodes for each in some)
         signers = {OwnerId(each.signer) for each in others if each.body.name != CHAIN_NAME}
         return signers & self._full.keys()
 
     def was_admitted(self, node: NodeId) -> bool:
         """Whether this is or once was a device of a member; one that was and has no `owner_of` is revoked."""
-        return any(OwnerId(statement.signer) in self._chains for statement in self._ledger.certificates.get(node, ()))
+        return any(OwnerId(statement.signer) in self._chains for statement in self.ledger.certificates.get(node, ()))
 
     def vouches_for(self, signer: bytes) -> bool:
         """Whether a member or a member's device signs with this key: what else it says is kept and passed on."""
@@ -177,7 +173,7 @@ class Roster:
         This is so for members' statements, those of joiners with an invite, and those that a revocation keeps. Anyone
         who knows the network's id could make any number of others.
         """
-        invites = self._ledger.invites.get(signer, ())
+        invites = self.ledger.invites.get(signer, ())
         return (
             self.vouches_for(signer)
             or digest in self._lasting
@@ -193,7 +189,7 @@ class Roster:
         if signer == self.leader or digest in self._needed:
             return None
         owner = OwnerId(signer) if OwnerId(signer) in self._full else self.owner_of(NodeId(signer))
-        return signer if owner is None and signer in self._ledger.invites else owner
+        return signer if owner is None and signer in self.ledger.invites else owner
 
     def name_of(self, owner: OwnerId) -> str:
         """Return the last name that an owner, a revoked one too, gave itself; empty for a stranger."""
@@ -223,11 +219,11 @@ class Roster:
         statement = (
             SignedBody(digest(invite), invite.signer, body) if isinstance(body, Grant) and body.one_time else None
         )
-        return statement is not None and inviter_of(self._ledger, statement, self._chains) is not None
+        return statement is not None and inviter_of(self.ledger, statement, self._chains) is not None
 
     def may_know(self, owner: OwnerId, join_digest: bytes) -> bool:
         """Whether an owner is a member, or was admitted on this join grant: a certificate may be all that lacks."""
-        return owner in self._full or join_digest in self._ledger.admissions
+        return owner in self._full or join_digest in self.ledger.admissions
 
     def users_of(self, one_time: bytes) -> frozenset[OwnerId]:
         """Return the owners, revoked ones too, that a device of a present or past member admitted on a one-time key."""
@@ -255,25 +251,22 @@ class Roster:
                 "The chain of admissions behind this device is too long.",
                 "Have it admitted by the leader's node.",
             )
-        return tuple(self._ledger.signed[digest] for digest in digests)
+        return tuple(self.ledger.signed[digest] for digest in digests)
 
     def _index(self) -> None:
         for owner, chains in self._chains.items():
             full = [chain for chain in chains.values() if chain.scope is None]
             if full:
                 self._full[owner] = min(full, key=lambda each: (each.depth, not each.invites))
-        for node, certificates in self._ledger.certificates.items():
+        for node, certificates in self.ledger.certificates.items():
             for statement in certificates:
-                if (
-                    OwnerId(statement.signer) in self._full
-                    and self._ledger.device_scope(statement.signer, node) is None
-                ):
+                if OwnerId(statement.signer) in self._full and self.ledger.device_scope(statement.signer, node) is None:
                     self._devices.setdefault(node, statement)
-        for join in self._ledger.joins:
+        for join in self.ledger.joins:
             joiner = OwnerId(join.body.subject)
-            if any(self.was_admitted(NodeId(each.signer)) for each in self._ledger.admissions.get(join.digest, ())):
+            if any(self.was_admitted(NodeId(each.signer)) for each in self.ledger.admissions.get(join.digest, ())):
                 self._users[join.signer].add(joiner)
-            entries = list(ways_of(self._ledger, join, self._chains))
+            entries = list(ways_of(self.ledger, join, self._chains))
             if entries or joiner == self.leader != self.founder:  # who leads is one even if all are out who let it in
                 self._names[joiner] = max(self._names.get(joiner, (0, "")), (join.body.created, join.body.name))
             for entry in entries:
@@ -281,7 +274,7 @@ class Roster:
                 self._works[entry.admission.signer].add(entry.admission.digest)
                 self._works[entry.certificate.signer].add(entry.admission.digest)
                 self._lasting.add(entry.certificate.digest)
-        for revocation in self._ledger.revocations.values():
+        for revocation in self.ledger.revocations.values():
             self._works[revocation.signer].add(revocation.digest)
             if revocation.signer == self.leader:
                 self._needed.update(revocation.body.keeps)
@@ -291,7 +284,7 @@ class Roster:
         self._needed.update(d for some in self._chains.values() for chain in some.values() for d in chain.statements)
 
     def _find_alarms(self) -> Iterator[InviteConflict]:
-        for one_time, invites in sorted(self._ledger.invites.items()):
+        for one_time, invites in sorted(self.ledger.invites.items()):
             inviters = {OwnerId(statement.signer) for statement in invites} & self._chains.keys()
             owners = self.users_of(one_time)
             if inviters and len(owners) > 1:

@@ -174,14 +174,9 @@ class FailureDetector:
         self._absences: dict[NodeId, float] = dict(absences or {})
         self._ticked_at: float | None = None
         self._swim = SwimDetector(me, self._settings.probes, seed=seed, sign=sign)
-        self._probing = False
-        """Whether there are too many nodes to ping them all."""
-        self._isolation = Isolation()
-
-    @property
-    def probing(self) -> bool:
+        self.probing = False
         """Whether there are too many nodes to ping them all, as of the last tick."""
-        return self._probing
+        self._isolation = Isolation()
 
     def is_probed(self, node: NodeId) -> bool:
         """Whether a node is probed now and then; others are pinged whenever they are quiet."""
@@ -222,7 +217,7 @@ class FailureDetector:
         entry.state = NodeState.ALIVE
         self._swim.heard(node, now)
         self._isolation.heard(node, now)
-        if self._probing and entry.able:
+        if self.probing and entry.able:
             self._probe(node, entry, now)
 
     def able(self, node: NodeId, *, able: bool = True) -> None:
@@ -231,7 +226,7 @@ class FailureDetector:
         if entry is None:
             return
         entry.able = able
-        if able and self._probing and entry.state is NodeState.ALIVE and entry.heard_at is not None:
+        if able and self.probing and entry.state is NodeState.ALIVE and entry.heard_at is not None:
             self._probe(node, entry, entry.heard_at)
         elif not able and node in self._swim:
             self._swim.remove(node)
@@ -298,7 +293,7 @@ class FailureDetector:
                     self._away[node] = entry
             if node not in self._swim and self._ping_due(entry, now):
                 pings.append(node)
-        if self._probing:
+        if self.probing:
             pings = [*self._first(pings), *self._swim.probes(now, connected)]
             pings += [node for node in self._missing(now) if node not in pings]
         for node in pings:
@@ -343,7 +338,7 @@ class FailureDetector:
             if self._isolation.excludes(node) or self._swim.gone(node):
                 return NodeState.GONE
             return NodeState.SUSPECT if self._swim.suspected(node) else NodeState.ALIVE
-        if self._probing and not entry.known:
+        if self.probing and not entry.known:
             return NodeState.SUSPECT  # there are too many to have asked it so far
         silence, patience = now - entry.silent_since, self._patience()
         if silence >= self._settings.gone_after_s * patience:
@@ -359,10 +354,10 @@ class FailureDetector:
 
     def _to_judge(self, now: float) -> list[tuple[NodeId, _Node]]:
         """Return those whose state may have changed: all, unless there are too many."""
-        if self._probing:
+        if self.probing:
             patience = self._settings.gone_after_s
             self._isolation.judge(now, patience, silent=now - self._swim.heard_at >= patience)
-        if self._isolation or not self._probing:
+        if self._isolation or not self.probing:
             return list(self._entries.items())
         doubted = {node: self._entries[node] for node in self._swim.doubted}
         some = {**self._silent, **self._away, **doubted}
@@ -388,7 +383,7 @@ class FailureDetector:
 
     def _patience(self) -> float:
         """Return how many times longer nodes may be silent, since too many of them have to be pinged."""
-        return max(1.0, len(self._silent) / self._settings.direct_max) if self._probing else 1.0
+        return max(1.0, len(self._silent) / self._settings.direct_max) if self.probing else 1.0
 
     def _first(self, due: list[NodeId]) -> list[NodeId]:
         """Return the part of those due that is pinged at once: each node begins with others."""
@@ -407,9 +402,9 @@ class FailureDetector:
     def _choose_way(self, now: float) -> None:
         """Ping all of a few nodes; probe one after the other if there are many."""
         probing = len(self._entries) > self._settings.direct_max
-        if probing is self._probing:
+        if probing is self.probing:
             return
-        self._probing = probing
+        self.probing = probing
         for node, entry in self._entries.items():
             if probing and entry.able and entry.state is NodeState.ALIVE:
                 self._probe(node, entry, now)
@@ -426,7 +421,7 @@ class FailureDetector:
             self._silent.pop(node, None)
 
     def _judge_probed(self, now: float, elapsed: float) -> list[Ask]:
-        if not self._probing:
+        if not self.probing:
             return []
         if elapsed > self._settings.tick_gap_max_s:
             self._swim.slept(elapsed)

@@ -84,10 +84,8 @@ class Listeners(Component):
         url = urlsplit(address)
         if url.port == 0 and self._config.advertise is None:
             for former in map(urlsplit, self._members.addresses(self._config.node)):
-                if former.scheme == url.scheme and url.path in {
-                    "",
-                    former.path,
-                }:  # some transports add a key as the path
+                # Some transports add a key as the path.
+                if former.scheme == url.scheme and url.path in {"", former.path}:
                     last = url._replace(netloc=f"{url.netloc.removesuffix(':0')}:{former.port}")
                     with suppress(RefusedError):
                         return await self._pool.listen(last.geturl())

@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Awaitable, Callable, Sequence
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final
 
 from capsa.core.batches import batched
@@ -25,7 +26,6 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.tables import REFILLING
-from capsa.node.store.active_puts import ActivePuts
 from capsa.node.store.former_members import FormerMemberClaims
 from capsa.runtime import concurrently, loop_time
 from capsa.stores.base import COLLECTED_MAX, BlockStore
@@ -40,6 +40,7 @@ _AT_ONCE: Final = 1024
 """Blocks a step: puts and claims go on between two."""
 _IN_VAIN_MAX: Final = 3
 """How often blocks are asked for anew when some of each step were put or claimed meanwhile."""
+_ACTIVE_MANY: Final = 8192
 _UNCONFIRMED: Final = "unconfirmed binning"
 _UNCONFIRMED_SIZE_MAX: Final = 4096
 
@@ -47,6 +48,42 @@ _log = logging.getLogger(__name__)
 
 _Find = Callable[[float, bool], Awaitable[list[BlockId]]]
 _Do = Callable[[Sequence[BlockId], float, Allowance], Awaitable[None]]
+
+
+class ActivePuts(Component):
+    """The claims of the puts under way, by the session of the command: their blocks are no garbage."""
+
+    def __init__(self, context: NodeContext) -> None:
+        super().__init__(context)
+        self._claims = self._state.claims
+        self._by_session: defaultdict[Session, set[ClaimId]] = defaultdict(set)
+
+    def add(self, session: Session, claims: Iterable[bytes]) -> None:
+        """Note that a command works on the puts with these claims."""
+        self._by_session[session].update(map(ClaimId, claims))
+
+    def closed(self, session: Session) -> None:
+        """Note that a command has ended."""
+        self._by_session.pop(session, None)
+
+    def all(self) -> frozenset[ClaimId]:
+        """Return the claims of all puts that a command works on."""
+        return frozenset[ClaimId]().union(*self._by_session.values())
+
+    async def forget_recorded(self, session: Session) -> None:
+        """Forget a command's puts that are recorded, once they are many: it may put millions of files."""
+        active = self._by_session[session]
+        if len(active) > _ACTIVE_MANY:
+            known = frozenset(active)
+            active -= known.difference(await self._on_disk(self._claims.unfinished))
+
+    async def give_up_idle(self) -> list[ClaimId]:
+        """Give up all puts that no command works on; return the claims under which they may have left blocks."""
+        unfinished = await self._on_disk(self._claims.unfinished)
+        active = self.all()
+        idle = [claim for claim in unfinished if claim not in active]
+        await self._on_disk(self._claims.give_up, idle)
+        return idle
 
 
 class Collector(Component):
