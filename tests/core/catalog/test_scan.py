@@ -130,3 +130,11 @@ def test_no_representation_shows_a_key() -> None:
     shown = repr((update, page, version("a")))
     for secret in (update.root.key, page.items[0].page.key, version("a").root_key):
         assert secret.hex() not in shown and repr(secret) not in shown
+
+
+@pytest.mark.parametrize(
+    ("folder", "key", "expected"),
+    [("a", "a", True), ("a", "a/b", True), ("a", "a.txt", False), ("a", "ab/c", False), ("", "any/key", True)],
+)
+def test_a_folder_has_its_own_key_and_those_below_it(folder, key, expected):
+    assert any(key in keys for keys in KeyRange.of_folder(folder)) is expected

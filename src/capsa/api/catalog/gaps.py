@@ -1,4 +1,4 @@
-"""Tell programs and people of the owner's computers whose newest list of files cannot be read."""
+"""Report the owner's computers whose newest list of files cannot be read."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ async def find_gaps(connection: HomeConnection) -> list[Gap]:
 
 
 def warn(error: IncompleteError) -> None:
-    """Issue the `IncompleteWarning` that says what this error does."""
+    """Issue an `IncompleteWarning` with the text of this error."""
     warnings.warn(f"{error.message} {error.hint}", IncompleteWarning, stacklevel=3)
 
 

@@ -15,33 +15,22 @@ from capsa.core.files.names import Spellings, nothing_under, usual
 from capsa.errors import NotFoundError, UsageError
 
 
-async def find_version(
-    connection: HomeConnection, key: Spellings, wanted: str | None = None, contents: Contents | None = None
-) -> VersionEntry:
-    """Return a version of a key: the current one, or the one that `wanted` names; `NotFoundError`.
-
-    It is looked up in these `contents`, by default in `contents_now`.
-    """
-    return pick(await find_view(contents or await contents_now(connection, key), key), wanted)
-
-
-async def contents_now(connection: HomeConnection, asked: Spellings) -> Contents:
-    """Return what this owner has stored or, for a path such as `@Ann/films`, what that member publishes there.
-
-    Keys of this owner that begin with such a path come first. Raises as `open_published`.
-    """
-    contents = await connection.shown()
-    if connection.past is None and usual(asked).startswith("@"):
-        from capsa.api.publications.folders import means_published, open_published  # here, since it is rarely needed
-
-        if await means_published(connection, usual(asked)):
-            return await open_published(connection, usual(asked))
-    return contents
+async def find_version(connection: HomeConnection, key: Spellings, wanted: str | None = None) -> VersionEntry:
+    """Return the current version of a key in `view_now`, or the one that `wanted` names; `NotFoundError`."""
+    return pick(await find_view(await (await view_now(connection, key)).shown(), key), wanted)
 
 
 async def view_now(connection: HomeConnection, asked: Spellings = ("",)) -> HomeConnection:
-    """Return a connection that shows `contents_now`; by default the owner's own files."""
-    return replace(connection, past=await contents_now(connection, asked))
+    """Return a connection that shows the owner's files or, for a path such as `@Ann/films`, what Ann publishes there.
+
+    The owner's own keys that begin so come first. A connection that has a view keeps it. Raises as `open_published`.
+    """
+    if connection.view is None and usual(asked).startswith("@"):
+        from capsa.api.publications.folders import means_published, open_published  # here, since it is rarely needed
+
+        if await means_published(connection, usual(asked)):
+            return replace(connection, view=await open_published(connection, usual(asked)))
+    return replace(connection, view=await connection.shown())
 
 
 async def find_keys(connection: HomeConnection, keys: Sequence[Spellings]) -> list[str]:

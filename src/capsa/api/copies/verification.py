@@ -150,13 +150,10 @@ async def _finish_repairs(link: HomeLink) -> int:
 
 async def _select(contents: CurrentContents, key: str) -> Callable[[], AsyncIterator[KeyView]]:
     """Return what yields the keys that are meant: the file or folder of that name, else those that begin so."""
-    selection = Selection(await contents.spelling(Selection.spellings(key)))
+    folder = await contents.spelling(Selection.spellings(key))
 
-    async def named() -> AsyncIterator[KeyView]:
-        if selection.key and not key.endswith("/"):
-            yield await contents.look_up(selection.key)
-        async for view in contents.scan_all(selection.prefix):
-            yield view
+    def named() -> AsyncIterator[KeyView]:
+        return (view async for view in contents.scan_folder(folder) if view.key != folder or not key.endswith("/"))
 
     async for view in named():
         if view.versions:

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 
 from msgspec.structs import asdict
 
+from capsa.api.catalog.lookup import refuse_caps
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import CopiedFile, stored_file_of
 from capsa.client.catalog.versions import pick
@@ -13,7 +14,6 @@ from capsa.client.catalog.writer import Expected
 from capsa.client.publications.publisher import read_publications
 from capsa.core.catalog.moves import Route
 from capsa.core.control.status import AwayLine
-from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import SEPARATOR, as_key, last_part
 from capsa.core.files.restore_paths import Selection
 from capsa.core.publications import combine
@@ -43,8 +43,7 @@ async def copy_or_move(
     """
     if not source or not target:
         raise UsageError("A key is empty.", "Name a file or a folder.")
-    if looks_like_cap(source) or looks_like_cap(target):
-        raise UsageError("This is a cap, but a key is needed.", "See 'capsa ls' for the keys.")
+    refuse_caps(source, target)
     contents = await connection.contents()
     found = await contents.spelling(Selection.spellings(source))
     into = target.endswith(SEPARATOR) or not as_key(target)

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Sequence
 
-from capsa.api.catalog.lookup import find_keys
+from capsa.api.catalog.lookup import find_keys, refuse_caps
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, RemovedFile, removal_result
 from capsa.api.snapshots.forget import ShownKeys, find_showing, ranges_for, take_out
 from capsa.client.catalog.removal import Removed, Remover
 from capsa.client.catalog.writer import Expected
-from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import nothing_under, spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, SurpriseError, UnreachableError, UsageError
@@ -31,8 +30,7 @@ class Removal:
         """Take keys as they were typed; raise `UsageError` if the arguments make no sense together."""
         for key in keys:
             Selection.check_named(key)
-        if any(looks_like_cap(key) for key in keys):  # a secret: it is not repeated
-            raise UsageError("This is a cap, but a key is needed.", "See 'capsa ls' for the keys.")
+        refuse_caps(*keys)
         if version is not None and (recursive or len(set(keys)) > 1):
             raise UsageError("--version is for one file.", "Remove versions one file at a time.")
         if version is not None and from_snapshots:

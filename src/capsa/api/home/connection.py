@@ -66,8 +66,8 @@ class HomeConnection:
     """The last pages of the catalog that were read. They hold keys of files: drop them with those of the owner."""
     snapshots: dict[frozenset[object], list[StoredSnapshot]] = field(default_factory=dict, repr=False)
     """Those of the catalog that was read last, by the roots of its trees. They hold keys, too."""
-    past: Contents | None = field(default=None, repr=False)
-    """What a snapshot shows, to read files as they were then."""
+    view: Contents | None = field(default=None, repr=False)
+    """The files to read in place of the current catalog: those of a snapshot, or of another member's folder."""
 
     @property
     def keys(self) -> OwnerKeys:
@@ -84,8 +84,8 @@ class HomeConnection:
         return await read_contents(self.link, self.owner(), lasting=self.pages)
 
     async def shown(self) -> Contents:
-        """Read what is to be shown: what was stored at the time that was chosen, by default now."""
-        return self.past or await self.contents()
+        """Return the files to read: the `view`, by default the catalog as it is now."""
+        return self.view or await self.contents()
 
     def files(self) -> Files:
         """Return what puts files, and writes the catalog."""

@@ -51,4 +51,4 @@ async def share(
 
 async def view_shared(connection: HomeConnection, cap: Cap) -> HomeConnection:
     """Return a connection that shows a shared folder; raises `RefusedError` for the cap of a file."""
-    return replace(connection, past=await open_shared(connection.link, connection.reader(), cap))
+    return replace(connection, view=await open_shared(connection.link, connection.reader(), cap))

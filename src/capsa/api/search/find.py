@@ -144,7 +144,7 @@ async def _find_published(
 
 
 async def _name_in_use(connection: HomeConnection, contents: Contents, text: str, among: Query) -> Pattern | None:
-    """Return what finds a text as a name, if it looks like a pattern but a file or folder is called so."""
+    """Return a literal pattern for a text that looks like a shell pattern, if a file or folder has that name."""
     if (name := parse_name(text)) is None:
         return None
     query = replace(among, pattern=name, scope=Scope.CURRENT if among.scope is Scope.NEWEST else among.scope)

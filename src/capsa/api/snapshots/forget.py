@@ -9,14 +9,12 @@ from msgspec import Struct
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
-from capsa.client.snapshots.forget import NOT_FORGOTTEN
+from capsa.client.snapshots.forget import NOT_FORGOTTEN, find_shown_only_by, remove_superseded, superseded
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
-from capsa.client.snapshots.prune import find_shown_only_by, remove_superseded, superseded
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import Spellings
 from capsa.core.ids import BlockId
-from capsa.core.snapshots.listing import ranges_of
 from capsa.core.snapshots.rules import KeepRules, KeptSnapshot, apply_rules
 from capsa.core.snapshots.selector import find_exactly
 from capsa.errors import NotFoundError, UsageError
@@ -60,7 +58,7 @@ async def forget_snapshots(
     `NotFoundError` if an id or a name fits no snapshot.
     """
     if not choice.ids and not choice.names and keep is None:
-        raise UsageError("It is not said which snapshots to forget.", "Name some, or what to keep.")
+        raise UsageError("No snapshots were chosen.", "Name some, or give rules that say which to keep.")
     found = await find_snapshots(connection)
     now = connection.clock.now()
     chosen = _choose(choice, [one for one in found if not choice.own or one.device == connection.home.node], now)
@@ -120,7 +118,7 @@ class ShownKeys(Struct, frozen=True):
 
 def ranges_for(keys: Sequence[str], prefixes: Sequence[str]) -> list[KeyRange]:
     """Return the range of each key, and all that lies in these folders."""
-    return [*map(KeyRange.only, keys), *(keys for prefix in prefixes for keys in ranges_of(prefix))]
+    return [*map(KeyRange.only, keys), *(keys for prefix in prefixes for keys in KeyRange.of_folder(prefix))]
 
 
 async def find_showing(connection: HomeConnection, ranges: Sequence[KeyRange]) -> ShownKeys:

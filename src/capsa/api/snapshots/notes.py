@@ -1,4 +1,4 @@
-"""What a home keeps for its snapshots in its own folder: whose turn it is, and notes that make the next one quick."""
+"""The home's folder `snapshots`: locks that let one command at a time write, and notes that make the next one quick."""
 
 from __future__ import annotations
 

@@ -22,7 +22,6 @@ from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, prefix_spellings, usual
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Difference, Differences
-from capsa.core.snapshots.listing import ranges_of
 from capsa.core.snapshots.selector import means_now, select_snapshots, shows
 from capsa.errors import NotFoundError, UsageError
 
@@ -67,7 +66,7 @@ async def look_back(
     found = found or select_snapshots(when, snapshots, key, connection.clock.now())
     contents = await open_snapshots(connection.link, found)
     on_found([Snapshot.of(one) for one in found])
-    return replace(connection, past=contents)
+    return replace(connection, view=contents)
 
 
 def check_alone(at: When | None, what: str, version: object) -> None:
@@ -99,7 +98,7 @@ async def bring_back(connection: HomeConnection, key: str, at: When) -> list[Sto
     now, restorer = await connection.contents(), connection.files().restorer
     wanted = (
         RestoreRequest(found.before, found.key)
-        for keys in ranges_of(selection.key)
+        for keys in KeyRange.of_folder(selection.key)
         async for found in _compare(past, now, keys)
         if found.before is not None
     )

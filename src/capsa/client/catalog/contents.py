@@ -139,6 +139,13 @@ class Contents:
         while (view := await self.drive(cursor.next_key())) is not None:
             yield view
 
+    async def scan_folder(self, key: str) -> AsyncIterator[KeyView]:
+        """Yield a key itself and all keys below it, as `scan_all` does; everything if it is empty."""
+        for keys in KeyRange.of_folder(key):
+            cursor = UnionCursor(self.roots.values(), keys)
+            while (view := await self.drive(cursor.next_key())) is not None:
+                yield view
+
     async def scan_removed(self, prefix: str = "", after: str = "") -> AsyncIterator[KeyView]:
         """Yield those of `scan_all` that had a version that was removed."""
         async for view in self.scan_all(prefix, after):

@@ -79,7 +79,7 @@ class Remover:
     async def remove_under(self, selection: Selection) -> AsyncIterator[Removed]:
         """Remove all versions of all files in a selection, in the order of keys, as `remove` does."""
         run = _Run(self._recorder, self._journal, None)
-        for keys in _ranges(selection):
+        for keys in KeyRange.of_folder(selection.key):
             rest = keys
             while outcomes := await run.step(partial(_in_range, keys=rest)):
                 for outcome in outcomes:
@@ -96,7 +96,7 @@ class Remover:
     async def preview_under(self, selection: Selection) -> AsyncIterator[Removed]:
         """Yield what `remove_under` would do, without doing it."""
         contents = await self._recorder.contents()
-        for keys in _ranges(selection):
+        for keys in KeyRange.of_folder(selection.key):
             rest = keys
             while views := await _in_range(contents, keys=rest):
                 for view in views:
@@ -180,7 +180,7 @@ class _Run:
                 continue
             share = _Share(view.key, chosen[-room:], len(chosen) <= room)
             fresh.append(share)
-            entries += _removals(transaction, len(entries), share)
+            entries += removal_entries(transaction, len(entries), share.key, share.versions)
             ended += [entry.claim for entry in share.versions]
             if len(share.versions) == len(view.versions):
                 emptied.add(view.key)
@@ -213,11 +213,13 @@ class _Run:
             await self._journal.forget(some)
 
 
-def _removals(transaction: CatalogTransaction, index: int, share: _Share) -> list[RemovalEntry]:
-    """Return the entries that remove a share; `index` counts the entries before them."""
-    dots = sorted(entry.dot for entry in share.versions)
+def removal_entries(
+    transaction: CatalogTransaction, index: int, key: str, versions: Sequence[VersionEntry]
+) -> list[RemovalEntry]:
+    """Return the entries that remove versions of a key; `index` counts the entries before them."""
+    dots = sorted(entry.dot for entry in versions)
     return [
-        RemovalEntry(share.key, transaction.dot(place), transaction.lamport, tuple(batch))
+        RemovalEntry(key, transaction.dot(place), transaction.lamport, tuple(batch))
         for place, batch in enumerate(batched(dots, REMOVES_MAX), start=index)
     ]
 
@@ -246,9 +248,3 @@ async def _of_keys(contents: Contents, *, keys: Sequence[str]) -> list[KeyView]:
 
 async def _in_range(contents: Contents, *, keys: KeyRange) -> list[KeyView]:
     return await contents.views(keys, KEYS_MAX)
-
-
-def _ranges(selection: Selection) -> list[KeyRange]:
-    """Return the ranges of a selection's keys: other keys lie between a folder's own key and those in it."""
-    under = KeyRange.under(selection.prefix)
-    return [KeyRange.only(selection.key), under] if selection.key else [under]

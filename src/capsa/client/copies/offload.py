@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import suppress
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -27,8 +27,6 @@ from capsa.errors import CapsaError, NotFoundError, UnknownKindError, Unreachabl
 _TOGETHER: Final = 256
 _SIZE_TOGETHER: Final = 1024 * 1024 * 1024
 """Files, and their bytes, that are offloaded together: small ones share requests, and a failure costs little."""
-
-_Views: TypeAlias = AsyncIterator[KeyView]
 
 
 class Offloaded(Struct, frozen=True):
@@ -97,7 +95,7 @@ class FileOffloader:
     def offload(self, keys: Sequence[str]) -> AsyncIterator[Offloaded]:
         """Offload all versions of each key; yield the outcomes. A key that fails does not stop the rest."""
 
-        async def named() -> _Views:
+        async def named() -> AsyncIterator[KeyView]:
             for some in batched(dict.fromkeys(keys), _TOGETHER):
                 for view in (await self._contents.look_up_all(some)).values():
                     yield view
@@ -106,16 +104,9 @@ class FileOffloader:
 
     def offload_under(self, selection: Selection) -> AsyncIterator[Offloaded]:
         """Offload all files in a selection, as `offload` does; nothing is yielded if there are none."""
+        return self._offload_all(view async for view in self._contents.scan_folder(selection.key) if view.versions)
 
-        async def selected() -> _Views:
-            if selection.key and (view := await self._contents.look_up(selection.key)).versions:
-                yield view
-            async for view in self._contents.scan(selection.prefix):
-                yield view
-
-        return self._offload_all(selected())
-
-    async def _offload_all(self, views: _Views) -> AsyncIterator[Offloaded]:
+    async def _offload_all(self, views: AsyncIterator[KeyView]) -> AsyncIterator[Offloaded]:
         batch: list[_File | Offloaded] = []
         size = 0
         async for view in views:

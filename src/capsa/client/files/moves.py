@@ -41,7 +41,6 @@ from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, Root, Shape, name_on_p
 from capsa.core.files.tree import SealedPage
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.listing import ranges_of
 from capsa.errors import (
     CapsaError,
     ChangedError,
@@ -420,7 +419,7 @@ class Mover:
 
 def _ranges(route: Route) -> list[KeyRange]:
     """Return the keys of a route's source; a version is one of a single file."""
-    return ranges_of(route.source)[: 1 if route.version else None]
+    return KeyRange.of_folder(route.source)[: 1 if route.version else None]
 
 
 async def _first_views(contents: Contents, keys: KeyRange, limit: int, *, move: bool) -> list[KeyView]:

@@ -31,7 +31,6 @@ from capsa.client.snapshots.lookup import LISTING
 from capsa.core.catalog.pages import PageRef, Place
 from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.encoding import decode, encode
-from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import ClaimId, NetworkId
 from capsa.core.publications import (
     Folder,
@@ -151,7 +150,7 @@ class Publisher:
             if leaf and writer.at_cut and leaf.child.page.id in known and not changed.within(span):
                 writer.take_over(leaf.child)
                 continue
-            async for entries in current_in(contents, Selection(key), span):
+            async for entries in current_in(contents, key, span):
                 for entry in entries:
                     writer.add(entry)
             await store_written(self._recorder, writer)

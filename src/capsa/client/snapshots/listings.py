@@ -20,10 +20,9 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, UnionCursor
 from capsa.core.control.claims import BATCH_SIZE, BatchClaims, ClaimsOfBatch
-from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.listing import ListingWriter, pages_of, ranges_of
+from capsa.core.snapshots.listing import ListingWriter, pages_of
 
 _VERSIONS_TOGETHER: Final = 1024
 """More entries than a leaf holds."""
@@ -79,13 +78,13 @@ async def find_changed(contents: Contents, seen: bytes) -> tuple[ChangedKeys, by
     return ChangedKeys(ranges), b"".join(names)
 
 
-async def current_in(contents: Contents, selection: Selection, span: KeyRange) -> AsyncIterator[list[VersionEntry]]:
-    """Yield the current versions of the selected keys in a span, and the metadata of folders, in order.
+async def current_in(contents: Contents, folder: str, span: KeyRange) -> AsyncIterator[list[VersionEntry]]:
+    """Yield the current versions of a folder's keys in a span, and the metadata of folders, in order.
 
     Each list but the last has more entries than a leaf holds.
     """
     found: list[VersionEntry] = []
-    for keys in ranges_of(selection.key):
+    for keys in KeyRange.of_folder(folder):
         if (both := keys.common(span)) is None:
             continue
         cursor = UnionCursor(contents.roots.values(), both)

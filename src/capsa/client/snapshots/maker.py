@@ -30,7 +30,6 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Child, PageRef, Place
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
-from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, ends_leaf, pages_of, spans_of, versions_on
 from capsa.core.snapshots.record import BATCH_SIZE, SHARED, SnapshotRecord, SnapshotState
@@ -235,7 +234,7 @@ class _Draft:
         claims = {entry.dot: entry.claim for entry in before if entry.claim != UNCLAIMED}
         for entry in before:
             self._count(entry, -1)
-        async for found in current_in(self._contents, Selection(self._record.prefix), span):
+        async for found in current_in(self._contents, self._record.prefix, span):
             entries = [entry for entry in found if not any(entry.key in keys for keys in self._without)]
             for entry in entries:
                 self._count(entry)

@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from capsa.core.catalog.entries import StoredEntry
 from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at, places_in
+from capsa.core.files.names import SEPARATOR
 
 _CHARACTER_LAST = chr(0x10FFFF)
 
@@ -26,6 +27,11 @@ class KeyRange(Struct, frozen=True):
         """Return the range of keys that begin with a text: `photos/` is a folder, `photos` also finds `photos2/a`."""
         stem = prefix.rstrip(_CHARACTER_LAST)
         return cls(prefix, stem[:-1] + chr(ord(stem[-1]) + 1) if stem else None)
+
+    @classmethod
+    def of_folder(cls, key: str) -> list[KeyRange]:
+        """Return the ranges of a key and of all below it, as other keys lie between; everything for an empty key."""
+        return [cls.only(key), cls.under(key + SEPARATOR)] if key else [cls()]
 
     def after(self, key: str) -> KeyRange:
         """Return the part of this range behind `key`, to continue an earlier reading."""

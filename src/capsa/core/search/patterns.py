@@ -1,4 +1,4 @@
-"""What a user looks for: words of a name, or a pattern as the shell has them, for the name or for the whole key.
+"""Parse a search text: words of a name, or a shell pattern for the name or for the whole key.
 
 Accents and normal forms never matter; capitals do where the pattern has some.
 """
@@ -27,7 +27,7 @@ _ANY: Final = r"[^/\n]"
 class Pattern(Struct, frozen=True):
     """A parsed pattern. It compares texts that `fold` prepared.
 
-    What fits has the `literal` in it. Without a `regex`, all `words` must be in a path, and one end in its last part.
+    Every match contains the `literal`. Without a `regex`, all `words` must be in a path, and one end in its last part.
     `by_name`: only the last part is compared. Only folders can fit if `only_folders`.
     """
 
@@ -68,12 +68,12 @@ def without_marks(text: str) -> str:
 
 
 def parse_words(text: str) -> Pattern:
-    """Return what finds all words of a text, whatever their capitals; `UsageError` if there are none."""
+    """Return a pattern for all words of a text, whatever their capitals; `UsageError` if there are none."""
     return _of_words(text, capitals=False)
 
 
 def parse_pattern(text: str) -> Pattern:
-    """Return what finds a shell pattern, or else words; `UsageError`.
+    """Parse a shell pattern, or else words; `UsageError`.
 
     A pattern with a slash, other than one at its end, is compared with whole keys, as gitignore(5) has it; one that
     ends with a slash finds folders. A pattern also finds the name that is spelt as it is.
@@ -89,7 +89,7 @@ def parse_pattern(text: str) -> Pattern:
 
 
 def parse_name(text: str) -> Pattern | None:
-    """Return what finds a text with brackets or a question mark as the name that it may be; else None.
+    """Return a pattern that takes a text with brackets or a question mark literally; None for other texts.
 
     Stars alone always make a pattern: a file called `*.jpg`, left by a script, must not hide all pictures.
     """

@@ -31,7 +31,7 @@ class Scope(StrEnum):
 
 
 class Query(Struct, frozen=True):
-    """What is looked for among some `keys`; all of it must be true of a version.
+    """The conditions that a version among some `keys` must all meet.
 
     `type` is a kind, a media type such as `image/jpeg`, or a half of one: `image`, `pdf`. `newer` and `older` bound the
     time of the file, in Unix seconds, and `larger` and `smaller` its size in bytes, these excluded.
@@ -48,7 +48,7 @@ class Query(Struct, frozen=True):
 
     @property
     def finds_folders(self) -> bool:
-        """Whether folders are told that have no entry of their own, but files in them."""
+        """Whether folders are found that have files, but no entry of their own."""
         bounds = (self.newer, self.older, self.larger, self.smaller)
         return (
             self.pattern is not None
@@ -91,7 +91,7 @@ class Selector:
         """The last key whose folders were looked at."""
 
     def select(self, part: Part, types: Sequence[str]) -> list[Hit]:
-        """Return what is found in a part; `types` are the media types that its rows refer to."""
+        """Return the hits in a part; `types` are the media types that its rows refer to."""
         if self._types is not None:
             wanted = self._query.type
             for place in range(self._types_known, len(types)):

@@ -30,7 +30,6 @@ from capsa.core.catalog.pages import (
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.encoding import encode
 from capsa.core.files.names import KEY_SIZE_MAX
-from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 
 _CUTS: Final = 128
@@ -186,19 +185,12 @@ def versions_on(leaf: Place) -> Steps[list[VersionEntry]]:
     return [entry for entry in page.items if isinstance(entry, VersionEntry)]
 
 
-def ranges_of(prefix: str) -> list[KeyRange]:
-    """Return the keys of a folder: other keys lie between its own and those in it."""
-    selection = Selection(prefix)
-    under = KeyRange.under(selection.prefix)
-    return [KeyRange.only(prefix), under] if prefix else [under]
-
-
 def layers(prefixes: Sequence[str]) -> list[tuple[KeyRange, int]]:
     """Return ranges of keys in order, each with the place of the last of these folders that has them.
 
     Of several snapshots that show a key, the newest counts.
     """
-    ranges = [ranges_of(prefix) for prefix in prefixes]
+    ranges = [KeyRange.of_folder(prefix) for prefix in prefixes]
     ends = {end for some in ranges for keys in some for end in (keys.low, keys.high)}
     lows = sorted(end for end in ends if end is not None)
     found: list[tuple[KeyRange, int]] = []

@@ -54,10 +54,10 @@ def check_snapshot_name(name: str) -> None:
 def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, zone: tzinfo | None = None) -> list[S]:
     """Return the snapshots that together show the `asked` key or prefix as it was at a time, the oldest first.
 
-    A day or a time means the newest that were made up to its end: one that shows all, and those of folders in it that
-    are newer. A name means the newest snapshot that is called so; one that fits exactly wins. Where all is `asked` for,
-    a name means all that its snapshot shows. Raises `NotFoundError` if there is none, `UsageError` if the text may mean
-    two days.
+    A date means the last snapshot up to the end of that day, a time the last up to then: the one that shows all that is
+    asked for, and newer ones of folders in it. A name means the newest snapshot that is called so; an exact match wins.
+    If nothing is `asked` for, a name means all that its snapshot shows. Raises `NotFoundError` if there is none,
+    `UsageError` if the text may mean two days.
     """
     if not snapshots:
         raise NotFoundError("There are no snapshots yet.", "'capsa snapshot' makes one.")
@@ -88,7 +88,7 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
 
 
 def _newest_of_each(snapshots: Sequence[S]) -> list[S]:
-    """Return the newest snapshot of each folder, without those that a newer one of a folder above tells more of."""
+    """Return the newest snapshot of each folder, except those that a newer one of a folder above covers."""
     by_prefix = {one.prefix: one for one in sorted(snapshots, key=_age)}
     newest = sorted(by_prefix.values(), key=_age)
     return [one for at, one in enumerate(newest, 1) if not any(shows(later, one.prefix) for later in newest[at:])]

@@ -11,7 +11,7 @@ from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.output import Screen, sentence
 
 _NOT_READERS: Final = frozenset({"put", "wait", "leave", "revoke", "unpublish"})
-"""Commands whose result does not depend on what is hidden: they remark on it, and keep their exit code."""
+"""Commands whose result does not depend on hidden files: they print a note, and keep their exit code."""
 _REPORTERS: Final = frozenset({"status", "doctor", "support-bundle"})
 """Commands that report it in their own way."""
 _OUTWEIGHED: Final = (Exit.DONE, Exit.NOT_FOUND, Exit.FEWER_COPIES)

@@ -42,5 +42,5 @@ async def view_at(when: str | None, context: HomeConnection, asked: Spellings, s
     if means_now(when):
         return await view_now(context)
     if await means_published(context, usual(asked)):
-        raise UsageError("What members publish can only be had as it is now.", "Leave out --at.")
+        raise UsageError("Published folders have no snapshots.", "Leave out --at.")
     return await look_back(context, when, asked, name_them)

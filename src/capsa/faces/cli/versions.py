@@ -49,7 +49,7 @@ def show_size_of(version: VersionEntry) -> str:
 
 
 async def show_target(context: HomeConnection, version: VersionEntry) -> str:
-    """Return what stands behind a key: where a link leads, as far as that can be found out, or a folder's slash."""
+    """Return the text behind a key: a link's target, `?` if that cannot be read, or a folder's slash."""
     if version.kind is Kind.LINK:
         with suppress(CapsaError):
             return f" -> {one_line(await read_link(context, version))}"
@@ -66,7 +66,7 @@ def show_copies(durable: int, wanted: int, offline: int, away: Sequence[AwayLine
 
 
 def show_unreadable(durable: int) -> str:
-    """Say when a file can be read again of which no node that counts has all; nothing if one does."""
+    """Return the remark for a file without a whole copy; nothing if it has one."""
     return "" if durable else " until nodes that have it are back"
 
 

@@ -1,4 +1,4 @@
-"""`forget`: let snapshots go, by name or by rules."""
+"""`forget`: remove snapshots, by name or by rules."""
 
 from __future__ import annotations
 
@@ -75,5 +75,5 @@ def _rules_of(options: Namespace) -> KeepRules:
     if options.snapshots and rules:
         raise UsageError("Both snapshots and rules were given.", "Leave out one of them.")
     if not options.snapshots and not rules:
-        raise UsageError("Nothing says which snapshots to keep.", "Give a rule such as --keep-daily 30, or name some.")
+        raise UsageError("No snapshots and no rules were given.", "Name snapshots, or give a rule: --keep-daily 30.")
     return rules

@@ -79,7 +79,7 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
         screen.note(show_absent_holders(report.away))
     if report.sampled:
         names = ", ".join(line.name for line in report.sampled)
-        screen.note(f"Too old for --deep, so that only samples were read: {names}. Update capsa there.")
+        screen.note(f"Only samples were read on {names}: update capsa there to use --deep.")
     if report.lost:
         screen.note("No node has the lost blocks. If you have these files elsewhere, store them again.")
         return Exit.INTEGRITY
