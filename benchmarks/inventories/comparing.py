@@ -41,11 +41,11 @@ class _Line:
     async def session(self, node: NodeId) -> _Line:
         return self
 
-    async def call(self, message: Message, *, timeout: float) -> SimpleNamespace:
+    async def ask(self, node: NodeId, message: Message) -> Any:
         tell: Any = self._holder.tell if isinstance(message, GetSums) else self._holder.tell_parts
         answer, _ = await tell(self, message, memoryview(b""))
         self.sent += sum(_AROUND + len(self._codec.encode(Type.REPLY, 1, one, 0)) for one in (message, answer))
-        return SimpleNamespace(body=answer)
+        return answer
 
     def can(self, node: NodeId, feature: str) -> bool:
         return True

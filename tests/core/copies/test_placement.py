@@ -14,12 +14,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from capsa.core.copies import placement
-from capsa.core.copies.placement import ORDERS_KEPT_MAX, Candidate, Orders, group_of, order, picks
+from capsa.core.copies.placement import ORDERS_KEPT_MAX, Candidate, Orders, group_of, picks
 from capsa.core.ids import BlockId, NodeId, OwnerId
 
 VECTORS: dict[str, Any] = json.loads((Path(__file__).parents[2] / "vectors" / "placement.json").read_text())
 GB = 10**9
 HOME, ME, HERE = NodeId(b"h" * 32), OwnerId(b"m" * 32), "here"
+
+
+def order(group, candidates):
+    return list(Orders(candidates).of_group(group))
 
 
 def node(name: str) -> NodeId:

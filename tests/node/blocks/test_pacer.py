@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from capsa.node.blocks.pacer import FetchPacer
+from capsa.node.blocks.fetcher import FetchPacer
 from capsa.testing.world.loop import run
 
 LARGE, SMALL = 1024 * 1024, 17_000

@@ -60,11 +60,11 @@ class Pair:
     async def session(self, node: NodeId) -> Pair:
         return self
 
-    async def call(self, message: Message, *, timeout: float) -> SimpleNamespace:
+    async def ask(self, node: NodeId, message: Message) -> Message:
         self.asked.append(message)
         tell: Any = self.holder.tell if isinstance(message, GetSums) else self.holder.tell_parts
         answer, _ = await tell(self, message, memoryview(b""))
-        return SimpleNamespace(body=self.answers.get(type(message), answer))
+        return self.answers.get(type(message), answer)
 
     def can(self, node: NodeId, feature: str) -> bool:
         return True

@@ -1,7 +1,7 @@
 """How a computer leaves its network: the messages from the command to its home's node, and whether it may go.
 
 The node takes nothing more, and moves what it keeps for others. Then the command signs the revocation of this device.
-All of it can be repeated: whoever was interrupted goes on where it ended.
+All of it can be repeated: an interrupted departure goes on where it ended.
 """
 
 from __future__ import annotations
@@ -58,19 +58,19 @@ class Readiness(StrEnum):
     READY = "ready"
     MOVING = "moving"
     NO_OTHERS = "no others"
-    """Nothing can be moved, and nobody would learn that it left."""
+    """Nothing can be moved, and no node would learn that it left."""
     STUCK = "stuck"
     """Other nodes take no more of what is here."""
     ALONE = "alone"
     """Files of its owner are on no other node that answers."""
 
 
-def judge_readiness(told: LeaveReply) -> Readiness:
+def judge_readiness(reply: LeaveReply) -> Readiness:
     """Return what still keeps a node from leaving, the first thing to do first."""
-    if not told.others:
+    if not reply.others:
         return Readiness.NO_OTHERS
-    if told.moving:
+    if reply.moving:
         return Readiness.MOVING
-    if told.alone:
+    if reply.alone:
         return Readiness.ALONE
-    return Readiness.STUCK if told.stuck else Readiness.READY
+    return Readiness.STUCK if reply.stuck else Readiness.READY

@@ -67,11 +67,6 @@ class Orders:
         return self.of_group(group_of(block))
 
 
-def order(group: int, candidates: Iterable[Candidate]) -> list[Candidate]:
-    """Return the order of `candidates` for one group; `Orders` is cheaper for many."""
-    return list(_rank(group, _weigh(candidates)))
-
-
 def picks(
     order: Iterable[Candidate],
     *,

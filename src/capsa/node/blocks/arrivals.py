@@ -9,8 +9,7 @@ from capsa.core.ids import BlockId, Buffer, ClaimId
 from capsa.errors import LostConnectionError, leading
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.blocks.transfers import TransferTotals
-from capsa.node.settings import NodeConfig
-from capsa.node.storage import Storage
+from capsa.node.context import NodeContext
 from capsa.runtime import TaskOwner
 from capsa.stores.base import BlockStore
 
@@ -18,16 +17,15 @@ from capsa.stores.base import BlockStore
 class Arrivals(TaskOwner):
     """Blocks that a put brings: they are kept here, and go to their holders at the same time."""
 
-    def __init__(self, config: NodeConfig, *, storage: Storage, sender: BlockSender, transfers: TransferTotals) -> None:
-        self._config = config
-        self._store = storage.puts
-        self._records = storage.records
+    def __init__(self, context: NodeContext, sender: BlockSender, transfers: TransferTotals) -> None:
+        self._node = context.config.node
+        self._storage = context.storage
         self._sender = sender
         self._transfers = transfers
         self._on_their_way: dict[BlockId, asyncio.Future[None]] = {}
 
     def new(self, missing: Collection[BlockId]) -> set[BlockId]:
-        """Those of the blocks missing here that are not on their way already, for a command that was interrupted."""
+        """Return those of the missing blocks that an interrupted command has not left on their way."""
         return {block for block in missing if block not in self._on_their_way}
 
     async def keep(
@@ -49,7 +47,7 @@ class Arrivals(TaskOwner):
         done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         for block, _ in new:
             self._on_their_way[block] = done
-        here = self._records if record else self._store
+        here = self._storage.records if record else self._storage.puts
         self._tasks.create_task(self._carry(done, here, claim, copies, blocks, new))
         await self.wait(block for block, _ in blocks)
         await asyncio.shield(done)
@@ -78,7 +76,7 @@ class Arrivals(TaskOwner):
                     del self._on_their_way[block]
 
     async def _keep_here(self, here: BlockStore, claim: ClaimId, blocks: Sequence[tuple[BlockId, Buffer]]) -> None:
-        with self._transfers.copying(self._config.node, blocks):
+        with self._transfers.copying(self._node, blocks):
             await here.put(claim, blocks)
 
     async def wait(self, blocks: Iterable[BlockId]) -> None:

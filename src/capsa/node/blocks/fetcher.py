@@ -1,6 +1,6 @@
 """Fetch a block: from this store, else from its holders in the order of placement, else from any node that has it.
 
-`Find` is the broadcast of last resort: it reaches holders that nobody can compute, such as the home that put a
+`Find` is the broadcast of last resort: it reaches holders that placement does not name, such as the home that put a
 block, or a node that stood in for an absent holder.
 """
 
@@ -9,13 +9,14 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
 from itertools import chain
 
 from capsa.core.batches import BlockBatch, batched, unpack
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId, block_id
 from capsa.core.messages import PAYLOAD_SIZE_MAX, Find, Found, Get, GetSeveral, Got, GotSeveral
+from capsa.core.wire.frames import SHORT_SIZE_MAX
 from capsa.errors import (
     CapsaError,
     DeadlineError,
@@ -29,9 +30,8 @@ from capsa.errors import (
 from capsa.net.session import Session
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.transfers import TransferTotals
-from capsa.node.members.membership import Members
-from capsa.node.peers.links import Links
-from capsa.node.settings import Timing
+from capsa.node.context import Component, NodeContext
+from capsa.node.peers.stack import PeerStack
 from capsa.stores.base import BlockStore, first_of
 
 _AT_ONCE = 2
@@ -39,39 +39,36 @@ _GATHERED_AT_ONCE = 8
 _DIAL_AGAIN_SECONDS = 30.0
 """How long `gather` does not wait again for nodes that it dialled in vain: every command may ask."""
 _SOUGHT_MAX = 65_536
-_NO_CLAIM = ClaimId(bytes(CLAIM_ID_SIZE))
+_PACED_AT_ONCE = 6
+"""Fewer make large files slower; more make small ones wait longer, and large ones no faster."""
+_PACED_SECONDS = 0.05
+"""A fetch that takes longer waits for a line or a disk, and lets the next one begin: at least a gigabit a second."""
+NO_CLAIM = ClaimId(bytes(CLAIM_ID_SIZE))
+"""For a block that a part here claims already; without one, it is deleted as pending blocks are."""
 _log = logging.getLogger(__name__)
 
 
-class Fetcher:
+class Fetcher(Component):
     """Finds blocks. Every byte that comes from a peer is checked against the block's id."""
 
-    def __init__(
-        self,
-        store: BlockStore,
-        members: Members,
-        links: Links,
-        placement: Placement,
-        transfers: TransferTotals,
-        timing: Timing,
-    ) -> None:
-        self._store = store
-        self._members = members
-        self._links = links
+    def __init__(self, context: NodeContext, peers: PeerStack, placement: Placement, transfers: TransferTotals) -> None:
+        super().__init__(context)
+        self._store: BlockStore = context.storage.store
+        self._members = peers.members
+        self._links = peers.links
         self._placement = placement
         self._transfers = transfers
-        self._timing = timing
         self._dial_again_at = float("-inf")
         self._sought = set[BlockId]()
-        """Blocks for which `gather` dialled in vain. From then on it asks those within reach: who returns, connects."""
+        """Blocks for which `gather` dialled in vain. Then it asks those within reach: a returning node connects."""
 
     async def fetch(self, block: BlockId, *, keep: bool = False, size: int = 0) -> Buffer:
-        """The block's bytes, from this store if it has them.
+        """Return the block's bytes, from this store if it has them.
 
-        With `keep` it has them from then on, for as long as what nobody claims is kept. `size` is about how many there
-        are, where that is known. A copy here that has rotted is replaced. Raises `NotFoundError` when everybody was
-        asked and nobody has it, `UnreachableError` when somebody who may have it could not be asked, `DiskError` when
-        this store has it, cannot read it now, and nobody else gives it.
+        With `keep`, a fetched block is stored here, for as long as unclaimed blocks are. `size` is about its size, if
+        known. A damaged copy here is replaced. Raises `NotFoundError` if all nodes answered and none has it,
+        `UnreachableError` if one that may have it could not be asked, and `DiskError` if this store has it, cannot read
+        it now, and no other node gives it.
         """
         try:
             return await self._store.get(block)
@@ -91,7 +88,7 @@ class Fetcher:
 
     async def _keep(self, blocks: BlockBatch) -> None:
         try:
-            await self._store.put(_NO_CLAIM, blocks)
+            await self._store.put(NO_CLAIM, blocks)
         except (NoSpaceError, DiskError) as error:
             _log.warning("a block from another node could not be stored: %s", error.message)
 
@@ -132,7 +129,7 @@ class Fetcher:
         return skipped
 
     async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, Buffer]:
-        """Small blocks, as many as one message carries: those here, and those that their first holders give at once.
+        """Return as many small blocks as one message carries: those here, and those their first holders give at once.
 
         Each of the others is to be fetched by itself, which tries harder.
         """
@@ -169,7 +166,7 @@ class Fetcher:
     async def _gather_from(
         self, nodes: Iterable[NodeId], blocks: Sequence[BlockId], answered: set[NodeId]
     ) -> list[BlockId]:
-        """Keep what these nodes have of some blocks, and return the rest; note who `answered` for all of these."""
+        """Keep what these nodes have of some blocks, and return the rest; note the nodes that `answered`."""
         finders = await self.find(dict.fromkeys(nodes, blocks))
         answered.update(finders)
         left: list[BlockId] = []
@@ -191,7 +188,7 @@ class Fetcher:
         return left
 
     async def fetch_remote(self, block: BlockId, size: int = 0) -> Buffer:
-        """The block's bytes from another node; `size` and what is raised are those of `fetch`."""
+        """Return the block's bytes from another node; `size` and what is raised are those of `fetch`."""
         nodes, without = self._placement.readers(block), set[NodeId]()
         found = await self._get_first(nodes, block, size, without)
         if found is None:
@@ -214,7 +211,7 @@ class Fetcher:
     async def _get_first(
         self, nodes: Sequence[NodeId], block: BlockId, size: int, without: set[NodeId]
     ) -> Buffer | None:
-        """The block from the first of these nodes that has it; None if none has. `without` are those that said so.
+        """Return the block from the first of these nodes that has it, or None; add those that lack it to `without`.
 
         They are asked in order, the next one when one fails, or is silent for `hedge` seconds. No more than
         `_AT_ONCE` are asked at once, for where our own line is slow all seem silent; but one more each time that
@@ -247,10 +244,10 @@ class Fetcher:
                     task.cancel()
 
     async def _get(self, node: NodeId, block: BlockId, size: int, without: set[NodeId]) -> Buffer | None:
-        """The block from one node; None if it has no right bytes to give."""
+        """Return the block from one node; None if it has no right bytes to give."""
         try:
             session = await self._links.session(node)
-            with self._transfers.asking(node):
+            with self._transfers.under_way(node):
                 timeout = self._timing.transfer
                 reply = await session.call(Get(block), timeout=timeout, while_moving=True, answer_size=size)
         except (IntegrityError, NotFoundError):  # a copy there that has rotted is none
@@ -271,14 +268,14 @@ class Fetcher:
         return None
 
     async def _get_several(self, node: NodeId, blocks: Sequence[BlockId]) -> BlockBatch:
-        """Those blocks that one node gives; nothing if it is silent for `hedge` seconds.
+        """Return the blocks that one node gives; nothing if it is silent for `hedge` seconds.
 
-        Nor if it takes longer than a transfer may, whatever moves: nobody else is asked for them meanwhile.
+        Nor if it takes longer than a transfer may, whatever moves: no other node is asked for them meanwhile.
         """
         try:
             async with asyncio.timeout(self._timing.hedge):
                 session = await self._links.session(node)
-            with self._transfers.asking(node):
+            with self._transfers.under_way(node):
                 async with asyncio.timeout(self._timing.transfer):
                     reply = await session.call(GetSeveral(tuple(blocks)), timeout=self._timing.hedge, while_moving=True)
             if not isinstance(reply.body, GotSeveral):
@@ -309,15 +306,44 @@ class Fetcher:
         finders: dict[NodeId, set[BlockId]] = {}
 
         async def ask(node: NodeId, blocks: Sequence[BlockId]) -> None:
-            try:
-                session = await self._links.session(node)
-                reply = await session.call(Find(tuple(blocks)), timeout=self._timing.ask)
-            except CapsaError:
-                return
-            if isinstance(reply.body, Found):
-                finders[node] = {blocks[index] for index in reply.body.indexes if index < len(blocks)}
+            with suppress(CapsaError):
+                if isinstance(reply := await self._links.ask(node, Find(tuple(blocks))), Found):
+                    finders[node] = {blocks[index] for index in reply.indexes if index < len(blocks)}
 
         async with asyncio.TaskGroup() as group:
             for node, blocks in asked.items():
                 group.create_task(ask(node, blocks))
         return finders
+
+
+class FetchPacer:
+    """Begins few of the commands' large fetches at a time, in order, so that a small one does not wait for many.
+
+    The loop decrypts, checks and passes on all that has arrived before it turns to anything new, and a fetch takes a
+    dozen turns. With all blocks that eight commands ask for under way, that is a fifth of a second.
+    """
+
+    def __init__(self) -> None:
+        self._places = asyncio.Semaphore(_PACED_AT_ONCE)
+
+    @asynccontextmanager
+    async def fetching(self, size: int) -> AsyncIterator[None]:
+        """Wait until a block of about `size` bytes may be fetched, within the context; a small one may at once."""
+        if size <= SHORT_SIZE_MAX:
+            yield
+            return
+        await self._places.acquire()
+        counted = True
+
+        def leave() -> None:
+            nonlocal counted
+            if counted:
+                counted = False
+                self._places.release()
+
+        overdue = asyncio.get_running_loop().call_later(_PACED_SECONDS, leave)
+        try:
+            yield
+        finally:
+            overdue.cancel()
+            leave()

@@ -2,37 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Callable, Container
 from typing import Protocol
 
 from capsa.core.copies.placement import picks
 from capsa.core.ids import BlockId, NodeId, OwnerId
+from capsa.core.members.statements import NodeRecord
 from capsa.core.store.owner_limit import is_scarce
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links
 
 
 class Preference(Protocol):
-    """Tells of a block which nodes may hold it, where some do already."""
+    """Returns all nodes that may hold a block, its picks first; a full one only if it `holds` the block already."""
 
     def __call__(self, block: BlockId, holds: Container[NodeId] = ()) -> list[NodeId]: ...
 
 
 class Placement:
-    """Picks and readers, at this moment."""
+    """Placement among the members as they are now."""
 
     def __init__(self, members: Members, links: Links) -> None:
         self._members = members
         self._links = links
 
     def preferring(self, home: NodeId, avoid: Container[NodeId] = ()) -> Preference:
-        """What tells of each block of a home, as things are now, all nodes that may hold it: its picks first.
-
-        Whether they can be reached is not looked at. A full node is one of them only if it is among those that hold
-        the block, which are given with it. Nodes in `avoid` are left out.
-        """
+        """Return the preference for the blocks of a home, reachable or not, without the nodes in `avoid`."""
         orders = self._members.orders()
-        owner, zone = self._home(home)
+        record = self._members.record(home)
+        owner, zone = self._members.roster.owner_of(home) or OwnerId(b""), record.zone if record else ""
 
         def preferences(block: BlockId, holds: Container[NodeId] = ()) -> list[NodeId]:
             order = orders.of(block)
@@ -43,35 +41,28 @@ class Placement:
         return preferences
 
     def takers(self) -> set[NodeId]:
-        """The other nodes that take new blocks now, as far as they can be reached."""
-        records = ((node, self._members.record(node)) for node in self._links.reachable())
-        return {node for node, record in records if record is not None and record.capacity and not record.full}
+        """Return the reachable nodes that take new blocks now."""
+        return self._reachable(lambda record: record.capacity > 0 and not record.full)
 
     def spacious(self) -> set[NodeId]:
-        """Those takers that have space for more copies than wanted: others would soon delete them (`Moving`)."""
-        records = ((node, self._members.record(node)) for node in self.takers())
-        return {
-            node
-            for node, record in records
-            if record is not None and not is_scarce(capacity=record.capacity, used=record.capacity - record.free)
-        }
+        """Return the takers that have space for more copies than wanted: others' rebalancers would soon delete them."""
+        return self.takers() - self._reachable(
+            lambda one: is_scarce(capacity=one.capacity, used=one.capacity - one.free)
+        )
 
     def full(self) -> set[NodeId]:
-        """The other nodes that say that they are full, as far as they can be reached."""
-        records = ((node, self._members.record(node)) for node in self._links.reachable())
-        return {node for node, record in records if record is not None and record.full}
+        """Return the reachable nodes that say that they are full."""
+        return self._reachable(lambda record: record.full)
+
+    def _reachable(self, test: Callable[[NodeRecord], bool]) -> set[NodeId]:
+        return {node for node in self._links.reachable() if (record := self._members.record(node)) and test(record)}
 
     def should_hold(self, node: NodeId, block: BlockId, copies: int, home: NodeId) -> bool:
         """Whether a node is among a block's picks, were all reachable, and had it room."""
         return node in self.preferring(home)(block, (node,))[:copies]
 
     def readers(self, block: BlockId) -> list[NodeId]:
-        """Whom to ask for a block, in order: those that can be reached, and of these the trusted ones first."""
+        """Return the reachable nodes in the order in which to ask them for a block, the trusted ones first."""
         reachable = self._links.reachable()
         order = [one.node for one in self._members.orders().of(block) if one.node in reachable]
         return sorted(order, key=self._links.distrusted)
-
-    def _home(self, home: NodeId) -> tuple[OwnerId, str]:
-        record = self._members.record(home)
-        owner = self._members.roster.owner_of(home)
-        return owner or OwnerId(b""), record.zone if record else ""

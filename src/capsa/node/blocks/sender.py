@@ -1,6 +1,6 @@
 """Send blocks to other nodes: a copy to each or, if this node's line is slow, one copy that they pass on.
 
-Nothing here is trusted: what a holder has counts once it gave a receipt (`capsa.node.copies.replicator`).
+Nothing here is trusted: what a holder has counts once it gave a receipt (`capsa.node.copies.copy_sender`).
 
 Nodes that pass on to each other must not wait in a circle. So no more of our own than half of what a session carries is
 passed on by a node at once, and for others' blocks there is the other half, or they are not passed on.
@@ -10,8 +10,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from typing import Final
 
 from capsa.core.batches import BlockBatch, pack
@@ -24,10 +25,9 @@ from capsa.net.session import Session
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
-from capsa.node.peers.links import Links
-from capsa.node.peers.reputation import Reputations
+from capsa.node.peers.stack import PeerStack
 
-SILENCE_TRANSFERS = 2
+SILENCE_TRANSFERS: Final = 2
 """How long a node that let us wait in vain gets nothing new, in times of what a transfer may take."""
 PASSING_TRANSFERS: Final = 2
 """How long a node may take to pass blocks on, for each that follows, in times of what a transfer may take."""
@@ -40,80 +40,100 @@ _FINDING_OUT_MAX: Final = 2
 _FINDING_OUT_TRANSFERS: Final = 4
 """How long others wait for that, in times of what a transfer may take."""
 _REFUSED_SECONDS: Final = 600.0
+_EVERYTHING: Final = b""
 _log = logging.getLogger(__name__)
 
 
-class BlockSender(Component):
-    """Sends blocks, and knows whom not to wait for."""
+class Refusals:
+    """The nodes that are passed over for some `seconds`: for all blocks, or for those of an owner or a claim part.
 
-    def __init__(
-        self,
-        context: NodeContext,
-        links: Links,
-        placement: Placement,
-        reputations: Reputations,
-        transfers: TransferTotals,
-        uplink: Uplink,
-    ) -> None:
+    Each job has its own, since each has its own time to try again.
+    """
+
+    def __init__(self, seconds: float = math.inf) -> None:
+        self._seconds = seconds
+        self._until: dict[bytes, dict[NodeId, float]] = {}
+
+    def add(self, node: NodeId, scope: bytes = _EVERYTHING, *, times: int = 1) -> None:
+        """Pass over a node for so many `times` the usual time; `scope` is an owner's id or a part's digest."""
+        self._until.setdefault(scope, {})[node] = asyncio.get_running_loop().time() + times * self._seconds
+
+    def nodes(self, scope: bytes | None = None) -> set[NodeId]:
+        """Return the nodes that are passed over now for this scope; without one, for any."""
+        now, scopes = asyncio.get_running_loop().time(), self._until if scope is None else (scope, _EVERYTHING)
+        return {node for one in scopes for node, until in self._until.get(one, {}).items() if until > now}
+
+    def discard(self, node: NodeId) -> None:
+        """Try a node again."""
+        for nodes in self._until.values():
+            nodes.pop(node, None)
+
+    def forget(self, scope: bytes) -> None:
+        """Try all nodes again for this scope."""
+        self._until.pop(scope, None)
+
+    def clear(self, *, but: Container[bytes] = ()) -> None:
+        """Try all nodes again, but for some scopes."""
+        self._until = {scope: nodes for scope, nodes in self._until.items() if scope in but}
+
+
+class BlockSender(Component):
+    """Sends blocks, and knows which nodes not to wait for."""
+
+    def __init__(self, context: NodeContext, peers: PeerStack, placement: Placement, transfers: TransferTotals) -> None:
         super().__init__(context)
-        self._links = links
+        self.uplink = Uplink(period_size=self._config.uplink_period)
+        self._links = peers.links
+        self._reputations = peers.reputations
         self._placement = placement
-        self._reputations = reputations
         self._transfers = transfers
-        self._uplink = uplink
         self._now = asyncio.get_running_loop().time
         self._finding_out = asyncio.Semaphore(_FINDING_OUT_MAX)
-        self._silent: dict[NodeId, float] = {}
-        self._refused: dict[NodeId, float] = {}
-        """Until when a node gets nothing that refused our blocks, unless it connects anew: it may have been set up
-        otherwise."""
-        self._without_room: dict[NodeId, float] = {}
-        """Until when a node gets no new blocks of ours that had no room for them: it keeps enough for our owner, or is
-        full and has not said so yet. It still gives receipts for what it has."""
-        self._without_page_room: dict[NodeId, float] = {}
+        self._silent = Refusals(SILENCE_TRANSFERS * self._timing.transfer)
+        self._held_up = Refusals(SILENCE_TRANSFERS * self._timing.transfer)
+        """Nodes to which others' blocks are not passed on. They need not be at fault: our own line may be slow."""
+        self._refused = Refusals(_REFUSED_SECONDS)
+        self._without_room = Refusals(_REFUSED_SECONDS)
+        """Nodes that get no new blocks of ours: they keep enough for our owner, or are full and have not said so yet.
+        They still give receipts for what they have."""
+        self._without_page_room = Refusals(_REFUSED_SECONDS)
         """The same for pages of our catalog, which a node takes beyond its limits, unless it runs an older capsa."""
-        self._held_up: dict[NodeId, float] = {}
-        """Until when nothing of others is passed on to a node. It need not be at fault: our own line may be slow."""
         self._ours: defaultdict[NodeId, RequestLimiter] = defaultdict(_passing)
         self._of_others: defaultdict[NodeId, RequestLimiter] = defaultdict(_passing)
 
     def willing(self) -> set[NodeId]:
-        """Nodes that can be reached, and did not let us wait in vain lately."""
-        now = self._now()
-        able = self._links.reachable() - self._reputations.distrusted
-        return {node for node in able if max(self._silent.get(node, 0.0), self._refused.get(node, 0.0)) <= now}
+        """Return the nodes that can be reached, and were neither silent nor refused our blocks lately."""
+        return self._links.reachable() - self._reputations.distrusted - self._silent.nodes() - self._refused.nodes()
 
     def refusing(self, *, pages: bool = False) -> set[NodeId]:
-        """Nodes that have no room for new blocks of ours, though they say that they are not full; or for `pages`."""
-        now, full = self._now(), self._placement.full()
+        """Return the nodes that have no room for new blocks of ours, though they do not say so; or for `pages`."""
         if pages:
-            return {node for node, until in self._without_page_room.items() if until > now}
-        self._without_room = {
-            node: until for node, until in self._without_room.items() if until > now and node not in full
-        }
-        return set(self._without_room)
+            return self._without_page_room.nodes()
+        for node in self._placement.full():
+            self._without_room.discard(node)
+        return self._without_room.nodes()
 
     def takers(self, *, pages: bool = False) -> set[NodeId]:
-        """Nodes that take new blocks of ours now; or `pages` of our catalog, as full ones do, too."""
+        """Return the nodes that take new blocks of ours now; or `pages` of our catalog, as full ones do, too."""
         able = self._placement.takers() | (self._placement.full() if pages else set())
         return (able & self.willing()) - self.refusing(pages=pages)
 
     def met(self, node: NodeId) -> None:
-        """Forget that a node refused blocks: a session with it opened."""
-        self._refused.pop(node, None)
-        self._without_room.pop(node, None)
-        self._without_page_room.pop(node, None)
+        """Forget that a node refused blocks: a session with it opened, and its settings may have changed."""
+        for refusals in (self._refused, self._without_room, self._without_page_room):
+            refusals.discard(node)
 
     def notice_failure(self, node: NodeId, error: CapsaError, *, pages: bool = False) -> None:
         """Pass over a node for a while that did not answer, or that refuses our blocks: others would fare no better."""
+        _log.debug("blocks did not reach node %s: %s", node.hex()[:8], error.message)
         if pages and isinstance(error, NoSpaceError | DiskError) and node not in self.refusing(pages=True):
-            self._without_page_room[node] = self._now() + _REFUSED_SECONDS
+            self._without_page_room.add(node)
         if isinstance(error, DeadlineError):
-            self._silent[node] = self._after_silence()
+            self._silent.add(node)
         elif isinstance(error, RefusedError):
-            self._refused[node] = self._now() + _REFUSED_SECONDS
+            self._refused.add(node)
         elif isinstance(error, NoSpaceError) and node not in self.refusing():
-            self._without_room[node] = self._now() + _REFUSED_SECONDS
+            self._without_room.add(node)
 
     async def send(self, session: Session, claim: ClaimId, batch: BlockBatch) -> None:
         """Have a node store blocks, pending under `claim`."""
@@ -124,9 +144,9 @@ class BlockSender(Component):
     async def spread(self, claim: ClaimId, copies: int, blocks: BlockBatch) -> None:
         """Send blocks of this home to their picks, pending under `claim`. Failures are left to `Replicator.replicate`.
 
-        So are blocks for which there was no room for long while it was not known how fast our line is.
+        So are blocks that waited too long for their turn while the speed of our line was being measured.
         """
-        if copies < 2 or self._uplink.is_known(self._now()):
+        if copies < 2 or self.uplink.is_known(self._now()):
             await self._spread(claim, copies, blocks)
             return
         try:
@@ -147,19 +167,19 @@ class BlockSender(Component):
         if copies < 2:
             await self._send_to_each(claim, routes)
             return
-        period, came = self._uplink.begin(self._now()), 0
+        period, came = self.uplink.begin(self._now()), 0
         try:
             came = await (self._send_along if period.passes_on else self._send_to_each)(claim, routes)
         finally:
-            self._uplink.end(period, self._now(), came // copies)
+            self.uplink.end(period, self._now(), came // copies)
 
     async def pass_on(self, claim: ClaimId, batch: BlockBatch, route: Sequence[NodeId]) -> list[NodeId]:
-        """Send blocks of another home to the first willing node of a route, which passes them on; who has them then.
+        """Send blocks of another home to the first willing node of a route, which passes them on; return the holders.
 
-        That home waits for it, and sends the rest itself: it hears in time what did not go at once.
+        That home waits for the result, and sends the rest itself.
         """
-        now, willing = self._now(), self.willing()
-        route = [node for node in route if node in willing and self._held_up.get(node, 0.0) <= now]
+        willing = self.willing() - self._held_up.nodes()
+        route = [node for node in route if node in willing]
         if not route or not (room := self._of_others[route[0]]).enter_at_once(size := _size(batch)):
             return []
         node, *rest = route
@@ -167,7 +187,7 @@ class BlockSender(Component):
             return await self._pass(node, claim, batch, rest, timeout=self._passing_seconds(route))
         except CapsaError as error:
             if isinstance(error, DeadlineError):
-                self._held_up[node] = self._after_silence()
+                self._held_up.add(node)
             _log.debug("blocks were not passed on to node %s: %s", node.hex()[:8], error.message)
             return []
         finally:
@@ -183,7 +203,7 @@ class BlockSender(Component):
         timeout: float,
         while_moving: bool = False,
     ) -> list[NodeId]:
-        """Send blocks to a node that keeps them and passes them on; who has them then, as it says."""
+        """Send blocks to a node that keeps them and passes them on; return the nodes that it says have them."""
         session = await self._links.session(node)
         ids, sizes, payload = pack(batch)
         reply = await session.call(
@@ -194,7 +214,7 @@ class BlockSender(Component):
         return [node, *(other for other in rest if other in reply.body.nodes)]
 
     async def _send_to_each(self, claim: ClaimId, routes: Mapping[tuple[NodeId, ...], BlockBatch]) -> int:
-        """Each node gets its copy from here; the bytes that came, all copies counted."""
+        """Send each node its copy; return the bytes that arrived, all copies counted."""
         batches: defaultdict[NodeId, list[tuple[BlockId, Buffer]]] = defaultdict(list)
         for route, batch in routes.items():
             for node in route:
@@ -204,13 +224,13 @@ class BlockSender(Component):
         return sum(task.result() for task in sent)
 
     async def _send_along(self, claim: ClaimId, routes: Mapping[tuple[NodeId, ...], BlockBatch]) -> int:
-        """One copy of each block leaves, but for what does not reach all nodes in this way; the bytes that came."""
+        """Send one copy of each block, and more only to nodes that it does not reach; return the bytes that arrived."""
         async with asyncio.TaskGroup() as group:
             sent = [group.create_task(self._lead(claim, batch, route)) for route, batch in routes.items()]
         return sum(task.result() for task in sent)
 
     async def _lead(self, claim: ClaimId, batch: BlockBatch, route: Sequence[NodeId]) -> int:
-        """Have the first node pass blocks on, then the next that has not got them yet; the bytes that came."""
+        """Have the first node pass blocks on, then the next that has not got them; return the bytes that arrived."""
         came, size, left = 0, _size(batch), list(route)
         while left:
             node, *left = left
@@ -225,7 +245,7 @@ class BlockSender(Component):
         return came
 
     async def _hand_over(self, node: NodeId, claim: ClaimId, batch: BlockBatch, rest: Sequence[NodeId]) -> list[NodeId]:
-        """Have a node keep blocks of ours and pass them on; who has them then, as far as is known."""
+        """Have a node keep blocks of ours and pass them on; return the nodes that have them then."""
         willing = self.willing() - self.refusing()  # which may be fewer than when we began to wait for room
         if node not in willing:
             return []
@@ -235,7 +255,7 @@ class BlockSender(Component):
             with self._transfers.copying(node, batch):
                 reached = await self._pass(node, claim, batch, rest, timeout=patience, while_moving=True)
         except CapsaError as error:
-            self._failed(node, error)
+            self.notice_failure(node, error)
             return []
         for other in reached[1:]:
             self._transfers.copied(other, batch)
@@ -245,20 +265,13 @@ class BlockSender(Component):
         try:
             await self.send(await self._links.session(node), claim, batch)
         except CapsaError as error:
-            self._failed(node, error)
+            self.notice_failure(node, error)
             return 0
         return _size(batch)
 
-    def _failed(self, node: NodeId, error: CapsaError) -> None:
-        self.notice_failure(node, error)
-        _log.debug("blocks did not reach node %s: %s", node.hex()[:8], error.message)
-
     def _passing_seconds(self, route: Sequence[NodeId]) -> float:
-        """What it may take until all of these nodes have what is passed on."""
+        """Return how long it may take until all of these nodes have what is passed on."""
         return PASSING_TRANSFERS * self._timing.transfer * len(route)
-
-    def _after_silence(self) -> float:
-        return self._now() + SILENCE_TRANSFERS * self._timing.transfer
 
 
 def _passing() -> RequestLimiter:

@@ -42,52 +42,48 @@ class TransferTotals:
         self._tallies: dict[NodeId, PeerTotals] = {}
 
     def tallies(self) -> dict[NodeId, PeerTotals]:
-        """All of them, as they are now."""
+        """Return all of them, as they are now."""
         return dict(self._tallies)
 
     @contextmanager
-    def copying(self, node: NodeId, blocks: Collection[tuple[object, Buffer]]) -> Iterator[None]:
-        """Around the storing of blocks of our own puts at a node: if it raises, nothing was copied."""
+    def under_way(self, node: NodeId, blocks: int = 1) -> Iterator[None]:
+        """Count blocks that are being sent to a node, or asked of it, within the context."""
         tally = self._of(node)
-        tally.under_way += len(blocks)
+        tally.under_way += blocks
         try:
             yield
         finally:
-            tally.under_way -= len(blocks)
+            tally.under_way -= blocks
+
+    @contextmanager
+    def copying(self, node: NodeId, blocks: Collection[tuple[object, Buffer]]) -> Iterator[None]:
+        """Count blocks of our own puts that a node stores within the context, unless that raises."""
+        with self.under_way(node, len(blocks)):
+            yield
         self.copied(node, blocks)
 
     def copied(self, node: NodeId, blocks: Collection[tuple[object, Buffer]]) -> None:
-        """A node has blocks of our own puts."""
+        """Count blocks of our own puts that a node has."""
         tally = self._of(node)
         tally.copies += len(blocks)
         tally.copies_size += sum(len(data) for _, data in blocks)
 
     def promised(self, node: NodeId, sizes: Collection[int]) -> None:
-        """A node gave a receipt for blocks of these sizes."""
+        """Count blocks of these sizes that a node gave a receipt for."""
         tally = self._of(node)
         tally.promised += len(sizes)
         tally.promised_size += sum(sizes)
 
-    @contextmanager
-    def asking(self, node: NodeId) -> Iterator[None]:
-        """Around the question for one block; `fetched` follows if it came."""
-        tally = self._of(node)
-        tally.under_way += 1
-        try:
-            yield
-        finally:
-            tally.under_way -= 1
-
     def fetched(self, node: NodeId, size: int) -> None:
-        """A node gave a block that is what its id says."""
+        """Count a block that a node gave, and that is what its id says."""
         self._of(node).fetched_size += size
 
     def served(self, node: NodeId, size: int) -> None:
-        """A block was read for a node."""
+        """Count blocks that were read for a node."""
         self._of(node).served_size += size
 
     def taken(self, node: NodeId, size: int) -> None:
-        """Blocks of a node were stored."""
+        """Count blocks that were stored for a node."""
         self._of(node).taken_size += size
 
     def _of(self, node: NodeId) -> PeerTotals:

@@ -6,7 +6,11 @@ them.
 
 from __future__ import annotations
 
-from capsa.core.claims import ClaimPart
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from capsa.core.claims import ClaimItem, ClaimPart
 from capsa.core.control.claims import (
     BATCH_SIZE,
     Adopt,
@@ -26,6 +30,34 @@ from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
+from capsa.node.state.copies import PartRange
+from capsa.node.storage import Storage
+
+
+class Run(Struct, frozen=True):
+    """The `blocks` of a range from index `first` on; none if its claim part cannot be read."""
+
+    range: PartRange
+    first: int
+    blocks: Sequence[tuple[BlockId, int, ClaimItem]]
+
+
+async def read_runs(
+    storage: Storage, ranges: Sequence[PartRange], number: int, index: int
+) -> tuple[list[Run], tuple[int, int]]:
+    """Read `LIST_MAX` blocks at most, from an index of the part with this number on; also return where to go on."""
+    runs, left, known, part = list[Run](), LIST_MAX, b"", None
+    for one in ranges:
+        first, end = max(one.blocks.first, index if one.part == number else 0), one.blocks.first + one.blocks.blocks
+        if len(runs) == LIST_MAX or not left:
+            return runs, (one.part, first)
+        if one.digest != known:
+            known, part = one.digest, await storage.readable_part(one.digest)
+        runs.append(Run(one, first, part.blocks[first : min(end, first + left)] if part else ()))
+        if part and first + left < end:
+            return runs, (one.part, first + left)
+        left -= len(runs[-1].blocks)
+    return runs, (0, 0)
 
 
 class ClaimHandlers(Component):
@@ -49,39 +81,17 @@ class ClaimHandlers(Component):
 
     async def _tell_blocks(self, session: Session, message: TellBlocks, payload: memoryview) -> Answer:
         ranges = await self._on_disk(self._copies.ranges, message.claims, message.part, message.first, LIST_MAX + 1)
+        runs, rest = await read_runs(self._storage, ranges, message.part, message.first)
         places = {claim: place for place, claim in enumerate(message.claims)}
-        runs: list[tuple[int, int]] = []
-        blocks: list[tuple[BlockId, int]] = []
-        offloaded, damaged = set[int](), set[int]()
-        known, part, rest = b"", None, (0, 0)
-        for number, one in enumerate(ranges):
-            first = max(one.blocks.first, message.first if one.part == message.part else 0)
-            end = one.blocks.first + one.blocks.blocks
-            last = min(end, first + LIST_MAX - len(blocks))
-            if number == LIST_MAX or first == last:
-                rest = one.part, first
-                break
-            if one.digest != known:
-                known, part = one.digest, await self._storage.readable_part(one.digest)
-            place = places[one.blocks.claim]
-            if one.blocks.offloaded:
-                offloaded.add(place)
-            if part is None:
-                damaged.add(place)
-                continue
-            runs.append((place, last - first))
-            blocks += [(block, size) for block, size, _ in part.blocks[first:last]]
-            if last < end:
-                rest = one.part, last
-                break
+        readable = [run for run in runs if run.blocks]
         return ClaimBlocks(
-            tuple(place for place, _ in runs),
-            tuple(count for _, count in runs),
-            tuple(block for block, _ in blocks),
-            tuple(size for _, size in blocks),
+            tuple(places[run.range.blocks.claim] for run in readable),
+            tuple(len(run.blocks) for run in readable),
+            tuple(block for run in readable for block, _, _ in run.blocks),
+            tuple(size for run in readable for _, size, _ in run.blocks),
             *rest,
-            offloaded=tuple(sorted(offloaded)),
-            damaged=tuple(sorted(damaged)),
+            offloaded=tuple(sorted({places[run.range.blocks.claim] for run in runs if run.range.blocks.offloaded})),
+            damaged=tuple(sorted({places[run.range.blocks.claim] for run in runs if not run.blocks})),
         ), ()
 
     async def _adopt(self, session: Session, message: Adopt, payload: memoryview) -> Answer:

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep
-from capsa.core.copies.holder_status import HolderStatus
-from capsa.core.messages import Message, Sync
+from capsa.core.messages import Sync
 from capsa.errors import RefusedError
 from capsa.net.rpc import Answer
-from capsa.net.session import MessageHandler, Session
+from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
@@ -21,23 +18,15 @@ class DepartureHandlers(Component):
     def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
         super().__init__(context)
         self._copies = self._state.copies
-        self._liveness = peers.liveness
-        self._members = peers.members
-        self._links = peers.links
-        self._gossiper = peers.gossiper
-        self._listeners = peers.listeners
+        self._peers = peers
         self._rebalancer = replication.rebalancer
         self._replicator = replication.replicator
-
-    @property
-    def handlers(self) -> Mapping[type[Message], MessageHandler]:
-        """Return what answers each kind of message."""
-        return {Leave: self._answer}
+        self.handlers: Handlers = {Leave: self._answer}
 
     @property
     def left(self) -> bool:
         """Whether this node has left: it was to leave, and its owner revoked it."""
-        node, roster = self._config.node, self._members.roster
+        node, roster = self._config.node, self._peers.members.roster
         return self._rebalancer.departure is not None and roster.was_admitted(node) and roster.owner_of(node) is None
 
     def check_stays(self) -> None:
@@ -55,25 +44,25 @@ class DepartureHandlers(Component):
                 if not self._config.serving:
                     raise RefusedError("No node runs in this home that could move anything.", "Start it: 'capsa up'.")
                 await self._rebalancer.depart()
-                await self._listeners.tell()
+                await self._peers.listeners.tell()
                 self._replicator.wake()
             case LeaveStep.UNDO:
                 self.check_stays()
                 await self._rebalancer.depart(undo=True)
-                await self._listeners.tell()
+                await self._peers.listeners.tell()
             case LeaveStep.END if not self.left:
                 if self._rebalancer.departure is None:
                     await self._rebalancer.depart()
-                alone = await self._count_alone()  # nobody answers any more afterwards
+                alone = await self._count_alone()  # no node answers afterwards
                 told = await self._tell(message.revocation)
         return await self._describe(told, await self._count_alone() if alone is None else alone), ()
 
     async def _tell(self, revocation: bytes) -> int:
-        """Take in this node's revocation, and spread it; how many others have it."""
-        before = set(self._links.connected())
-        await self._members.learn(statements=(revocation,))
-        told = await self._gossiper.spread(Sync(statements=(revocation,)))
-        return max(told, len(before - set(self._links.connected())))  # who knows it ends the session, maybe at once
+        """Take in this node's revocation, and spread it; return how many others have it."""
+        before = set(self._peers.links.connected())
+        await self._peers.members.learn(statements=(revocation,))
+        told = await self._peers.gossiper.spread(Sync(statements=(revocation,)))
+        return max(told, len(before - set(self._peers.links.connected())))  # a node that knows ends the session
 
     async def _count_alone(self) -> int:
         """Return how many of this home's claims are on no node that answers now: others may never come back.
@@ -84,8 +73,7 @@ class DepartureHandlers(Component):
         if self.left or (departure is not None and not departure.done):
             present = set(await self._on_disk(self._copies.holders))
         else:
-            statuses = self._liveness.holders()
-            present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT}
+            present = set(self._peers.liveness.present())
         return await self._on_disk(self._copies.alone_count, present)
 
     async def _describe(self, told: int, alone: int) -> LeaveReply:
@@ -97,6 +85,6 @@ class DepartureHandlers(Component):
             moving=max(departure.moving, int(is_new)) if departure else 0,
             stuck=departure.stuck if departure else 0,
             alone=alone,
-            others=len(self._links.connected()),
+            others=len(self._peers.links.connected()),
             told=told,
         )

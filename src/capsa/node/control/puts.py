@@ -32,7 +32,7 @@ class PutHandlers(Component):
         self._claims = self._state.claims
         self._liveness = peers.liveness
         self._gossiper = peers.gossiper
-        self._uplink = replication.uplink
+        self._uplink = replication.sender.uplink
         self._arrivals = replication.arrivals
         self._replicator = replication.replicator
         self._releases = replication.releases

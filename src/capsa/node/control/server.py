@@ -16,7 +16,7 @@ from capsa.core.publications import Publish
 from capsa.errors import DiskError, RefusedError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
-from capsa.node.blocks.pacer import FetchPacer
+from capsa.node.blocks.fetcher import FetchPacer
 from capsa.node.context import Component, NodeContext
 from capsa.node.control.bin import BinHandlers
 from capsa.node.control.catalog import CatalogHandlers

@@ -11,22 +11,22 @@ from typing import Final
 from msgspec import Struct, field
 
 from capsa.core.batches import batched
-from capsa.core.claims import ClaimPart
 from capsa.core.control.copies import DEEP_MAX, Finding, Repairs, RepairsReply, Verified, Verify, VerifyBlocks
 from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.copies.redundancy import CopyStatus, Redundancy, worst
 from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.members.features import REPAIR
-from capsa.core.messages import LIST_MAX, Message, RepairCopies
+from capsa.core.messages import LIST_MAX, RepairCopies
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, ProtocolError
 from capsa.net.rpc import Answer
-from capsa.net.session import MessageHandler, Session
+from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
+from capsa.node.control.claims import read_runs
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.copies.survey import Findings
 from capsa.node.peers.stack import PeerStack
-from capsa.node.state.copies import HeldBlocks, OpenQuestion, PartRange
+from capsa.node.state.copies import HeldBlocks, OpenQuestion
 
 _SEEK_SECONDS: Final = 60.0
 """How long blocks are looked for that no holder has; what was not found by then may still be somewhere."""
@@ -38,20 +38,18 @@ _DEEP_SIZE_MAX: Final = 32 * 1024 * 1024
 
 
 class _Block(Struct, eq=False):
-    """A block to verify, and what is found: `wanted` copies include the home's.
+    """A block to verify, and what is found. The home's copy does not count if it is not wanted at home.
 
-    Where this home stored it: the digest of its claim part, the part's number here, its index there, and whether it is
-    offloaded: then the home's copy does not count.
+    Where this home stored it: the digest of its claim part, the part's number here, and its index there.
     """
 
     id: BlockId
     claim: int
-    wanted: int
+    redundancy: Redundancy
     size: int = 0
     part: bytes = b""
     number: int = 0
     index: int = 0
-    offloaded: bool = False
     held: set[NodeId] = field(default_factory=set)
     offline: set[NodeId] = field(default_factory=set)
     damaged: int = 0
@@ -59,9 +57,8 @@ class _Block(Struct, eq=False):
 
     @property
     def copies(self) -> CopyStatus:
-        """Return how many copies there are."""
-        durable = min(len(self.held | self.offline), self.wanted)
-        return CopyStatus(durable, self.wanted, durable - min(len(self.held), durable))
+        """Return how many copies there are; the home is a holder like any other here."""
+        return Redundancy(self.redundancy.copies, at_home=False).status(len(self.held | self.offline), len(self.held))
 
 
 class Verifier(Component):
@@ -72,8 +69,7 @@ class Verifier(Component):
         self._store = context.storage.store
         self._copies = self._state.copies
         self._liveness = peers.liveness
-        self._links = peers.links
-        self._features = peers.features
+        self._peers = peers
         self._placement = replication.placement
         self._survey = replication.survey
         self._fetcher = replication.fetcher
@@ -81,11 +77,7 @@ class Verifier(Component):
         self._orphans = replication.orphans
         self._orphaned = False
         """Whether copies are missing that only holders can make, and `repair` asked for them."""
-
-    @property
-    def handlers(self) -> Mapping[type[Message], MessageHandler]:
-        """Return what answers each kind of message."""
-        return {Verify: self._verify, VerifyBlocks: self._verify_blocks, Repairs: self._repairs}
+        self.handlers: Handlers = {Verify: self._verify, VerifyBlocks: self._verify_blocks, Repairs: self._repairs}
 
     async def _repairs(self, session: Session, message: Repairs, payload: memoryview) -> Answer:
         if self._orphaned:
@@ -95,45 +87,37 @@ class Verifier(Component):
 
     async def _repair_orphans(self) -> None:
         """Have the holders of what another device stored make its missing copies, if that device is gone."""
-        present = [node for node, status in self._liveness.holders().items() if status is HolderStatus.PRESENT]
         with suppress(TimeoutError):
             async with asyncio.timeout(_REPAIR_SECONDS), asyncio.TaskGroup() as group:
                 group.create_task(self._orphans.hurry(self._config.owner))
-                for node in present:
-                    if self._features.can(node, REPAIR):
+                for node in self._liveness.present():
+                    if self._peers.features.can(node, REPAIR):
                         group.create_task(self._ask_to_repair(node))
 
     async def _ask_to_repair(self, node: NodeId) -> None:
         with suppress(CapsaError):  # it is of an earlier version, or went away
-            session = await self._links.session(node)
+            session = await self._peers.links.session(node)
             await session.call(RepairCopies(), timeout=_REPAIR_SECONDS)
 
     # --- what this home stored
 
     async def _verify(self, session: Session, message: Verify, payload: memoryview) -> Answer:
         """Ask those nodes that gave receipts, and keep what they lack now."""
-        after = message.part, message.index
-        ranges = await self._on_disk(self._copies.ranges, message.claims, *after, LIST_MAX + 1)
+        ranges = await self._on_disk(self._copies.ranges, message.claims, message.part, message.index, LIST_MAX + 1)
+        runs, rest = await read_runs(self._storage, ranges, message.part, message.index)
         places = {claim: place for place, claim in enumerate(message.claims)}
-        known: list[_Block] = []
-        unreadable: list[Finding] = []
-        parts: dict[bytes, ClaimPart | None] = {}
-        rest = [(one.part, one.blocks.first) for one in ranges[LIST_MAX:]]
-        for one in ranges[:LIST_MAX]:
-            first = max(one.blocks.first, message.index if one.part == message.part else 0)
-            if len(known) >= LIST_MAX:
-                rest = [(one.part, first)]
-                break
-            if one.digest not in parts:
-                parts[one.digest] = await self._storage.readable_part(one.digest)
-            if (part := parts[one.digest]) is None:
-                unreadable.append(Finding(places[one.blocks.claim], 0))
-            else:
-                known += _blocks_of(one, part, first, places[one.blocks.claim])
+        unreadable = [Finding(places[run.range.blocks.claim], 0) for run in runs if not run.blocks]
+        known = [
+            _Block(
+                block, places[item.claim], run.range.blocks.redundancy, size, run.range.digest, run.range.part, index
+            )
+            for run in runs
+            for index, (block, size, item) in enumerate(run.blocks, run.first)
+        ]
         size_max = _DEEP_SIZE_MAX if message.deep else LIST_MAX * BLOCK_SIZE_MAX
         blocks = next(batched(known, LIST_MAX, size_max=size_max, size=lambda block: block.size), [])
         if len(blocks) < len(known):
-            rest = [(known[len(blocks)].number, known[len(blocks)].index)]
+            rest = known[len(blocks)].number, known[len(blocks)].index
         asked = await self._holders(blocks)
         with self._copies.asking() as asking:
             found = await self._ask(blocks, asked, deep=message.deep)
@@ -148,7 +132,7 @@ class Verifier(Component):
 
     def _is_missing_here(self, block: _Block) -> bool:
         """Whether this home should have a block, and has not."""
-        return bool(block.part) and not block.offloaded and self._config.node not in block.held
+        return bool(block.part) and block.redundancy.at_home and self._config.node not in block.held
 
     async def _holders(self, blocks: Sequence[_Block]) -> dict[int, list[NodeId]]:
         """Return the nodes to ask for each block, by its place; note the holders that are offline."""
@@ -192,9 +176,8 @@ class Verifier(Component):
         if message.deep and len(message.ids) > DEEP_MAX:
             raise ProtocolError("These are too many blocks to be read at once.")
         statuses, device = self._liveness.holders(), NodeId(message.device)
-        blocks = [_Block(BlockId(block), 0, Redundancy(message.copies).wanted) for block in dict.fromkeys(message.ids)]
-        present = [node for node, status in statuses.items() if status is HolderStatus.PRESENT]
-        found = await self._ask(blocks, dict.fromkeys(range(len(blocks)), present), deep=message.deep)
+        blocks = [_Block(BlockId(block), 0, Redundancy(message.copies)) for block in dict.fromkeys(message.ids)]
+        found = await self._ask(blocks, dict.fromkeys(range(len(blocks)), self._liveness.present()), deep=message.deep)
         offline = {node for node, status in statuses.items() if status in SILENT}
         preferring = self._placement.preferring(device)
         for block in blocks if offline else ():
@@ -219,7 +202,7 @@ class Verifier(Component):
             block.held |= found.holders[place]
             block.offline |= found.silent.intersection(asked[place])
             block.damaged += found.damaged[place] + (block.id in damaged)
-            if block.id in readable and not block.offloaded:
+            if block.id in readable and block.redundancy.at_home:
                 block.held.add(self._config.node)
         return found
 
@@ -238,7 +221,7 @@ class Verifier(Component):
         async def seek(block: _Block) -> None:
             async with slots:
                 try:
-                    await self._fetcher.fetch(block.id, keep=repair and not block.offloaded)
+                    await self._fetcher.fetch(block.id, keep=repair and block.redundancy.at_home)
                 except NotFoundError:
                     block.lost = not block.offline
                 except CapsaError:
@@ -255,9 +238,9 @@ class Verifier(Component):
         blocks: Sequence[_Block],
         sampled: set[NodeId],
         unreadable: Sequence[Finding] = (),
-        rest: Sequence[tuple[int, int]] = (),
+        rest: tuple[int, int] = (0, 0),
     ) -> Verified:
-        part, index = rest[0] if rest else (0, 0)
+        part, index = rest
         by_claim: defaultdict[int, list[_Block]] = defaultdict(list)
         for block in blocks:
             by_claim[block.claim].append(block)
@@ -270,15 +253,6 @@ class Verifier(Component):
             away=tuple(self._liveness.away({node for block in blocks for node in block.offline})),
             sampled=tuple(self._liveness.away(sampled)),
         )
-
-
-def _blocks_of(one: PartRange, part: ClaimPart, first: int, place: int) -> list[_Block]:
-    """Return the blocks of a range from an index on; its claim is at this place in the request."""
-    wanted, where = one.blocks.redundancy.wanted, (one.digest, one.part)
-    return [
-        _Block(part.blocks[index][0], place, wanted, part.blocks[index][1], *where, index, one.blocks.offloaded)
-        for index in range(first, one.blocks.first + one.blocks.blocks)
-    ]
 
 
 def _find(claim: int, blocks: Sequence[_Block]) -> Finding:

@@ -25,11 +25,12 @@ from capsa.node.copies.inventories import InventoryComparer, list_parts
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import SPARE, Survey
 from capsa.node.peers.stack import PeerStack
+from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.copies import HeldBlocks, PartHeld
 
 _log = logging.getLogger(__name__)
 _KEEP_SECONDS: Final = 60.0
-"""Between looks at what is to be kept of who is away."""
+"""How often the nodes that are away are recorded."""
 _SEEN_SECONDS: Final = 600.0
 """By how much the time may be off at which a node was heard last, after this one was killed."""
 _SAMPLES: Final = 256
@@ -42,29 +43,20 @@ _AT_ONCE: Final = 64
 
 
 class Auditor(Component):
-    """Keeps what is known of copies true."""
+    """Keeps the record of this home's copies true."""
 
     def __init__(
-        self,
-        context: NodeContext,
-        peers: PeerStack,
-        placement: Placement,
-        survey: Survey,
-        replicator: Replicator,
-        comparer: InventoryComparer,
+        self, context: NodeContext, peers: PeerStack, placement: Placement, survey: Survey, replicator: Replicator
     ) -> None:
         super().__init__(context)
-        self._store = context.storage.store
         self._copies = self._state.copies
-        self._members = peers.members
+        self._peers = peers
         self._liveness = peers.liveness
-        self._links = peers.links
         self._placement = placement
         self._survey = survey
-        self._reputations = peers.reputations
-        self._released_in = context.storage.segments.released_in
         self._replicator = replicator
-        self._comparer = comparer
+        self._comparer = InventoryComparer(context, peers)
+        self._begun = False
         self._gone = set[tuple[NodeId, HolderStatus]]()
         self._met: set[NodeId] = set()
         """The nodes that opened a session since they were asked last."""
@@ -80,16 +72,10 @@ class Auditor(Component):
         """Watch until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._keep_presence())
-            begun = False
-            while True:
-                try:
-                    if not begun:
-                        await self._begin()
-                        begun = True
-                    await self._look(group)
-                except CapsaError as error:
-                    _log.warning("could not check copies: %s", error.message)
-                await asyncio.sleep(self._timing.tick)
+            look = partial(self._look, group)
+            await PeriodicWorker(look, pause=self._timing.tick, log=_log, failure="could not check copies").run(
+                at_once=True
+            )
 
     async def _begin(self) -> None:
         await self._adopt()
@@ -97,6 +83,7 @@ class Auditor(Component):
         for node in await self._on_disk(self._copies.holders):
             if node not in known:  # revoked while this node was down
                 await self._recount(node)
+        self._begun = True
 
     async def _keep_presence(self) -> None:
         try:
@@ -118,7 +105,7 @@ class Auditor(Component):
         """Count the copies of earlier puts. The nodes that should hold them are assumed to, until they are asked."""
         if await self._on_disk(self._copies.are_counted):
             return
-        parts = await self._store.parts(self._config.owner)
+        parts = await self._storage.store.parts(self._config.owner)
         for digest in await self._on_disk(self._copies.unknown, parts):
             if (part := await self._storage.readable_part(digest)) is None:
                 continue  # a damaged part is fetched from other nodes, and its copies are counted then
@@ -129,23 +116,25 @@ class Auditor(Component):
 
     async def _adopt_part(self, part: ClaimPart) -> None:
         lacking = set(await self._on_disk(self._copies.under_replicated_claims, part.digest))
-        preferring, nodes = self._placement.preferring(part.home), set(self._members.others())
+        preferring, nodes = self._placement.preferring(part.home), set(self._peers.members.others())
         assumed: dict[NodeId, int] = {}
         for index, (block, _, item) in enumerate(part.blocks):
             for node in preferring(block, nodes)[: item.copies] if item.claim not in lacking else ():
                 assumed[node] = assumed.get(node, 0) | 1 << index
-        released, statuses = await self._released_in(part.digest), self._liveness.holders()
+        released, statuses = await self._storage.segments.released_in(part.digest), self._liveness.holders()
         await self._on_disk(self._copies.adopt, part, released, assumed, statuses)
 
-    # --- who counts
+    # --- which nodes count
 
     async def _look(self, group: asyncio.TaskGroup) -> None:
-        """Count anew where a node's copies are lost, or count again; ask those that came back for what they have."""
+        """Count anew the copies of nodes that were lost or came back, and audit the nodes that are due."""
+        if not self._begun:
+            await self._begin()
         gone = {(node, status) for node, status in self._liveness.holders().items() if status in GONE}
         for node in sorted({node for node, _ in gone ^ self._gone}):
             await self._recount(node)
         self._gone = gone
-        for node in self._links.within_reach():
+        for node in self._peers.links.within_reach():
             if self._is_due(node):
                 self._met.discard(node)
                 self._asked_at[node] = self._now()
@@ -155,8 +144,7 @@ class Auditor(Component):
     def _is_due(self, node: NodeId) -> bool:
         if node in self._audited:
             return False
-        timing = self._timing
-        pause = timing.confirm_returned if node in self._met else timing.confirm
+        pause = self._timing.confirm_returned if node in self._met else self._timing.confirm
         return self._now() - self._asked_at.get(node, -math.inf) >= pause
 
     async def _recount(self, node: NodeId) -> None:
@@ -197,8 +185,7 @@ class Auditor(Component):
     async def _find_others(self, giver: NodeId, digest: bytes, indexes: Sequence[int]) -> dict[NodeId, HeldBlocks]:
         """Ask the nodes that may hold blocks of a part, but for one; return what they prove."""
         part = await self._storage.load_part(digest)
-        statuses = self._liveness.holders()
-        present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT} - {giver}
+        present = set(self._liveness.present()) - {giver}
         preferring = self._placement.preferring(part.home, avoid={giver})
         likely = {
             index: preferring(part.ids[index], present)[: part.blocks[index][2].copies + SPARE] for index in indexes
@@ -207,7 +194,7 @@ class Auditor(Component):
         proven = {node: bits_of(index for index in indexes if node in found.holders[index]) for node in present}
         return {node: HeldBlocks(0, held) for node, held in proven.items() if held}
 
-    # --- who still has them
+    # --- which blocks they still have
 
     async def _confirm(self, node: NodeId) -> None:
         """Audit a holder, and compare what it has with what it should have, unless blocks were missing."""
@@ -233,12 +220,12 @@ class Auditor(Component):
         if not missing:
             await self._prove(node, [part for part in known if not part.confirmed])
             if known:
-                await self._reputations.audited(node, self._links, missing=0)
+                await self._peers.reputations.audited(node, self._peers.links, missing=0)
             else:
-                await self._reputations.try_again(node)
+                await self._peers.reputations.try_again(node)
             return known
         known = await self._on_disk(self._copies.parts_of, node)
-        session = await self._links.session(node)
+        session = await self._peers.links.session(node)
         with self._copies.asking() as asking:
             listed = {digest async for digest in list_parts(session, timeout=self._timing.ask)}
             if gone := {part.digest: part.held for part in known if part.digest not in listed}:
@@ -246,7 +233,7 @@ class Auditor(Component):
                 await self._in_batches(tuple(gone), partial(self._copies.lose, node, gone, asking))
         missing += sum(part.held.bit_count() for part in known if part.digest not in listed and part.confirmed)
         missing += await self._prove(node, [part for part in known if part.digest in listed])
-        await self._reputations.audited(node, self._links, missing=missing)
+        await self._peers.reputations.audited(node, self._peers.links, missing=missing)
         return ()
 
     async def _compare(self, node: NodeId, parts: Sequence[PartHeld]) -> None:
@@ -286,13 +273,13 @@ class Auditor(Component):
                 continue
             asked = indexes_of(known.held)
             ids = [part.ids[index] for index in asked]
-            here = set(ids) - set(await self._store.missing(ids))
+            here = set(ids) - set(await self._storage.store.missing(ids))
             with self._copies.asking() as asking:
                 held = bits_of(asked[place] for place in await self._survey.held_by(node, ids, here))
                 if held != known.held or not known.confirmed:
                     await self._note(part.digest, node, HeldBlocks(known.held, held, asking))
             if held != known.held and known.confirmed:
-                released = set(await self._released_in(part.digest))
+                released = set(await self._storage.segments.released_in(part.digest))
                 missing += sum(part.blocks[index][2].claim not in released for index in indexes_of(known.held & ~held))
         return missing
 
@@ -301,9 +288,9 @@ class Auditor(Component):
         for known in parts:
             if (part := await self._storage.readable_part(known.digest)) is None:
                 continue
-            ended = set(await self._released_in(part.digest))
+            ended = set(await self._storage.segments.released_in(part.digest))
             asked = {part.ids[i]: i for i in indexes_of(known.held) if part.blocks[i][2].claim not in ended}
-            if elsewhere := await self._store.missing(list(asked)):
+            if elsewhere := await self._storage.store.missing(list(asked)):
                 block = elsewhere[self._draw(len(elsewhere))]
                 with self._copies.asking() as asking:
                     if await self._survey.sends(node, block):

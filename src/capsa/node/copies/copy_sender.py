@@ -8,8 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import math
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Container, Iterable, Mapping, Sequence, Set
 from typing import Final
 
@@ -23,44 +22,63 @@ from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
 from capsa.net.session import Session
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.placement import Placement
-from capsa.node.blocks.progress import CopyProgress
-from capsa.node.blocks.sender import BlockSender
+from capsa.node.blocks.sender import BlockSender, Refusals
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.survey import NONCE_SIZE
 from capsa.node.peers.links import Links
 from capsa.node.state.copies import HeldBlocks
 
-_EVERYTHING: Final = b""
 _log = logging.getLogger(__name__)
+_WINDOW_SECONDS: Final = 300.0
+_STEP_SECONDS: Final = 5.0
+_TELLING: Final = 8 * 1024 * 1024
+"""So many bytes tell how fast the rest goes, or one in `_SHARE` if that is less: the first few come slowly."""
+_SHARE: Final = 50
 
 
-class Refusals:
-    """The nodes that a job passes over for some `seconds`: for all blocks, or for those of an owner or a claim part.
+class CopyProgress:
+    """How far a job is with its copies: the bytes that are `left`, and those `sent` since it began."""
 
-    Each job has its own, since each has its own time to try again.
-    """
+    def __init__(self) -> None:
+        self.left = 0
+        self.sent = 0
+        self.total = 0
+        """Bytes sent since the node started."""
+        self._last = 0.0
+        self._samples: deque[tuple[float, int]] = deque()
+        """What was sent at some times of the last minutes."""
 
-    def __init__(self, seconds: float = math.inf) -> None:
-        self._seconds = seconds
-        self._until: dict[bytes, dict[NodeId, float]] = {}
+    def begin(self, left: int) -> None:
+        """Begin anew, or end with 0."""
+        self.left, self.sent = left, 0
+        self._samples.clear()
+        self._note(0)
 
-    def add(self, node: NodeId, scope: bytes = _EVERYTHING, *, times: int = 1) -> None:
-        """Pass over a node for so many `times` the usual time; `scope` is an owner's id or a part's digest."""
-        self._until.setdefault(scope, {})[node] = asyncio.get_running_loop().time() + times * self._seconds
+    def add(self, size: int) -> None:
+        """Note that so many bytes were sent."""
+        self.left = max(0, self.left - size)
+        before = self.sent
+        self.sent += size
+        self.total += size
+        self._note(before)
 
-    def nodes(self, scope: bytes | None = None) -> set[NodeId]:
-        """Return the nodes that are passed over now for this scope; without one, for any."""
-        now, scopes = asyncio.get_running_loop().time(), self._until if scope is None else (scope, _EVERYTHING)
-        return {node for one in scopes for node, until in self._until.get(one, {}).items() if until > now}
+    def _note(self, sent: int) -> None:
+        self._last = now = asyncio.get_running_loop().time()
+        if not self._samples or now - self._samples[-1][0] >= _STEP_SECONDS:
+            self._samples.append((now, sent))
+        while len(self._samples) > 1 and now - self._samples[1][0] >= _WINDOW_SECONDS:
+            self._samples.popleft()
 
-    def forget(self, scope: bytes) -> None:
-        """Try all nodes again for this scope."""
-        self._until.pop(scope, None)
-
-    def clear(self, *, but: Container[bytes] = ()) -> None:
-        """Try all nodes again, but for some scopes."""
-        self._until = {scope: nodes for scope, nodes in self._until.items() if scope in but}
+    @property
+    def remaining_s(self) -> int:
+        """Return the seconds that the rest takes at the rate of the last minutes; 0 if too little was sent in these."""
+        now = asyncio.get_running_loop().time()
+        if not self._samples or now - self._last >= _WINDOW_SECONDS:
+            return 0
+        then, before = self._samples[0]
+        sent = self.sent - before
+        return round(self.left * (now - then) / sent) if sent and sent >= min(_TELLING, self.left // _SHARE) else 0
 
 
 class Delivery:
@@ -127,6 +145,7 @@ class CopySender(Component):
         for node, indexes in planned.items():
             error = await self._deliver(delivery, node, indexes, as_home=False)
             if isinstance(error, NoSpaceError | RefusedError):  # it may take other owners' blocks
+                _log.debug("node %s refused copies: %s", node.hex()[:8], error.message)
                 refusals.add(node, delivery.part.owner)
             elif error is not None:
                 self._blocks.notice_failure(node, error)
@@ -175,7 +194,6 @@ class CopySender(Component):
             if any(part.ids[index] not in unread for index in await ask(session, lacking)):
                 raise ProtocolError("A node says that it stored blocks, but does not have them.")
         except CapsaError as error:
-            _log.debug("node %s did not take copies: %s", node.hex()[:8], error.message)
             delivery.failed.add(node)
             delivery.errors[node] = error
             return error

@@ -128,41 +128,32 @@ class InventoryComparer(Component):
             return True
         self._comparing.add((node, owner))
         try:
-            return await self._compare(node, owner, parts, expected, check)
+            await self._links.session(node)  # which tells its features
+            if not self._features.can(node, SUMS):
+                return True
+            before = self._seen.get((node, owner), b"")
+            if not isinstance(reply := await self._links.ask(node, GetSums(owner, root_of(before))), Sums):
+                raise ProtocolError("A node sent an unexpected answer when asked for sums.")
+            if reply.root in (b"", root_of(before)):
+                return bool(reply.root)
+            groups, whole = changed_groups(before, reply.sums), True
+            for some in batched([part for part in parts if group_of(part) in groups], SUMMED_MAX):
+                if different := await self._different(node, some, expected):
+                    whole &= await check(different)
+            if whole and ((node, owner) in self._seen or len(self._seen) < self._seen_max):
+                self._seen[node, owner] = reply.sums
+            return True
         finally:
             self._comparing.discard((node, owner))
-
-    async def _compare(
-        self, node: NodeId, owner: OwnerId, parts: Sequence[bytes], expected: Expected, check: Check
-    ) -> bool:
-        session = await self._links.session(node)
-        if not self._features.can(node, SUMS):
-            return True
-        before = self._seen.get((node, owner), b"")
-        reply = await session.call(GetSums(owner, root_of(before)), timeout=self._timing.ask)
-        if not isinstance(reply.body, Sums):
-            raise ProtocolError("A node sent an unexpected answer when asked for sums.")
-        if reply.body.root in (b"", root_of(before)):
-            return bool(reply.body.root)
-        groups = changed_groups(before, reply.body.sums)
-        whole = True
-        for some in batched([part for part in parts if group_of(part) in groups], SUMMED_MAX):
-            if different := await self._different(node, some, expected):
-                whole &= await check(different)
-        if whole and ((node, owner) in self._seen or len(self._seen) < self._seen_max):
-            self._seen[node, owner] = reply.body.sums
-        return True
 
     async def _different(self, node: NodeId, parts: Sequence[bytes], expected: Expected) -> list[bytes]:
         """Return those of at most `SUMMED_MAX` parts that have another sum on a node than they should."""
         wanted = {digest: found for digest in parts if (found := await self._sum(digest, expected)) is not None}
         if not wanted:
             return []
-        session = await self._links.session(node)  # the first may have ended during the pauses
-        reply = await session.call(GetPartSums(tuple(wanted)), timeout=self._timing.ask)
-        if not isinstance(reply.body, PartSums):
+        if not isinstance(reply := await self._links.ask(node, GetPartSums(tuple(wanted))), PartSums):
             raise ProtocolError("A node sent an unexpected answer when asked for the sums of claims.")
-        held = unpack_sums(reply.body.sums, len(wanted))
+        held = unpack_sums(reply.sums, len(wanted))
         return [digest for digest, found in zip(wanted, held, strict=True) if found != wanted[digest]]
 
     async def _sum(self, digest: bytes, expected: Expected) -> int | None:

@@ -15,8 +15,9 @@ from capsa.core.copies.holder_status import GONE, HolderStatus, indexes_of
 from capsa.core.copies.plan import Need, Plan, plan
 from capsa.core.ids import NodeId
 from capsa.node.blocks.placement import Placement
+from capsa.node.blocks.sender import Refusals
 from capsa.node.context import Component, NodeContext
-from capsa.node.copies.copy_sender import CopySender, Delivery, Refusals
+from capsa.node.copies.copy_sender import CopySender, Delivery
 from capsa.node.copies.survey import Survey, in_turns
 from capsa.node.peers.stack import PeerStack
 from capsa.node.peers.uptime import UptimeHistory

@@ -15,14 +15,14 @@ from typing import Final
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.holder_status import SILENT, HolderStatus
+from capsa.core.copies.holder_status import SILENT
 from capsa.core.copies.offload import Offload, OffloadReply, OffloadStep, freed_blocks, strictest
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.messages import LIST_MAX, Message
+from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError
 from capsa.net.rpc import Answer
-from capsa.net.session import MessageHandler, Session
+from capsa.net.session import Handlers, Session
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.audit import Auditor
@@ -67,11 +67,7 @@ class Offloader(Component):
         self._turn = asyncio.Lock()
         self._relied_on: bytes = b""
         """The part whose blocks other nodes are proving: none of them may delete any now."""
-
-    @property
-    def handlers(self) -> Mapping[type[Message], MessageHandler]:
-        """Return what answers each kind of message."""
-        return {Offload: self._offload}
+        self.handlers: Handlers = {Offload: self._offload}
 
     async def run(self) -> None:
         """Free what an earlier process left, or a rebuilt index found again, and fetch back what others cannot keep."""
@@ -240,10 +236,8 @@ class Offloader(Component):
         if not claims:
             await self._auditor.given_up(node, digest, indexes)
             return
-        try:
-            part = await self._storage.load_part(digest)
-        except (IntegrityError, NotFoundError):
-            raise refused from None
+        if (part := await self._storage.readable_part(digest)) is None:
+            raise refused
         await self._auditor.given_up(node, digest, indexes, at_once=False)
         needed = [i for i in indexes if i < len(part.blocks) and part.blocks[i][2].claim in claims]
         proven = await self._prove(part, needed, without=node)
@@ -252,8 +246,8 @@ class Offloader(Component):
 
     async def _prove(self, part: ClaimPart, indexes: Sequence[int], without: NodeId | None = None) -> dict[int, int]:
         """Return how many of the nodes that gave receipts prove now that they hold each of these blocks, by index."""
-        held, statuses = await self._on_disk(self._copies.held, part.digest), self._liveness.holders()
-        present = [node for node in held if node != without and statuses.get(node) is HolderStatus.PRESENT]
+        held, answering = await self._on_disk(self._copies.held, part.digest), self._liveness.present()
+        present = [node for node in held if node != without and node in answering]
         asked = {index: [node for node in present if held[node] >> index & 1] for index in indexes}
         blocks = [part.ids[index] for index in indexes]
         found = await self._survey.prove(part.ids, asked, here=set(blocks) - set(await self._store.missing(blocks)))

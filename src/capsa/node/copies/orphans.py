@@ -27,9 +27,9 @@ from capsa.core.copies.plan import Need, Plan, distinct_size
 from capsa.core.ids import ID_SIZE, NodeId, OwnerId
 from capsa.core.members.features import GROWTH, REPAIR
 from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
-from capsa.node.blocks.progress import CopyProgress
+from capsa.node.blocks.sender import Refusals
 from capsa.node.context import Component, NodeContext
-from capsa.node.copies.copy_sender import CopySender, Delivery, Refusals
+from capsa.node.copies.copy_sender import CopyProgress, CopySender, Delivery
 from capsa.node.copies.inventories import InventoryComparer
 from capsa.node.copies.releases import PendingReleases
 from capsa.node.copies.survey import Findings, Survey, in_turns

@@ -23,12 +23,13 @@ from capsa.core.copies.plan import Need, distinct_size
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
 from capsa.core.members.features import REPAIR
-from capsa.core.messages import LIST_MAX, GivenUp, Message
+from capsa.core.messages import LIST_MAX, GivenUp
 from capsa.errors import CapsaError, RefusedError
 from capsa.net.rpc import Answer
-from capsa.net.session import MessageHandler, Session
+from capsa.net.session import Handlers, Session
+from capsa.node.blocks.sender import Refusals
 from capsa.node.context import Component, NodeContext
-from capsa.node.copies.copy_sender import CopySender, Delivery, Refusals
+from capsa.node.copies.copy_sender import CopySender, Delivery
 from capsa.node.copies.survey import Layout, Survey
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
@@ -92,6 +93,7 @@ class Rebalancer(Component):
         self.evicted: set[OwnerId] = set()
         self.departure: Backlog | None = None
         """What is left to move before this node leaves the network; None if it stays."""
+        self.handlers: Handlers = {Evict: self._evict}
 
     async def open(self) -> None:
         """Recall who was evicted."""
@@ -108,11 +110,6 @@ class Rebalancer(Component):
         left_behind = self.departure.left_behind if self.departure else set[BlockId]()
         self.departure = None if undo else Backlog(left_behind=left_behind)
         self._worker.wake()
-
-    @property
-    def handlers(self) -> Mapping[type[Message], MessageHandler]:
-        """Return what answers each kind of message."""
-        return {Evict: self._evict}
 
     async def _evict(self, session: Session, message: Evict, payload: memoryview) -> Answer:
         owners = {OwnerId(owner) for owner in message.owners}

@@ -32,13 +32,8 @@ class PendingReleases(Component):
 
     def __init__(self, context: NodeContext, peers: PeerStack, sender: BlockSender) -> None:
         super().__init__(context)
-        self._store = context.storage.store
         self._claims = self._state.claims
-        self._members = peers.members
-        self._links = peers.links
-        self._features = peers.features
-        self._gossiper = peers.gossiper
-        self._liveness = peers.liveness
+        self._peers = peers
         self._sender = sender
         self._worker = PeriodicWorker(
             self._hand_on, pause=self._timing.replicate, log=_log, failure="releases postponed"
@@ -62,7 +57,7 @@ class PendingReleases(Component):
 
         This home is one of them, so that a crash between its journal and its store leaves nothing half released.
         """
-        nodes = (*self._members.others(), self._config.node)
+        nodes = (*self._peers.members.others(), self._config.node)
         await self._on_disk(self._claims.release, note, nodes)
         await self._release_here(note)
         self.wake()
@@ -70,14 +65,14 @@ class PendingReleases(Component):
     async def release_withheld(self, *, told: int) -> bool:
         """Release what is withheld if `told` members have the newest head and can read it, or there are no others.
 
-        Whether nothing is withheld any more.
+        Returns whether nothing is left withheld.
         """
         while True:
             notes, only_here = await self._on_disk(self._read_withheld)
             if not notes:
                 self._waiting_since = math.inf
                 return True
-            if self._members.others() and (not told or (only_here and self._waits_for_pages())):
+            if self._peers.members.others() and (not told or (only_here and self._waits_for_pages())):
                 return False
             for signed in notes:
                 await self.release(ReleaseNote.parse(signed, self._config.network))
@@ -94,10 +89,10 @@ class PendingReleases(Component):
         """
         now = asyncio.get_running_loop().time()
         self._waiting_since = min(self._waiting_since, now)
-        refusing = map(self._members.record, self._sender.refusing(pages=True))
+        refusing = map(self._peers.members.record, self._sender.refusing(pages=True))
         if any(record is not None and record.capacity for record in refusing):
             return False
-        if any(status in SILENT for status in self._liveness.holders().values()):
+        if any(status in SILENT for status in self._peers.liveness.holders().values()):
             return True  # until they count as lost
         return bool(self._sender.takers(pages=True)) and now - self._waiting_since < self._timing.repair_after
 
@@ -112,7 +107,7 @@ class PendingReleases(Component):
         ended = set[ClaimId]()
         for node, indexes in lacking.items():
             claims = {part.blocks[index][2].claim for index in indexes} - ended
-            if claims and self._features.can(node, REPAIR):
+            if claims and self._peers.features.can(node, REPAIR):
                 try:
                     await self._ask(node, part.owner, claims, ended)
                 except CapsaError as error:
@@ -121,22 +116,21 @@ class PendingReleases(Component):
 
     async def _ask(self, node: NodeId, owner: OwnerId, claims: Set[ClaimId], ended: set[ClaimId]) -> None:
         """Add those of the claims to `ended` that a node has releases for, and keep these."""
-        session = await self._links.session(node)
         while left := claims - ended:
-            reply = await session.call(GetReleases(owner, tuple(sorted(left))), timeout=self._timing.ask)
-            if not isinstance(reply.body, Releases):
+            reply = await self._peers.links.ask(node, GetReleases(owner, tuple(sorted(left))))
+            if not isinstance(reply, Releases):
                 raise ProtocolError("A node sent an unexpected answer when asked for releases.")
-            for signed in reply.body.releases:
+            for signed in reply.releases:
                 note = ReleaseNote.parse(signed, self._config.network)
                 if note.owner != owner or left.isdisjoint(note.claims):
                     raise ProtocolError("A node sent a release that was not asked for.")
                 ended |= left & set(note.claims)
                 try:
-                    await self._store.release(note)
+                    await self._storage.store.release(note)
                     await self.ended(note)
                 except NoSpaceError:
                     _log.debug("a release was not stored: the disk is full")
-            if len(reply.body.releases) < RELEASES_MAX:
+            if len(reply.releases) < RELEASES_MAX:
                 return
 
     async def run(self) -> None:
@@ -145,10 +139,10 @@ class PendingReleases(Component):
 
     async def _spread_head(self) -> int:
         """Spread this home's newest head once more; return how many members have it."""
-        own = self._members.chain.own.device
-        newest = [head for head, _ in self._members.own_newest() if head.device == own]
+        own = self._peers.members.chain.own.device
+        newest = [head for head, _ in self._peers.members.own_newest() if head.device == own]
         news = Learned(heads=tuple(newest)).news()
-        return await self._gossiper.spread(news) if newest and self._links.connected() else 0
+        return await self._peers.gossiper.spread(news) if newest and self._peers.links.connected() else 0
 
     async def _hand_on(self) -> None:
         if await self._on_disk(self._claims.withheld):
@@ -156,20 +150,19 @@ class PendingReleases(Component):
         for _, signed in await self._on_disk(self._claims.queued_releases, self._config.node):
             await self._release_here(ReleaseNote.parse(signed, self._config.network))
         owed = await self._on_disk(self._claims.owed_releases)
-        for node in filter(owed.__contains__, self._links.within_reach()):
+        for node in filter(owed.__contains__, self._peers.links.within_reach()):
             await self._hand_to(node)
 
     async def _hand_to(self, node: NodeId) -> None:
         for digest, signed in await self._on_disk(self._claims.queued_releases, node):
             try:
-                session = await self._links.session(node)
-                await session.call(Release(signed), timeout=self._timing.ask)
+                await self._peers.links.ask(node, Release(signed))
             except CapsaError as error:
                 _log.debug("node %s did not accept a release: %s", node.hex()[:8], error.message)
                 return
             await self._on_disk(self._claims.release_sent, digest, node)
 
     async def _release_here(self, note: ReleaseNote) -> None:
-        await self._store.release(note)
+        await self._storage.store.release(note)
         self._storage.released.set()
         await self._on_disk(self._claims.release_sent, note.digest, self._config.node)

@@ -21,10 +21,9 @@ from capsa.errors import (
 )
 from capsa.node.blocks.arrivals import Arrivals
 from capsa.node.blocks.placement import Placement
-from capsa.node.blocks.progress import CopyProgress
-from capsa.node.blocks.sender import BlockSender
+from capsa.node.blocks.sender import BlockSender, Refusals
 from capsa.node.context import Component, NodeContext
-from capsa.node.copies.copy_sender import CopySender, Delivery, Refusals
+from capsa.node.copies.copy_sender import CopyProgress, CopySender, Delivery
 from capsa.node.copies.survey import Survey
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
@@ -126,7 +125,7 @@ class Replicator(Component):
         """
         self._replicating.add(part.digest)
         try:
-            await self._arrivals.wait(block for block, _, _ in part.blocks)
+            await self._arrivals.wait(part.ids)
             await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders())
             self._asked[part.digest] = set()
             copies = await self._replicate(part, {item.claim for item in part.items}, {}, elsewhere)

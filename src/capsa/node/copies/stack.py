@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 
-from capsa.core.copies.uplink import Uplink
 from capsa.net.session import Session
 from capsa.node.blocks.arrivals import Arrivals
 from capsa.node.blocks.fetcher import Fetcher
@@ -15,7 +14,7 @@ from capsa.node.context import NodeContext
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.claim_recovery import ClaimRecovery
 from capsa.node.copies.copy_sender import CopySender
-from capsa.node.copies.inventories import InventoryComparer, InventorySums
+from capsa.node.copies.inventories import InventorySums
 from capsa.node.copies.last_copies import LastCopies
 from capsa.node.copies.offload import Offloader
 from capsa.node.copies.orphans import OrphanRepair
@@ -27,29 +26,26 @@ from capsa.node.peers.stack import PeerStack
 
 
 class ReplicationStack:
-    """The parts that move blocks, and those that know where they are."""
+    """The components that move blocks, and those that know where they are."""
 
     def __init__(self, context: NodeContext, peers: PeerStack) -> None:
-        config, storage = context.config, context.storage
-        store, members, links = storage.store, peers.members, peers.links
         self.transfers = transfers = TransferTotals()
-        self.placement = placement = Placement(members, links)
-        self.fetcher = fetcher = Fetcher(store, members, links, placement, transfers, config.timing)
-        self.uplink = Uplink(period_size=config.uplink_period)
-        self.sender = sender = BlockSender(context, links, placement, peers.reputations, transfers, self.uplink)
-        self.arrivals = Arrivals(config, storage=storage, sender=sender, transfers=transfers)
+        self.placement = placement = Placement(peers.members, peers.links)
+        self.fetcher = fetcher = Fetcher(context, peers, placement, transfers)
+        self.sender = sender = BlockSender(context, peers, placement, transfers)
+        self.arrivals = Arrivals(context, sender, transfers)
         self.survey = survey = Survey(context, peers, placement, fetcher)
-        copy_sender = CopySender(context, links, placement, fetcher, sender, transfers)
+        copy_sender = CopySender(context, peers.links, placement, fetcher, sender, transfers)
         self.replicator = Replicator(context, peers, placement, sender, self.arrivals, survey, copy_sender)
         self.sums = InventorySums(context)
-        self.auditor = Auditor(context, peers, placement, survey, self.replicator, InventoryComparer(context, peers))
+        self.auditor = Auditor(context, peers, placement, survey, self.replicator)
         self.offloader = Offloader(context, peers, survey, fetcher, self.replicator, self.auditor)
         self.releases = PendingReleases(context, peers, sender)
         self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
         self.rebalancer = Rebalancer(context, peers, survey, copy_sender)
         self.last_copies = LastCopies(context, peers, placement, survey, copy_sender)
         self.claim_recovery = ClaimRecovery(context, peers, survey, self.releases)
-        self._serving = config.serving
+        self._serving = context.config.serving
         self._listeners = peers.listeners
 
     def met(self, session: Session) -> None:

@@ -223,13 +223,12 @@ class Survey(Component):
         taken out of `here`. Where the samples differ, both nodes read the whole block: either copy may be damaged.
         """
         nonce = self._entropy.take(NONCE_SIZE)
-        session = await self._peers.links.session(node)
-        reply = await session.call(Have(tuple(blocks), nonce), timeout=self._timing.ask)
-        if not isinstance(reply.body, Held) or len(reply.body.proofs) != len(blocks):
+        reply = await self._peers.links.ask(node, Have(tuple(blocks), nonce))
+        if not isinstance(reply, Held) or len(reply.proofs) != len(blocks):
             raise ProtocolError("A node sent an unexpected answer when asked for proofs.")
         held: list[int] = []
         differing: list[int] = []
-        for index, (block, proof) in enumerate(zip(blocks, reply.body.proofs, strict=True)):
+        for index, (block, proof) in enumerate(zip(blocks, reply.proofs, strict=True)):
             if proof:
                 (held if await self._holds(proof, node, block, here, nonce) else differing).append(index)
         if differing:

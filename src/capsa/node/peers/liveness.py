@@ -68,6 +68,10 @@ class Liveness(Component):
             )
         return statuses
 
+    def present(self) -> list[NodeId]:
+        """Return the other nodes whose copies count, and that answer."""
+        return [node for node, status in self.holders().items() if status is HolderStatus.PRESENT]
+
     def vanished(self) -> Vanished:
         """Return how many members vanished at once, if so many did that this node may be cut off."""
         assumed_s = assumed_for(self._timing.repair_after)

@@ -9,26 +9,24 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId
+from capsa.core.ids import BlockId
 from capsa.errors import CapsaError, DiskError, NoSpaceError
-from capsa.node.blocks.fetcher import Fetcher
+from capsa.node.blocks.fetcher import NO_CLAIM, Fetcher
 from capsa.node.context import Component, NodeContext
 from capsa.node.periodic import PeriodicWorker
 
 RATE: Final = 4 * 1024 * 1024
 """Bytes a second, at most."""
 PAUSE_SECONDS_MAX: Final = 3600.0
-"""After which a block that nobody could give is asked for again, at the latest."""
+"""The longest pause before a block that no node could give is asked for again."""
 _AT_ONCE_MAX: Final = 65_536
 """Damaged blocks that are looked after at a time."""
-_NO_CLAIM: Final = ClaimId(bytes(CLAIM_ID_SIZE))
-"""The part that claims a damaged block is still here, and keeps it; without one it goes as pending blocks do."""
 
 _log = logging.getLogger(__name__)
 
 
 class _Pause(Struct, frozen=True):
-    """A block could not be had: until when it is let be, and for how long that is."""
+    """Until when a block that could not be fetched is left alone, and for how long after the next failure."""
 
     until: float
     seconds: float
@@ -77,14 +75,14 @@ class BlockRepairer(Component):
                 await self._storage.guests.measure()
 
     async def _mend_one(self, block: BlockId) -> bool:
-        """Whether the block is whole again. Raises `NoSpaceError` and `DiskError`: others would fare no better."""
+        """Return whether the block is whole again. Raises `NoSpaceError` and `DiskError`: all would meet them."""
         loop = asyncio.get_running_loop()
         pause = self._pauses.get(block, _Pause(0.0, self._timing.mend))
         if loop.time() < pause.until:
             return False
         try:
             found = await self._fetcher.fetch_remote(block)
-            await self._store.put(_NO_CLAIM, [(block, found)])
+            await self._store.put(NO_CLAIM, [(block, found)])
         except (NoSpaceError, DiskError):
             raise
         except CapsaError as error:

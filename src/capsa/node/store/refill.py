@@ -1,10 +1,9 @@
 """Refill a store that was lost or emptied: get back, from the other nodes, the blocks and claims that belong here.
 
-It asks each member for the claim parts there, and fetches the blocks of which it is the home or a pick. A node
-that is new to the network takes its share in the same way, and one that lost claim parts, or may have lost some, has
-them given back. An index that was made anew knows nothing of what was lost with its segment: what should be
-here by the claims that are, and is not, is told to be damaged, and mended as such. A home that was restored from a
-backup refills, too, once it hears of a head that it signed later.
+The node asks each member for its claim parts, and fetches the blocks of which it is the home or a pick. A new node
+takes its share in the same way, and one that may have lost claim parts gets them back. A rebuilt index knows nothing
+of the blocks of a lost segment: they are found by the claims here, and repaired as damaged ones. A home that was
+restored from a backup refills, too, once it hears of a head that it signed later.
 """
 
 from __future__ import annotations
@@ -94,7 +93,7 @@ class Refiller(Component):
         self._worker.pause = self._timing.mend
 
     async def _look_over(self) -> None:
-        """After a recovery that may have forgotten blocks: what should be here by the claims here is, or is damaged."""
+        """After a recovery that may have forgotten blocks, mark as damaged those that belong here and are missing."""
         recovered = (stats := await self._store.stats()).recovered and _noted(stats)
         if not recovered or await self._on_disk(self._state.value, _LOOKED_OVER) == recovered:
             return
@@ -106,8 +105,7 @@ class Refiller(Component):
         await self._on_disk(self._state.set_value, _LOOKED_OVER, recovered)
 
     async def _wanted(self, part: ClaimPart) -> list[tuple[BlockId, ClaimId]]:
-        """The blocks of a part that belong here: all of one's own but what is offloaded, and those of which this node
-        is a pick."""
+        """Return the blocks of a part that belong here: this home's own unless offloaded, or this node's picks."""
         node = self._config.node
         if part.home == node:
             offloaded = await self._on_disk(self._state.offloaded.of_part, part.digest)
@@ -180,7 +178,7 @@ class Refiller(Component):
         await self._on_disk(self._state.set_value, REFILLING, b"")
 
     async def _forget_lost(self) -> None:
-        """Count no more what was put from here and did not come back: from now on, the members are asked for it."""
+        """Stop counting this home's parts that did not come back: from now on, the members are asked for them."""
         # In this order: a put stores its part before it counts the copies, and may do both meanwhile.
         known = await self._on_disk(self._state.copies.known_parts)
         here = {*await self._store.parts(), *await self._store.lost_parts()}
@@ -193,11 +191,11 @@ class Refiller(Component):
         return heads if heads and await self._on_disk(self._state.value, _RESTORED) != heads else b""
 
     def _there(self) -> set[NodeId]:
-        """The members that are to be asked."""
+        """Return the members to ask."""
         return self._links.reachable() & set(self._members.others())
 
     async def _take_from(self, node: NodeId) -> bool:
-        """All parts that a member has and we lack, with their blocks; whether nothing is left to ask it for.
+        """Fetch the parts that a member has and we lack, with their blocks; return whether nothing is left to ask for.
 
         A part that lacks blocks which only an absent node may have is left for another time; the rest is taken.
         """
@@ -222,7 +220,7 @@ class Refiller(Component):
             return False
 
     async def _take_part(self, session: Session, digest: bytes, *, lost: bool) -> bool:
-        """One part, and those of its blocks that belong here; false if some of them cannot be had for now.
+        """Fetch a part, and those of its blocks that belong here; return False if some cannot be fetched for now.
 
         One that was `lost` is taken whatever it covers; so is one that claims what is here and seems unclaimed.
         """
@@ -250,24 +248,20 @@ class Refiller(Component):
         if not wanted and part.home != self._config.node and not await self._has_unclaimed(part.ids):
             return True
         missing = set(await self._store.missing([block for block, _ in wanted]))
-        if missing and store in self._crowded:
-            await self._claim_unclaimed(part, store)
-            return True
-        size = sum({block: size for block, size, _ in part.blocks if block in missing}.values())
-        async with self._limits.fetching(part.owner, size) as has_room:
-            if has_room:
-                return await self._fetch(part, store, wanted, missing)
+        if not missing or store not in self._crowded:
+            size = sum({block: size for block, size, _ in part.blocks if block in missing}.values())
+            async with self._limits.fetching(part.owner, size) as has_room:
+                if has_room:
+                    return await self._fetch(part, store, [one for one in wanted if one[0] in missing])
         await self._claim_unclaimed(part, store)
         return True
 
-    async def _fetch(
-        self, part: ClaimPart, store: BlockStore, wanted: Sequence[tuple[BlockId, ClaimId]], missing: set[BlockId]
-    ) -> bool:
-        """Store those wanted blocks of a part that are missing, then the part; false if some cannot be had for now."""
+    async def _fetch(self, part: ClaimPart, store: BlockStore, blocks: Sequence[tuple[BlockId, ClaimId]]) -> bool:
+        """Store these blocks of a part, then the part; return False if some cannot be fetched for now."""
         own = store is self._store
         errors = await self._fetcher.fetch_into(
             store,
-            [(block, claim) for block, claim in wanted if block in missing],
+            blocks,
             at_once=_AT_ONCE if own else 1,
             share=1.0 if own else self._config.repair_share,  # others' blocks have copies elsewhere
             skipping=(NotFoundError, UnreachableError),
@@ -295,5 +289,5 @@ class Refiller(Component):
 
 
 def _noted(stats: StoreStats) -> bytes:
-    """As the state notes which recovery it was."""
+    """Return the store's last recovery, as the state notes it."""
     return str(stats.recovered).encode()

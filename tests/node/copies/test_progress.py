@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from capsa.node.blocks.progress import CopyProgress
+from capsa.node.copies.copy_sender import CopyProgress
 from capsa.testing.world.world import World, simulate
 
 
