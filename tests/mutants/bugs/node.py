@@ -131,7 +131,7 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/copies/releases.py",
             """
-        nodes = (*self._members.others(), self._config.node)
+        nodes = (*self._peers.members.others(), self._config.node)
 """,
             """
         nodes = (self._config.node,)

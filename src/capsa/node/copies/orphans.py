@@ -1,8 +1,8 @@
 """Make missing copies of blocks whose homes are gone, or no longer count them: orphans.
 
 A home makes the missing copies of its own files (`capsa.node.copies.replicator`). When it is gone, or too old to do so,
-the holders of its blocks do it: they keep the signed claims, for which any node accepts copies. All who have a block,
-the home included, do it for claims that were released and are still retained. Of the holders of a block, the first in
+the holders of its blocks do it: they keep the signed claims, for which any node accepts copies. All holders, the home
+included, do it for claims that were released and are still retained. Of the holders of a block, the first in
 placement order sends it. Two that both believe to be first make no more copies than wanted, because they choose the
 same receivers. An interrupted repair is found again by asking. The state only records the lost nodes whose copies were
 all made again, so that a restart does not ask for everything.
