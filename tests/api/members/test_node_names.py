@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.api.members.node_names import ID_SHOWN, find_nodes
+from capsa.api.members.roster import ID_SHOWN, find_nodes
 from capsa.core.control.status import PeerLine
 from capsa.core.ids import format_id
 from capsa.errors import NotFoundError, UsageError

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
-from capsa.api.members.node_names import find_nodes
+from capsa.api.members.roster import find_nodes
 from capsa.api.results import EvictedOwner
 from capsa.core.control.copies import Evict, Evicted
 from capsa.core.ids import format_id

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
-from capsa.api.members.node_names import find_nodes
+from capsa.api.members.roster import find_nodes
 from capsa.api.results import Loss, peer_of
 from capsa.client.copies.counts import VersionCopies, each_copies
 from capsa.core.ids import NodeId

@@ -11,8 +11,7 @@ from msgspec.structs import replace
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.api.members.network import ask_balance
-from capsa.api.members.node_names import ID_SHOWN
-from capsa.api.members.roster import Member, MemberDevice, device_of, find_subjects, member_of
+from capsa.api.members.roster import ID_SHOWN, Member, MemberDevice, device_of, find_subjects, member_of
 from capsa.api.members.rotation import Rotation, rotate
 from capsa.client.members import publish, read_roster, read_statements
 from capsa.core.catalog.chains import ChainReply, TellChain

@@ -1,7 +1,8 @@
-"""List the members of the network and their devices, and find them by name."""
+"""List the members of the network and their devices; find the members, devices, nodes or zones that a word names."""
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from difflib import get_close_matches
@@ -11,16 +12,17 @@ from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import PeerLine, ask_peers
-from capsa.api.members.node_names import ID_SHOWN
 from capsa.api.results import moment
 from capsa.client.members import read_roster
 from capsa.core.ids import format_id
 from capsa.core.members.member_list import DeviceEntry, MemberEntry, list_members
 from capsa.core.members.roster import Roster
-from capsa.errors import NotFoundError
+from capsa.errors import NotFoundError, UsageError
 
 _NEAR_MAX: Final = 3
 """Names that are suggested in place of an unknown one."""
+ID_SHOWN: Final = 12
+"""Characters of an id that are enough: `capsa peers` shows so many."""
 
 
 class MemberDevice(Struct, frozen=True):
@@ -114,3 +116,31 @@ def device_of(device: DeviceEntry, peers: Mapping[bytes, PeerLine], now: float) 
     return MemberDevice(
         format_id(device.node), device.name or (peer.name if peer else ""), moment(device.since), seen, state
     )
+
+
+def find_nodes(word: str, peers: Sequence[PeerLine]) -> list[PeerLine]:
+    """Return the nodes that a word names, in upper or lower case.
+
+    Raises `NotFoundError` if it names nothing, `UsageError` if it could mean different nodes.
+    """
+    wanted = word.strip().casefold()
+    meanings: defaultdict[tuple[str, bytes], set[bytes]] = defaultdict(set)
+    for peer in peers if wanted else ():
+        if peer.name.casefold() == wanted:
+            meanings["name", peer.owner].add(peer.node)
+        if peer.zone.casefold() == wanted:
+            meanings["zone", b""].add(peer.node)
+        for kind, identifier in (("node", peer.node), ("owner", peer.owner)):
+            if len(wanted) >= ID_SHOWN and format_id(identifier).startswith(wanted):
+                meanings[kind, identifier].add(peer.node)
+    different = {frozenset(nodes) for nodes in meanings.values()}
+    if not different:
+        known = {name.casefold(): name for peer in peers for name in (peer.name, peer.zone) if name}
+        near = " or ".join(f"'{known[name]}'" for name in get_close_matches(wanted, known))
+        hint = f"Did you mean {near}?" if near else "'capsa peers' lists them."
+        raise NotFoundError(f"No node, owner or zone is called {word!r}.", hint)
+    nodes = [peer for peer in peers if any(peer.node in meaning for meaning in different)]
+    if len(different) > 1:
+        ids = ", ".join(f"{format_id(peer.node)[:ID_SHOWN]} ({peer.name})" for peer in nodes)
+        raise UsageError(f"{word!r} could mean different nodes.", f"Give the ids of those that you mean: {ids}.")
+    return nodes

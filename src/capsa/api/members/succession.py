@@ -9,8 +9,7 @@ from msgspec import Struct
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
 from capsa.api.home.running_node import attempts
-from capsa.api.members.node_names import ID_SHOWN
-from capsa.api.members.roster import find_subjects
+from capsa.api.members.roster import ID_SHOWN, find_subjects
 from capsa.client.members import publish, read_roster
 from capsa.core.ids import OwnerId, format_id
 from capsa.core.members.features import SUCCESSION, nodes_without, said_features

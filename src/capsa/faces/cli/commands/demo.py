@@ -24,7 +24,7 @@ from capsa.faces.cli.demo.monitor import Monitor
 from capsa.faces.cli.demo.processes import NodeProcess, run_well
 from capsa.faces.cli.demo.sample_file import bytes_of_store, digest_of, is_found_in, make_film, pieces_of
 from capsa.faces.cli.drawing.terminal import Terminal
-from capsa.faces.cli.exits import Exit, InterruptError
+from capsa.faces.cli.exits import InterruptError
 from capsa.faces.cli.options import expanded
 from capsa.faces.cli.output import Screen, is_terminal
 from capsa.faces.cli.runner import signals_of_end
@@ -50,7 +50,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--size", default="256MB", metavar="SIZE", help="size of the generated file (default 256MB)")
 
 
-def main(options: Namespace, screen: Screen) -> int:
+def main(options: Namespace, screen: Screen) -> None:
     """Run the demo. However it ends, no process and no file of it is left, unless `--keep` was given."""
     size = _size_of(Path(options.file)) if options.file else parse_size(options.size)
     try:
@@ -64,7 +64,6 @@ def main(options: Namespace, screen: Screen) -> int:
             steps.sum_up(source, keep=options.keep)
     except KeyboardInterrupt:
         raise InterruptError("Interrupted.", "The demo stopped its nodes and deleted its files.") from None
-    return Exit.DONE
 
 
 def _terminal(screen: Screen) -> Terminal | None:

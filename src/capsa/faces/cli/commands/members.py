@@ -9,8 +9,7 @@ from typing import Final
 
 from msgspec.structs import asdict
 
-from capsa.api.members.node_names import ID_SHOWN
-from capsa.api.members.roster import Member, MemberDevice, ask_members
+from capsa.api.members.roster import ID_SHOWN, Member, MemberDevice, ask_members
 from capsa.core.ids import format_id
 from capsa.core.text.times import rfc3339
 from capsa.faces.cli.commands.peers import show_seen

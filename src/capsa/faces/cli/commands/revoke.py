@@ -7,8 +7,8 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.members.node_names import ID_SHOWN
 from capsa.api.members.revoke import Revocation, revoke, rotate_after
+from capsa.api.members.roster import ID_SHOWN
 from capsa.api.members.rotation import Rotation
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import rfc3339

@@ -13,7 +13,6 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from pathlib import Path
 from typing import Final
 
 from capsa.api.health.figures import Sample, Sampler
@@ -24,11 +23,9 @@ from capsa.errors import UnreachableError, UsageError
 from capsa.faces.cli.drawing.dashboard import Window, dashboard, sample_as_json
 from capsa.faces.cli.drawing.style import Style
 from capsa.faces.cli.drawing.terminal import Region, Terminal
-from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.inputs import whole_number
 from capsa.faces.cli.output import OutputClosedError, Screen, is_terminal
-from capsa.faces.cli.runner import run
 from capsa.faces.cli.start import tell_of_silence
 
 EXAMPLES: Final = (
@@ -49,17 +46,13 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--count", metavar="N", help="end after this many updates (default: when you press q)")
 
 
-def main(options: Namespace, screen: Screen) -> int:
+async def main(options: Namespace, screen: Screen) -> None:
     """Show the running node and its network again and again, until q or Ctrl-C is pressed."""
     interval = parse_duration(options.interval)
     count = None if options.count is None else whole_number(options.count, "--count")
     if count == 0:
         raise UsageError("--count takes at least 1.", "Leave it out to look until q is pressed.")
-    return run(_top(home_root(options), interval, count, screen))
-
-
-async def _top(root: Path, interval: int, count: int | None, screen: Screen) -> int:
-    async with watch_node(root, tell_of_silence) as context:
+    async with watch_node(home_root(options), tell_of_silence) as context:
         sampler = Sampler(context)
         over = asyncio.Event()
         terminal = None if screen.json else Terminal.on(sys.stdout)
@@ -68,7 +61,6 @@ async def _top(root: Path, interval: int, count: int | None, screen: Screen) -> 
         else:
             with _full_screen(terminal, over) as live:
                 await _show_each(sampler, live.show, over, interval, count)
-    return Exit.DONE
 
 
 async def _show_each(
