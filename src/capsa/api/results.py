@@ -376,8 +376,8 @@ def copies_of(counted: VersionCopies | Stored) -> Copies:
     return Copies(counted.durable, counted.wanted, counted.offline)
 
 
-def file_of(version: VersionEntry, copies: VersionCopies | None = None) -> File:
-    """Return a version as programs see it."""
+def file_of(version: VersionEntry, copies: VersionCopies | None = None, *, with_id: bool = True) -> File:
+    """Return a version as programs see it; a long listing is quicker without the id."""
     return File(
         version.key,
         version.kind.name.lower(),
@@ -388,7 +388,7 @@ def file_of(version: VersionEntry, copies: VersionCopies | None = None) -> File:
         moment_if(version.retain_until),
         copies_of(copies) if copies is not None and copies.wanted else None,
         copies is not None and copies.offloaded,
-        version_id(version),
+        version_id(version) if with_id else "",
     )
 
 

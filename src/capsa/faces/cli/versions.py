@@ -11,7 +11,7 @@ from msgspec.structs import asdict
 from capsa.api.catalog.listing import read_link
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import AwayLine
-from capsa.api.results import File, VersionCopies
+from capsa.api.results import VersionCopies, file_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind
@@ -26,9 +26,9 @@ ID_SHOWN: Final = 10
 _NAMED_MAX: Final = 3
 
 
-def file_as_json(file: File) -> dict[str, object]:
-    """Return the fields of a file that every command prints, up to its `copies`."""
-    fields = asdict(file)
+def file_as_json(version: VersionEntry, copies: VersionCopies | None = None) -> dict[str, object]:
+    """Return the fields of a `File` that `ls` and `info` print: those up to `copies`."""
+    fields = asdict(file_of(version, copies, with_id=False))
     del fields["offloaded"], fields["version"]
     return fields
 

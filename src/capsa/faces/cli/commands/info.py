@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import asdict
 
 from capsa.api.copies.holders import prove_file
-from capsa.api.results import copies_of, file_of
+from capsa.api.results import copies_of
 from capsa.core.files.names import spellings
 from capsa.core.files.pages import Kind
 from capsa.core.text.quantities import count_of, show_size
@@ -45,7 +45,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         proof = await prove_file(await view_at(options.at, context, key, screen), key)
         copies, version = proof.copies, proof.copies.version
         target = await show_target(context, version)
-    fields = file_as_json(file_of(version))
+    fields = file_as_json(version)
     del fields["copies"]
     screen.document(
         {

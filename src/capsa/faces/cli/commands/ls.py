@@ -8,7 +8,6 @@ from typing import Final
 from capsa.api.catalog.listing import list_files, spell_prefix
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import AwayLine
-from capsa.api.results import file_of
 from capsa.core.files.caps import looks_like_cap, parse_cap
 from capsa.core.files.names import nothing_under, prefix_spellings, usual
 from capsa.core.files.pages import Kind
@@ -72,7 +71,7 @@ async def main(options: Namespace, screen: Screen) -> None:
                 if copies.away:
                     away |= {line.node: line for line in copies.away}
                 if screen.json:
-                    screen.document(file_as_json(file_of(version, copies)))
+                    screen.document(file_as_json(version, copies))
                     continue
                 target = "" if version.kind is Kind.FILE else await show_target(context, version)
                 screen.result(f"{show_size_of(version):>9}  {show_mtime(version)}  {version.key}{target}")
