@@ -16,7 +16,7 @@ from capsa.core.control import status
 from capsa.core.control.status import AwayLine, PeerLine
 from capsa.core.files.caps import format_cap
 from capsa.core.ids import format_id
-from capsa.core.text.times import moment as moment  # noqa: PLC0414
+from capsa.core.text.times import moment
 from capsa.errors import CapsaError
 
 if TYPE_CHECKING:

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from capsa.client.catalog.contents import Contents
 from capsa.client.puts.jobs import PutOptions
-from capsa.client.snapshots.claims import Claimer, ClaimRequest, ClaimResult
 from capsa.client.snapshots.forget import find_shown_only_by
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
+from capsa.client.snapshots.maker import Claimer, ClaimRequest, ClaimResult
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.claims import BatchClaims, ClaimBlocks, ClaimsOfBatch, TellBlocks
 from capsa.core.control.commands import PublishHead

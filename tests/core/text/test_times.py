@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
+
 import pytest
 
-from capsa.core.text.times import parse_time, rfc3339
+from capsa.core.text.times import moment, parse_time, rfc3339
 from capsa.errors import UsageError
 
 
@@ -75,3 +77,15 @@ def test_what_is_no_time_is_refused(text: str) -> None:
 def test_a_time_that_may_mean_another_is_asked_about(text: str, asked: str) -> None:
     with pytest.raises(UsageError, match=asked):
         parse_time(text)
+
+
+@pytest.mark.parametrize(
+    ("seconds", "expected"),
+    [
+        (-0.5, datetime(1969, 12, 31, 23, 59, 59, tzinfo=UTC)),
+        (-(2**63), datetime(1, 1, 1, tzinfo=UTC)),
+        (2**63, datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)),
+    ],
+)
+def test_any_time_is_a_whole_second_of_the_years_1_to_9999(seconds, expected):
+    assert moment(seconds) == expected

@@ -6,7 +6,8 @@ import sys
 
 import pytest
 
-from capsa.api.results import NodeOffline, moment
+from capsa.api.results import NodeOffline
+from capsa.core.text.times import moment
 from capsa.errors import RefusedError, UnreachableError
 from capsa.faces.cli.output import OutputClosedError, Screen, printable
 

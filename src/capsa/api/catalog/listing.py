@@ -85,7 +85,7 @@ async def look_up(connection: HomeConnection, key: str, version: str | None) -> 
 
 async def list_versions(connection: HomeConnection, key: Spellings) -> list[tuple[Version, VersionCopies]]:
     """Return the versions of a file, newest first, each with its copies as the members prove them."""
-    from capsa.client.copies.proofs import find_copies  # here, since `capsa ls` walks no file's tree
+    from capsa.client.copies.verification import find_copies  # here, since `capsa ls` walks no file's tree
 
     view = await find_view(await connection.shown(), key)
     found = await find_copies(connection.link, view.versions, home=connection.home.node)

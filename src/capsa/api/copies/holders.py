@@ -10,11 +10,12 @@ from msgspec.structs import replace
 from capsa.api.catalog.lookup import find_version
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
-from capsa.api.results import File, VersionCopies, file_of, moment, moment_if
+from capsa.api.results import File, VersionCopies, file_of, moment_if
 from capsa.client.copies.counts import ask_copies
-from capsa.client.copies.proofs import count_holdings, find_copies, find_holdings
+from capsa.client.copies.verification import count_holdings, find_copies, find_holdings
 from capsa.core.files.names import Spellings, spellings
 from capsa.core.ids import format_id
+from capsa.core.text.times import moment
 
 
 class Holder(Struct, frozen=True):

@@ -8,7 +8,7 @@ from capsa.api.catalog.lookup import find_view
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status, ask_unfinished, looks
 from capsa.client.copies.counts import VersionCopies, each_copies
-from capsa.client.copies.proofs import find_copies
+from capsa.client.copies.verification import find_copies
 from capsa.core.files.names import Spellings
 
 

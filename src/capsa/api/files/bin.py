@@ -9,7 +9,7 @@ from typing import TypeAlias
 from capsa.api.catalog.lookup import find_keys
 from capsa.api.files.put_run import StoredDetails, result_of
 from capsa.api.home.connection import HomeConnection
-from capsa.api.results import FailedFile, SkippedFile, TrashEntry, moment
+from capsa.api.results import FailedFile, SkippedFile, TrashEntry
 from capsa.client.bin.listing import BinState, examine, list_binned, removed_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.current import CurrentContents
@@ -19,6 +19,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.names import Spellings, check_key, check_new_key
 from capsa.core.files.restore_paths import Selection
+from capsa.core.text.times import moment
 from capsa.errors import CapsaError, NotFoundError
 from capsa.runtime import batches_of
 

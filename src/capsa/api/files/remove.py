@@ -7,9 +7,10 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from capsa.api.catalog.lookup import find_keys, refuse_caps
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, RemovedFile, removal_result
-from capsa.api.snapshots.forget import ShownKeys, find_showing, ranges_for, take_out
+from capsa.api.snapshots.forget import ShownKeys, find_showing, take_out
 from capsa.client.catalog.removal import Removed, Remover
 from capsa.client.catalog.writer import Expected
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import nothing_under, spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, SurpriseError, UnreachableError, UsageError
@@ -58,7 +59,7 @@ class Removal:
         snapshots are searched first, and it is called if one cannot be read; with `from_snapshots` that is raised.
         """
         keys, prefixes = await find_keys(connection, self._keys), await find_keys(connection, self._prefixes)
-        ranges = ranges_for(keys, prefixes)
+        ranges = [*map(KeyRange.only, keys), *(some for prefix in prefixes for some in KeyRange.of_folder(prefix))]
         if self._from_snapshots:
             self.shown = await find_showing(connection, ranges)
         elif on_unreadable is not None:

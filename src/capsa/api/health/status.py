@@ -24,7 +24,6 @@ from capsa.api.results import (
     NamedNode,
     NodeOffline,
     WatchedFolder,
-    moment,
     moment_if,
     named_nodes_of,
     offline_of,
@@ -36,6 +35,7 @@ from capsa.core.control.status import AwayLine, CareReply, StatusReply
 from capsa.core.health.status import judge_health
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of
+from capsa.core.text.times import moment
 from capsa.errors import HomeError, LockedError
 
 

@@ -13,13 +13,13 @@ from msgspec.structs import replace
 from capsa.api.catalog.gaps import find_gaps
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeStatus, PeerLine, UnfinishedWork, ask_peers, ask_status, ask_unfinished
-from capsa.api.results import moment
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.counts import ask_copies, each_copies
 from capsa.core.catalog.gaps import describe
 from capsa.core.health.status import find_troubles
 from capsa.core.health.verdict import FileCounts, HealthFacts, Safety, describe_health
 from capsa.core.text.quantities import count_of
+from capsa.core.text.times import moment
 
 _SHARE: Final = 20
 """Counting takes one part in so many of the time, however many files there are,"""

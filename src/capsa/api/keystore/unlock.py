@@ -11,7 +11,7 @@ from typing import Final, TypeAlias
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
-from capsa.api.results import KeysState, moment
+from capsa.api.results import KeysState
 from capsa.api.runtime import SystemEntropy, ThreadWorkers
 from capsa.client.link import HomeLink
 from capsa.core.control.commands import (
@@ -27,6 +27,7 @@ from capsa.core.control.commands import (
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.key_file import SALT_SIZE, Keystore, OpenKeystore, SealedKeystore, passphrases_in
 from capsa.core.text.quantities import parse_duration
+from capsa.core.text.times import moment
 from capsa.errors import LockedError, RefusedError, UnknownKindError, UsageError
 from capsa.runtime import Lane, Workers
 

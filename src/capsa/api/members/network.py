@@ -9,7 +9,7 @@ from msgspec import Struct
 from capsa.api.home import node_status
 from capsa.api.home.connection import HomeConnection
 from capsa.api.members.rotation import newest_secret
-from capsa.api.results import Balance, Invitation, OwnerBalance, Peer, moment, moment_if, peer_of
+from capsa.api.results import Balance, Invitation, OwnerBalance, Peer, moment_if, peer_of
 from capsa.core.control.status import Balance as AskBalance
 from capsa.core.control.status import BalanceReply, Contacts, ContactsReply
 from capsa.core.ids import format_id
@@ -19,6 +19,7 @@ from capsa.core.members.cards import Contact, ContactCard, Invite, format_invite
 from capsa.core.peers.absences import Absent, AbsentReply, check_absence
 from capsa.core.signatures import decode_signed
 from capsa.core.text.quantities import parse_retention
+from capsa.core.text.times import moment
 from capsa.errors import RefusedError
 
 _SEED_SIZE = 32

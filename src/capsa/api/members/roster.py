@@ -12,11 +12,11 @@ from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import PeerLine, ask_peers
-from capsa.api.results import moment
 from capsa.client.members import read_roster
 from capsa.core.ids import format_id
 from capsa.core.members.member_list import DeviceEntry, MemberEntry, list_members
 from capsa.core.members.roster import Roster
+from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, UsageError
 
 _NEAR_MAX: Final = 3

@@ -7,7 +7,6 @@ from datetime import datetime
 from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.results import moment
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
 from capsa.client.catalog.contents import Contents
 from capsa.client.members import read_roster
@@ -25,6 +24,7 @@ from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import OwnerId, format_id
 from capsa.core.publications import check_folder_name, combine
+from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, UsageError
 
 _LOCK = "publishing"

@@ -14,7 +14,7 @@ from capsa.api.catalog.listing import check_limit
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keywords import check_keywords
 from capsa.api.publications.folders import list_folders, means_published, open_published
-from capsa.api.results import File, Listing, file_of, moment
+from capsa.api.results import File, Listing, file_of
 from capsa.api.snapshots.point_in_time import look_back
 from capsa.client.catalog.contents import Contents
 from capsa.client.publications.reader import OthersContents
@@ -30,6 +30,7 @@ from capsa.core.search.selection import Hit, Query, Scope, Selector
 from capsa.core.snapshots.moments import parse_since
 from capsa.core.snapshots.selector import means_now
 from capsa.core.text.quantities import parse_size
+from capsa.core.text.times import moment
 from capsa.errors import UsageError
 from capsa.runtime import Lane
 

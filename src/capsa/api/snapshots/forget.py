@@ -116,11 +116,6 @@ class ShownKeys(Struct, frozen=True):
     others: list[StoredSnapshot]
 
 
-def ranges_for(keys: Sequence[str], prefixes: Sequence[str]) -> list[KeyRange]:
-    """Return the range of each key, and all that lies in these folders."""
-    return [*map(KeyRange.only, keys), *(keys for prefix in prefixes for keys in KeyRange.of_folder(prefix))]
-
-
 async def find_showing(connection: HomeConnection, ranges: Sequence[KeyRange]) -> ShownKeys:
     """Return the snapshots that show any file in these ranges."""
     pages: dict[BlockId, Page] = {}

@@ -7,11 +7,11 @@ from datetime import datetime
 from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.results import moment
 from capsa.client.snapshots.lookup import StoredSnapshot, read_snapshots, recount
 from capsa.core.files.names import Spellings
 from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import shows
+from capsa.core.text.times import moment
 
 
 class Snapshot(Struct, frozen=True):

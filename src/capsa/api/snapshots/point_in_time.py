@@ -10,7 +10,7 @@ from typing import Literal, TypeAlias
 from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.results import StoredFile, moment, stored_file_of
+from capsa.api.results import StoredFile, stored_file_of
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.client.batches import abatched
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
@@ -23,6 +23,7 @@ from capsa.core.files.names import Spellings, prefix_spellings, usual
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Difference, Differences
 from capsa.core.snapshots.selector import means_now, select_snapshots, shows
+from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, UsageError
 
 When: TypeAlias = str | datetime | Snapshot

@@ -16,7 +16,7 @@ from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.recorder import CatalogTransaction, Recorder, Replaced
 from capsa.client.catalog.versions import version_id
 from capsa.client.copies.counts import VersionCopies
-from capsa.client.copies.proofs import prove_each
+from capsa.client.copies.verification import prove_each
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.control.catalog import FindReleased, ReleasedFound

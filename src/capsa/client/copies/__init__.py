@@ -1,5 +1,5 @@
 """Copies of the owner's files.
 
-`counts` asks the home's node, `proofs` asks the members for all blocks of a file, and `verification` adds up what is
-missing or damaged. `offload` frees this home of its own copy.
+`counts` is quick, and asks the home's node; `verification` has the members prove all blocks. `offload` frees this home
+of its own copy.
 """

@@ -1,5 +1,5 @@
 """Snapshots of an owner's folders.
 
-Begin with `maker`. It writes one of the `listings`, `claims` the versions in it, and has `recorder` put the snapshot's
+Begin with `maker`. It writes one of the `listings`, claims the versions in it, and has `recorder` put the snapshot's
 file into the catalog. `lookup` reads snapshots; `forget` frees what only they show.
 """

@@ -15,11 +15,11 @@ from msgspec import Struct
 
 from capsa.api.home.addresses import HttpAddress
 from capsa.api.home.node_factory import own_hosts
-from capsa.api.results import moment
 from capsa.api.runtime import SystemClock
 from capsa.api.web.certificates import own_certificate
 from capsa.api.web.endpoint import listen_near
 from capsa.core.text.quantities import parse_duration
+from capsa.core.text.times import moment
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.http.tls import make_context
 

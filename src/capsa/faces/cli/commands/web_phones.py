@@ -7,11 +7,10 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-from capsa.api.results import moment
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.web.endpoint import link_of, new_code
 from capsa.core.text.quantities import show_seconds
-from capsa.core.text.times import rfc3339
+from capsa.core.text.times import moment, rfc3339
 from capsa.faces.cli.drawing.codes import code_rows, lit
 from capsa.faces.cli.output import Screen, wants_colour
 from capsa.faces.http.phones import check_time, open_door

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.copies.proofs import find_holdings
+from capsa.client.copies.verification import find_holdings
 from capsa.client.files import blocks
 from capsa.client.files.blocks import block_ids
 from capsa.errors import FormatError
