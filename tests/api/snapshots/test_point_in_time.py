@@ -63,7 +63,7 @@ def test_snapshots_are_listed_and_forgotten(tmp_path: Path) -> None:
         assert home.snapshots() == [second, third]
         with pytest.raises(NotFoundError, match="There is no snapshot"):
             home.forget_snapshots(first)
-        with pytest.raises(UsageError, match="not said which"):
+        with pytest.raises(UsageError, match="No snapshots were chosen"):
             home.forget_snapshots()
         assert home.read("a", at="second") == b"1"
         assert home.forget_snapshots(second.id) == [second]
