@@ -119,7 +119,7 @@ CLIENT: Final[tuple[Mutant, ...]] = (
             "client/catalog/recorder.py",
             """
         items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in pages]
-        return min(await self._recorder.signer.commit_all(items))
+        return min(await self.signer.commit_all(items))
 """,
             """
         return copies + 1
