@@ -205,7 +205,7 @@ async def test_an_older_holder_proves_samples(tmp_path: Path, monkeypatch: pytes
 
 @pytest.mark.gate
 async def test_an_older_node_of_this_home_is_to_be_restarted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Verifier, "handlers", {})
+    monkeypatch.setattr(Verifier, "__init__", lambda verifier, *parts: setattr(verifier, "handlers", {}))
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await ann.put(write(tmp_path / "film", noise(10)), "film")
         with pytest.raises(UnknownKindError) as caught:
