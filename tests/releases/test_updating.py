@@ -1,12 +1,14 @@
-"""Whom newer formats wait for: real nodes of capsa 0.1.0, until they are updated."""
+"""Real nodes of a release while they are updated: what waits for them, and what goes on."""
 
 from __future__ import annotations
 
+import shutil
 from functools import partial
 from pathlib import Path
 
 import pytest
 
+import capsa
 from tests.releases.capsas import FIRST, TODAY, released, until
 from tests.releases.test_together import Network, mixed_network
 
@@ -28,3 +30,19 @@ def test_status_names_the_nodes_of_the_first_release_until_they_are_updated(tmp_
         network.capsas["ben"] = TODAY
         network.up("ben")
         until(partial(waits_for, network, "ann"), "Ann to wait for nobody")
+
+
+@pytest.mark.big
+def test_a_node_goes_on_backing_up_between_an_upgrade_and_its_restart(tmp_path):
+    home, photos, code = tmp_path / "ann", tmp_path / "photos", tmp_path / "installed" / "src" / "capsa"
+    installed = released("0.2.0", tmp_path / "installed")
+    installed.ask(home, "init", "--copies", "0", "--no-passphrase")
+    (home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{photos}"\nevery = "1min"\n')
+    photos.mkdir()
+    (photos / "sea").write_text("the sea")
+    with installed.up(home, "--http", "off"):
+        until(lambda: installed.run(home, "info", "photos/sea").code == 0, "the first run")
+        code.rename(tmp_path / "replaced")
+        shutil.copytree(Path(capsa.__file__).parent, code)
+        (photos / "hill").write_text("a hill")
+        until(lambda: installed.run(home, "info", "photos/hill").code == 0, "a run after the upgrade")
