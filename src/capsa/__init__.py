@@ -12,16 +12,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capsa.version import __version__
-
 if TYPE_CHECKING:
     from capsa.api import AsyncClient, Client, create_home, join, recover, run_node
+    from capsa.version import __version__
 
 __all__ = ["AsyncClient", "Client", "__version__", "create_home", "join", "recover", "run_node"]
 
 
 def __getattr__(name: str) -> object:
     # Imported when asked for, since the command line and `import capsa` need none of it.
+    if name == "__version__":
+        from capsa.version import __version__
+
+        return __version__
     if name in __all__:
         from capsa import api
 
