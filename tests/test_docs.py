@@ -94,6 +94,14 @@ def test_source_files_that_are_named_exist(page: Path) -> None:
     assert not [name for name in named if not any((base / name).exists() for base in (ROOT, ROOT / "src" / "capsa"))]
 
 
+@pytest.mark.parametrize("layer", ["faces", "api", "client", "node", "core"])
+def test_the_picture_shows_the_packages_of_a_layer(layer: str) -> None:
+    picture = (ROOT / "docs" / "pictures" / "packages.svg").read_text("utf-8")
+    box = picture.partition(f'class="name">{layer}<')[2].partition("<rect")[0]
+    shown = re.findall(r"\w+", " ".join(re.findall(r'class="parts">([^<]+)', box)))
+    assert set(shown) == {file.parent.name for file in (ROOT / "src" / "capsa" / layer).glob("*/__init__.py")}
+
+
 @pytest.mark.parametrize("message", MESSAGES, ids=lambda message: message.__name__)
 def test_the_protocol_lists_every_message_and_its_fields(message: type[Message]) -> None:
     text = (ROOT / "docs" / "protocol.md").read_text("utf-8")
