@@ -99,7 +99,8 @@ def test_the_picture_shows_the_packages_of_a_layer(layer: str) -> None:
     picture = (ROOT / "docs" / "pictures" / "packages.svg").read_text("utf-8")
     box = picture.partition(f'class="name">{layer}<')[2].partition("<rect")[0]
     shown = re.findall(r"\w+", " ".join(re.findall(r'class="parts">([^<]+)', box)))
-    assert set(shown) == {file.parent.name for file in (ROOT / "src" / "capsa" / layer).glob("*/__init__.py")}
+    packages = {file.parent.name for file in (ROOT / "src" / "capsa" / layer).glob("*/__init__.py")}
+    assert set(shown) == packages - {"keeping"}  # only a forwarding address for nodes of 0.2.0
 
 
 @pytest.mark.parametrize("message", MESSAGES, ids=lambda message: message.__name__)
