@@ -16,7 +16,7 @@ from pathlib import Path
 
 from benchmarks import ground, recorded
 from benchmarks.figures import Line, medians
-from benchmarks.judging import LOSS_MAX, FileStatus, judge
+from benchmarks.judging import LOSS_MAX, Verdict, judge
 from benchmarks.processes import telling_failures
 from benchmarks.provenance import Provenance, this_machine
 from benchmarks.recorded import Record
@@ -88,7 +88,7 @@ def bench(arguments: Sequence[str], record: Path = recorded.PATH) -> int:
         return 0
     if was is None:
         print("Nothing is recorded yet: --record keeps these figures.")
-    worse = [f"{one.name} ({one.unit})" for one in judged if one.verdict is FileStatus.WORSE]
+    worse = [f"{one.name} ({one.unit})" for one in judged if one.verdict is Verdict.WORSE]
     if worse:
         print(f"Worse by more than {LOSS_MAX:.0%}: {', '.join(worse)}.")
     return 1 if worse else 0

@@ -13,7 +13,7 @@ LOSS_MAX: Final = 0.15
 """Single runs differ by more than this: hence medians."""
 
 
-class FileStatus(Enum):
+class Verdict(Enum):
     """What is to be said of a figure."""
 
     AS_GOOD = ""
@@ -32,7 +32,7 @@ class Judged:
     was: float | None
     now: float | None
     change: float | None
-    verdict: FileStatus
+    verdict: Verdict
 
 
 def judge(recorded: Figures, measured: Figures, *, same_machine: bool) -> Sequence[Judged]:
@@ -51,15 +51,15 @@ def judge(recorded: Figures, measured: Figures, *, same_machine: bool) -> Sequen
 def _judge(name: str, unit: Unit, was: float | None, now: float | None, same_machine: bool) -> Judged:
     change = now / was - 1 if was and now is not None else None
     if now is None:
-        verdict = FileStatus.NOT_MEASURED
+        verdict = Verdict.NOT_MEASURED
     elif unit not in COMPARED:
-        verdict = FileStatus.AS_GOOD
+        verdict = Verdict.AS_GOOD
     elif was is None:
-        verdict = FileStatus.NOT_RECORDED
+        verdict = Verdict.NOT_RECORDED
     elif unit is not Unit.SHARE and not same_machine:
-        verdict = FileStatus.OTHER_MACHINE
+        verdict = Verdict.OTHER_MACHINE
     elif change is not None and (-change if unit is Unit.SHARE else change) > LOSS_MAX:
-        verdict = FileStatus.WORSE
+        verdict = Verdict.WORSE
     else:
-        verdict = FileStatus.AS_GOOD
+        verdict = Verdict.AS_GOOD
     return Judged(name, unit, was, now, change, verdict)
