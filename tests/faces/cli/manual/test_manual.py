@@ -42,6 +42,7 @@ def test_every_option_and_operand_has_an_explanation(name: str) -> None:
     for argument in arguments_of(name):
         assert argument.explanation[0].islower() or not argument.explanation[0].isalpha() or argument.flags
         assert not argument.explanation.endswith(".")
+        assert "%%" not in argument.explanation
 
 
 @pytest.mark.parametrize("name", [None, *NAMES])

@@ -68,7 +68,7 @@ def _argument(action: argparse.Action) -> Argument:
         flags=tuple(sorted(action.option_strings, key=len)),
         value=value,
         choices=tuple(map(str, action.choices or ())),
-        explanation=action.help or "",
+        explanation=(action.help or "").replace("%%", "%"),  # as argparse prints it
         needed=action.nargs not in ("?", "*"),
         many=action.nargs in _MANY,
         again=isinstance(action, argparse._AppendAction),
