@@ -1,6 +1,6 @@
-"""Put, get, list and remove files with the owner's keys, through the home's node.
+"""What needs the owner's keys: encrypt, decrypt, and sign claims and heads. All goes through the home's node (`link`).
 
-`files` puts files, with what is in `puts`; `gets` fetches them, `removal` removes them, and `bins` restores them.
-`contents` reads the catalog, `catalog` and `recording` write it. `copies` and `proving` count copies. `link` is the
-connection to the node.
+- Files: `puts` stores them, `gets` fetches them, `files` copies and moves them, `bin` restores removed ones.
+- Their names: `catalog` lists and records them; `snapshots`, `search` and `publications` build on it.
+- `copies` counts and verifies their copies; `members` signs who belongs to the network.
 """

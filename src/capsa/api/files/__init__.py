@@ -1,4 +1,6 @@
 """Files, for commands and clients alike: `put`, `get`, `open_file`, `moves` (copy and move), `remove`, and the `bin`.
 
 A put takes its `sources` through a `put_run`; `after_put` mirrors folders and makes snapshots of them.
+
+May use, of the packages beside it: `catalog`, `home`, `snapshots`.
 """

@@ -1,1 +1,4 @@
-"""Members: the `roster`, invites, revocations, the network's secret and its leader."""
+"""Members: the `roster`, invites, revocations, the network's secret and its leader.
+
+May use, of the packages beside it: `home`.
+"""

@@ -1,1 +1,4 @@
-"""Snapshots: `create` them, get a `listing`, `forget` them, and read or compare files as of a `point_in_time`."""
+"""Snapshots: `create` them, get a `listing`, `forget` them, and read or compare files as of a `point_in_time`.
+
+May use, of the packages beside it: `home`.
+"""

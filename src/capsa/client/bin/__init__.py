@@ -1,1 +1,4 @@
-"""The bin: `listing` finds removed versions and their blocks, `restorer` claims and records them again."""
+"""The bin: `listing` finds removed versions and their blocks, `restorer` claims and records them again.
+
+May use, of the packages beside it: `catalog`, `copies`, `files`, `puts`.
+"""

@@ -2,4 +2,6 @@
 
 `counts` is quick, and asks the home's node; `verification` has the members prove all blocks. `offload` frees this home
 of its own copy.
+
+May use, of the packages beside it: `catalog`, `files`.
 """

@@ -2,4 +2,6 @@
 
 Begin with `maker`. It writes one of the `listings`, claims the versions in it, and has `recorder` put the snapshot's
 file into the catalog. `lookup` reads snapshots; `forget` frees what only they show.
+
+May use, of the packages beside it: `catalog`, `copies`, `files`, `puts`.
 """

@@ -3,4 +3,6 @@
 `entries` has what a catalog holds, `pages` the nodes of its tree; `update` writes one tree, `scan` reads one, and
 `view` reads the union of all devices' trees. Functions that need pages are `Steps` generators: they yield where a page
 is, are sent that page, and return their result.
+
+May use, of the packages beside it: `files`, `health`, `members`, `text`.
 """

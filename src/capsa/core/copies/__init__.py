@@ -5,4 +5,6 @@
 - `placement`: on which nodes a block belongs; `plan`: which block goes to which node now; `uplink`: by which way.
 - `proofs`, `inventories`: how a node shows what it holds; `held_sizes`: how much that is.
 - `offload`, `departure`: the rules and messages for a home without its own copy, and for a node that leaves.
+
+May use, of the packages beside it: `control`, `files`, `peers`.
 """

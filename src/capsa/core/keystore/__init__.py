@@ -1,1 +1,4 @@
-"""An owner's secret: on the disk (`key_file`), as a `recovery_phrase`, and on the printed `kit`."""
+"""An owner's secret: on the disk (`key_file`), as a `recovery_phrase`, and on the printed `kit`.
+
+May use, of the packages beside it: `members`, `text`.
+"""

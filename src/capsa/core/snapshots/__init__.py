@@ -2,4 +2,6 @@
 
 A snapshot is a `record` and a `listing`. `moments` parses the times that people write, `selector` finds the snapshot
 that they mean, `rules` says which to keep, and `differences` compares two.
+
+May use, of the packages beside it: `catalog`, `files`, `members`, `text`.
 """

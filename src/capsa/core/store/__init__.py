@@ -1,1 +1,4 @@
-"""A node's store: the format of `segments`, and what is deleted, compacted, scrubbed or refused."""
+"""A node's store: the format of `segments`, and what is deleted, compacted, scrubbed or refused.
+
+May use, of the packages beside it: `members`, `text`.
+"""

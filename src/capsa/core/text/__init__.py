@@ -1,1 +1,4 @@
-"""Text that people type and read: sizes, durations, times, ranges, and the `armour` of caps and invites."""
+"""Text that people type and read: sizes, durations, times, ranges, and the `armour` of caps and invites.
+
+May use, of the packages beside it: none.
+"""

@@ -2,4 +2,6 @@
 
 `sender` sends and `fetcher` fetches them, in the order that `placement` gives; `arrivals` stores and sends those of a
 running put, and `transfers` counts them all.
+
+May use, of the packages beside it: `members`, `peers`.
 """

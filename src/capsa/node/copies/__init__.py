@@ -9,4 +9,6 @@ use these two, and only say which claim parts are due, and why:
 
 `inventories` compares sums to find honest losses, `releases` tells holders of ended claims, and `claim_recovery`
 counts the parts that a home from a backup gets back.
+
+May use, of the packages beside it: `blocks`, `peers`, `state`.
 """

@@ -1,1 +1,4 @@
-"""`state.db`: what cannot be rebuilt from segments or peers. `tables` opens it, and leads to the others."""
+"""`state.db`: what cannot be rebuilt from segments or peers. `tables` opens it, and leads to the others.
+
+May use, of the packages beside it: none.
+"""
