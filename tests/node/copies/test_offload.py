@@ -13,6 +13,7 @@ from capsa.client.copies.verification import find_holdings
 from capsa.core.ids import NodeId
 from capsa.core.messages import GivenUp, Pong
 from capsa.errors import RefusedError, UnreachableError
+from capsa.node.copies.survey import Survey
 from capsa.node.settings import Timing
 from tests.node.liar import lying
 from tests.node.network import FAST, PATIENCE_SECONDS, SMALL, Client, Network, live, noise, until, write
@@ -116,6 +117,25 @@ async def test_a_file_comes_home_when_no_other_node_makes_up_for_a_lost_one(tmp_
             [version] = (await (await ann.files.catalog.contents()).look_up("film")).versions
             [found] = await ask_copies(ann.link, [version], home=network.node("ann"))
             assert (found.durable, found.wanted, found.offloaded) == (2, 2, False)
+
+
+@pytest.mark.gate
+async def test_a_read_that_fails_at_home_spares_no_further_holder_its_proof(tmp_path, monkeypatch):
+    held_by = Survey.held_by
+
+    async def unreadable_for_bob(survey, node, blocks, here):
+        if node == network.node("bob"):
+            here.clear()
+        return await held_by(survey, node, blocks, here)
+
+    async with live(tmp_path, "ann bob cid", copies=1) as network:
+        await restart(network, "ann")
+        async with network.client("ann") as ann:
+            await ann.put(write(tmp_path / "film", FILM), "film")
+            monkeypatch.setattr(Survey, "held_by", unreadable_for_bob)
+            monkeypatch.setattr("capsa.node.copies.survey.proves", lambda *_: False)
+            [refused] = await offload(ann, network.node("ann"), "film")
+            assert isinstance(refused.error, UnreachableError) and "is on 1" in refused.error.message
 
 
 @pytest.mark.gate

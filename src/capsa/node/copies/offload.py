@@ -249,8 +249,7 @@ class Offloader(Component):
         held, answering = await self._on_disk(self._copies.held, part.digest), self._liveness.present()
         present = [node for node in held if node != without and node in answering]
         asked = {index: [node for node in present if held[node] >> index & 1] for index in indexes}
-        blocks = [part.ids[index] for index in indexes]
-        found = await self._survey.prove(part.ids, asked, here=set(blocks) - set(await self._store.missing(blocks)))
+        found = await self._survey.prove(part.ids, asked)
         return {index: len(found.holders[index]) for index in indexes}
 
 

@@ -142,8 +142,9 @@ class Survey(Component):
     ) -> Findings:
         """Have nodes prove that they hold blocks; `asked` has the nodes for each index in `blocks`.
 
-        The answers are added to those `found` before, which are not asked for again. `here` is as in `held_by`; by
-        default every block is looked for here. With `deep`, the nodes read whole blocks.
+        The answers are added to those `found` before, which are not asked for again. With `deep`, the nodes read
+        whole blocks. `here` is as in `held_by`, and shared by all nodes: one failed read spares the others their proof.
+        So leave it out where a deletion depends on the result; then every block is looked for here, for each node.
         """
         found = found or Findings()
 
