@@ -155,6 +155,8 @@ async def test_other_visitors_learn_nothing_of_the_node(request_: bytes) -> None
         _request("send 0", more="Transfer-Encoding: chunked\r\n"),
         _request("send 0").replace(b"Length: 0", b"Length: -1"),
         _request("send 0", more=f"X: {'x' * HEAD_SIZE_MAX}\r\n"),
+        _request("send 0", more="Content-Length: 0\r\n"),
+        _request("send 0").replace(b"Content-Length: 0", b"Content-Length: 0, 0"),
         _request("send 0", more="X: folded\r\n line\r\n"),
         _request("send 0", more="X: bare\nY: line feed\r\n"),
         _request("send 0", more="X: \x01\r\n"),

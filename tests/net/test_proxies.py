@@ -102,6 +102,7 @@ async def test_a_connection_through_a_proxy(scheme: str, tmp_path: Path, monkeyp
     ("answer", "reason"),
     [
         (b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n", "asks for a login"),
+        (b"HTTP/1.1 407 Login\r\nTransfer-Encoding: identity\r\n\r\n", "asks for a login"),
         (b"HTTP/1.1 403 Forbidden\r\nContent-Length: 5\r\n\r\nNever", "refuses, with status 403"),
         (b"HTTP/1.1 502 Bad Gateway\r\n\r\n", "does not reach it"),
         (b"SSH-2.0-OpenSSH_9.2p1\r\n\r\n", "does not answer as one"),

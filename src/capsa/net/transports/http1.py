@@ -34,6 +34,7 @@ _CHUNK_LINE_MAX: Final = 256
 _CHUNK_LINE: Final = re.compile(rb"([0-9A-Fa-f]{1,8})[ \t]*(;[^\r\n]*)?")
 _HEAD_LINES: Final = re.compile(rb"(?:[!-~][\t -~\x80-\xff]*\r\n)+")
 """No folded line, bare line feed or control character."""
+_LENGTH: Final = re.compile(rb"\ncontent-length:[^\r]*", re.IGNORECASE)
 _ENDLESS: Final = 1 << 62
 
 
@@ -58,7 +59,8 @@ def parse_head(data: bytes, *, answer: bool) -> Head:
     parser = h11.Connection(h11.CLIENT if answer else h11.SERVER)
     parser.receive_data(data + HEAD_END)
     event = None
-    if _HEAD_LINES.fullmatch(data + _LINE_END):
+    has_one_length = b"," not in b",".join(_LENGTH.findall(data))  # h11 takes a repeated one
+    if has_one_length and _HEAD_LINES.fullmatch(data + _LINE_END):
         with suppress(h11.RemoteProtocolError):
             event = parser.next_event()
     if not isinstance(event, h11.Request | h11.Response) or event.http_version[:1] != b"1":

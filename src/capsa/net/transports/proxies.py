@@ -147,7 +147,8 @@ async def _ask(tunnel: socket.socket, authority: str, login: str) -> str:
             raise ProtocolError("The proxy ended the connection, or does not end its answer.")
         head += data
     head, _, rest = head.partition(HEAD_END)
-    status = parse_head(head, answer=True).status
+    # Only the first line: a tunnel's answer may say anything of its length (RFC 9110, 9.3.6).
+    status = parse_head(head.partition(b"\r\n")[0], answer=True).status
     if rest and status[:1] == "2":  # a node says nothing before it was asked
         raise ProtocolError("The proxy sent more than an answer.")
     return status
