@@ -84,6 +84,7 @@ def test_a_day_may_end_where_midnight_is_skipped_or_comes_twice(day: str, end: i
 
 def test_moments_are_shown_to_people() -> None:
     assert show_moment(berlin("2026-12-05 03:00:59"), BERLIN) == "5 December 2026, 03:00"
+    assert show_moment(-61_316_611_200, ZoneInfo("UTC")) == "15 December 0026, 00:00"
 
 
 @given(st.floats(0, 4e9), st.sampled_from(["Europe/Berlin", "America/St_Johns", "Asia/Kathmandu"]))

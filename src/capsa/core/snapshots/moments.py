@@ -66,7 +66,7 @@ def parse_since(text: str, now: float, zone: tzinfo | None = None) -> float:
 def show_moment(unix_seconds: float, zone: tzinfo | None = None) -> str:
     """Return a local time for people, to the minute: `15 December 2026, 03:00`."""
     moment = _local(unix_seconds, zone)
-    return f"{moment.day} {MONTHS[moment.month - 1]} {moment.year}, {moment:%H:%M}"
+    return f"{moment.day} {MONTHS[moment.month - 1]} {moment.year:04}, {moment:%H:%M}"
 
 
 def _parse(plain: str, now: float, zone: tzinfo | None) -> float | None:
