@@ -14,6 +14,7 @@ from capsa.client.puts.jobs import PutOptions
 from capsa.client.snapshots.forget import find_shown_only_by
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
 from capsa.client.snapshots.maker import Claimer, ClaimRequest, ClaimResult
+from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.control.claims import BatchClaims, ClaimBlocks, ClaimsOfBatch, TellBlocks
 from capsa.core.control.commands import PublishHead
@@ -124,6 +125,16 @@ async def test_a_snapshot_that_was_forgotten_does_not_come_back_when_it_is_forgo
         await home.desk.forget([first, second])
         contents = await home.client.files.catalog.contents()
         assert not [view async for view in contents.scan_all(".capsa-snapshots/") if view.snapshots]
+
+
+@pytest.mark.gate
+async def test_a_snapshot_is_forgotten_though_its_file_was_written_anew_since_it_was_read(tmp_path):
+    async with archive(tmp_path, "ann") as (_, home):
+        files = home.client.files
+        first, second = await home.desk.make(), await home.desk.make()
+        await SnapshotFiles(files.recorder, files.journal).write(replace(first.record, lacking=1), first)
+        await home.desk.forget([first])
+        assert await read_snapshots(home.client.link, await files.catalog.contents()) == [second]
 
 
 async def put_version(home: Archive, folder: Path, content: bytes) -> StoredSnapshot:

@@ -35,11 +35,12 @@ from capsa.core.snapshots.differences import Differences
 from capsa.core.snapshots.listing import UNCLAIMED, pages_of, versions_on
 from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
 from capsa.core.snapshots.selector import shows
-from capsa.errors import IncompleteError, IntegrityError, NotFoundError
+from capsa.errors import ChangedError, IncompleteError, IntegrityError, NotFoundError
 
 TOGETHER: Final = 256
 """Snapshots whose files are changed with one head."""
 NOT_FORGOTTEN: Final = "No snapshot can be forgotten now"
+_TRIES: Final = 5
 
 
 class Forgetter:
@@ -55,8 +56,20 @@ class Forgetter:
         """Hide these snapshots at once, and release the versions that only they show as soon as possible."""
         await self.check_whole()
         for some in batched(snapshots, TOGETHER):
-            await self._files.write_all([(replace(one.record, state=SnapshotState.ENDING), one) for one in some])
+            await self._hide(some)
         await self.tidy()
+
+    async def _hide(self, snapshots: Sequence[StoredSnapshot]) -> None:
+        """Mark snapshots as ending, also those whose files their own device has written anew since they were read."""
+        for _ in range(_TRIES):
+            endings = [(replace(one.record, state=SnapshotState.ENDING), one) for one in snapshots]
+            written, _ = await self._files.write_all(endings)
+            missed = {one.entry.key for one in snapshots} - {one.entry.key for one in written}
+            found = await self._read() if missed else []
+            snapshots = [one for one in found if one.entry.key in missed and one.record.state is SnapshotState.WHOLE]
+            if not snapshots:
+                return
+        raise ChangedError("Another computer of yours keeps changing these snapshots.", "Run the command again.")
 
     async def check_whole(self) -> None:
         """Raise `IncompleteError` unless all of the catalog and all snapshots in it can be read."""
