@@ -7,16 +7,7 @@ import asyncio
 import pytest
 
 from capsa.errors import NotFoundError
-from capsa.runtime import batches_of, concurrently, flat_task_group
-
-
-@pytest.mark.parametrize(("total", "batches"), [(0, []), (1, [[0]]), (2, [[0, 1]]), (5, [[0, 1], [2, 3], [4]])])
-async def test_items_come_in_batches(total, batches):
-    async def numbers():
-        for number in range(total):
-            yield number
-
-    assert [batch async for batch in batches_of(numbers(), 2)] == batches
+from capsa.runtime import concurrently, flat_task_group
 
 
 async def after(turns, outcome):

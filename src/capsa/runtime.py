@@ -107,15 +107,3 @@ async def flat_task_group() -> AsyncIterator[asyncio.TaskGroup]:
             yield group
     except BaseExceptionGroup as errors:
         raise leading(errors) from None
-
-
-async def batches_of(items: AsyncIterator[R], count: int) -> AsyncIterator[list[R]]:
-    """Yield the items in lists of `count`; the last may be shorter, and none is empty."""
-    batch: list[R] = []
-    async for item in items:
-        batch.append(item)
-        if len(batch) == count:
-            yield batch
-            batch = []
-    if batch:
-        yield batch

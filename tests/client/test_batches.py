@@ -45,3 +45,12 @@ async def test_an_error_cancels_the_rest_and_is_raised_by_itself():
 
     with pytest.raises(NotFoundError):
         await map_concurrently(work, [False, True])
+
+
+@pytest.mark.parametrize(("total", "batches"), [(0, []), (1, [[0]]), (2, [[0, 1]]), (5, [[0, 1], [2, 3], [4]])])
+async def test_items_come_in_batches(total, batches):
+    async def numbers():
+        for number in range(total):
+            yield number
+
+    assert [batch async for batch in abatched(numbers(), 2)] == batches

@@ -43,15 +43,15 @@ async def test_a_head_that_a_node_published_as_it_went_away_is_not_published_aga
             return answer
 
         monkeypatch.setattr(link, "ask_on", ask_once)
-        made = await home.desk.make()
+        made = await home.service.make()
         [found] = await read_snapshots(link, await home.client.files.catalog.contents())
         assert found.record == made.record and not found.others
         assert (await link.ask(TellBlocks((ClaimId(found.entry.claim),)), ClaimBlocks)).blocks == (1,)
 
 
-async def claim_nothing(_: Claimer, wishes: Sequence[ClaimRequest]) -> ClaimResult:
+async def claim_nothing(_: Claimer, requests: Sequence[ClaimRequest]) -> ClaimResult:
     """Stand for a claimer when no other node answers."""
-    return ClaimResult(len(wishes), frozenset(wish.claim for wish in wishes))
+    return ClaimResult(len(requests), frozenset(request.claim for request in requests))
 
 
 @pytest.mark.gate
@@ -68,10 +68,10 @@ async def test_what_could_not_be_claimed_is_claimed_by_the_next_snapshot(
 
         with monkeypatch.context() as away:
             away.setattr(Claimer, "claim", claim_nothing)
-            first = await home.desk.make()
+            first = await home.service.make()
         assert first.record.lacking == 1 and await claims() == [UNCLAIMED]
-        second = await home.desk.make()
-        await home.desk.forget([first])
+        second = await home.service.make()
+        await home.service.forget([first])
         assert second.record.lacking == 0 and UNCLAIMED not in await claims()
         await home.remove("one")
         assert await home.read(second, "one") == noise(30_000, "one")
@@ -82,14 +82,14 @@ async def test_taking_a_file_out_of_a_snapshot_loses_no_other(tmp_path: Path, mo
     async with archive(tmp_path) as (_, home):
         await home.put("one", "one")
         await home.put("two", "two")
-        made = await home.desk.make()
+        made = await home.service.make()
         await home.remove("one")
         with monkeypatch.context() as away:
             away.setattr(Claimer, "claim", claim_nothing)
             with pytest.raises(UnreachableError, match="it stays as it is"):
-                await home.desk.take_out([KeyRange.only("two")], [made])
+                await home.service.take_out([KeyRange.only("two")], [made])
         assert await read_snapshots(home.client.link, await home.client.files.catalog.contents()) == [made]
-        await home.desk.take_out([KeyRange.only("two")], [made])
+        await home.service.take_out([KeyRange.only("two")], [made])
         [now] = await read_snapshots(home.client.link, await home.client.files.catalog.contents())
         assert await home.keys(now) == ["one"] and await home.read(now, "one") == noise(30_000, "one")
 
@@ -100,7 +100,7 @@ async def test_a_lost_page_of_the_snapshot_before_has_all_claimed_anew(
 ) -> None:
     async with archive(tmp_path) as (_, home):
         await home.put("one", "one")
-        first = await home.desk.make()
+        first = await home.service.make()
         link = home.client.link
         fetch = link.fetch
 
@@ -111,7 +111,7 @@ async def test_a_lost_page_of_the_snapshot_before_has_all_claimed_anew(
 
         monkeypatch.setattr(link, "fetch", fetch_others)
         await home.put("two", "two")
-        second = await home.desk.make()
+        second = await home.service.make()
         assert await home.keys(second) == ["one", "two"] and second.record.files == 2
         assert len((await link.ask(BatchClaims(second.record.batch), ClaimsOfBatch)).claims) == 3
 
@@ -120,9 +120,9 @@ async def test_a_lost_page_of_the_snapshot_before_has_all_claimed_anew(
 async def test_a_snapshot_that_was_forgotten_does_not_come_back_when_it_is_forgotten_again(tmp_path: Path) -> None:
     async with archive(tmp_path) as (_, home):
         await home.put("one", "one")
-        first, second = await home.desk.make(), await home.desk.make()
-        await home.desk.forget([first])
-        await home.desk.forget([first, second])
+        first, second = await home.service.make(), await home.service.make()
+        await home.service.forget([first])
+        await home.service.forget([first, second])
         contents = await home.client.files.catalog.contents()
         assert not [view async for view in contents.scan_all(".capsa-snapshots/") if view.snapshots]
 
@@ -131,9 +131,9 @@ async def test_a_snapshot_that_was_forgotten_does_not_come_back_when_it_is_forgo
 async def test_a_snapshot_is_forgotten_though_its_file_was_written_anew_since_it_was_read(tmp_path):
     async with archive(tmp_path, "ann") as (_, home):
         files = home.client.files
-        first, second = await home.desk.make(), await home.desk.make()
+        first, second = await home.service.make(), await home.service.make()
         await SnapshotFiles(files.recorder, files.journal).write(replace(first.record, lacking=1), first)
-        await home.desk.forget([first])
+        await home.service.forget([first])
         assert await read_snapshots(home.client.link, await files.catalog.contents()) == [second]
 
 
@@ -142,7 +142,7 @@ async def put_version(home: Archive, folder: Path, content: bytes) -> StoredSnap
     job = job_of(write(folder / "source", content), "a")
     [stored] = [one async for one in home.client.files.put([job], PutOptions(new_version=True))]
     assert stored.error is None
-    return await home.desk.make()
+    return await home.service.make()
 
 
 @pytest.mark.gate
@@ -170,7 +170,7 @@ async def test_a_snapshot_with_a_lost_page_can_be_forgotten_and_what_it_may_show
 async def test_a_clock_that_jumped_hides_no_snapshot_that_shows_a_version(tmp_path: Path) -> None:
     async with archive(tmp_path, "ann") as (_, home):
         first, second = await put_version(home, tmp_path, b"1"), await put_version(home, tmp_path, b"22")
-        third, fourth = await home.desk.make(), await put_version(home, tmp_path, b"333")
+        third, fourth = await home.service.make(), await put_version(home, tmp_path, b"333")
         ahead = replace(second, record=replace(second.record, created=2 * second.created))
         contents = await home.client.files.catalog.contents()
         assert await find_shown_only_by(home.client.link, contents, [third], [first, ahead, fourth]) == []
@@ -182,7 +182,7 @@ async def test_the_other_snapshots_are_read_if_the_file_of_one_is_lost(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with archive(tmp_path, "ann") as (_, home):
-        first, second = await home.desk.make(), await home.desk.make()
+        first, second = await home.service.make(), await home.service.make()
         link = home.client.link
 
         async def lose(block: BlockId, **_: Any) -> memoryview:

@@ -37,7 +37,7 @@ class Archive:
     def __init__(self, client: Client, folder: Path, notes: Notes) -> None:
         self.client = client
         self._folder = folder
-        self.desk = SnapshotService(client.files, notes, shape=SMALL)
+        self.service = SnapshotService(client.files, notes, shape=SMALL)
 
     async def put(self, key: str, seed: str, size: int = 30_000) -> None:
         await self.client.put(write(self._folder / "source", noise(size, seed)), key)
@@ -68,10 +68,10 @@ async def test_a_snapshot_shows_what_was_there_and_keeps_it(tmp_path: Path) -> N
     async with archive(tmp_path) as (_, home):
         await home.put("a/one", "one")
         await home.put("a/two", "two", 100)
-        first = await home.desk.make(name="first")
+        first = await home.service.make(name="first")
         await home.remove("a/one")
         await home.put("a/three", "three")
-        second = await home.desk.make()
+        second = await home.service.make()
         assert await home.keys(first) == ["a/one", "a/two"] and await home.keys(second) == ["a/three", "a/two"]
         assert await home.read(first, "a/one") == noise(30_000, "one")
         assert (first.record.files, first.record.size, first.record.lacking) == (2, 30_100, 0)
@@ -85,19 +85,19 @@ async def test_forgetting_releases_what_nothing_else_shows(tmp_path: Path) -> No
     async with archive(tmp_path) as (_, home):
         await home.put("stays", "stays")
         await home.put("goes", "goes")
-        first = await home.desk.make()
+        first = await home.service.make()
         await home.remove("goes")
         await home.put("between", "between")
-        second = await home.desk.make()
+        second = await home.service.make()
         await home.remove("between")
-        third = await home.desk.make()
-        await home.desk.forget([second])
+        third = await home.service.make()
+        await home.service.forget([second])
         assert await home.read(first, "goes") == noise(30_000, "goes")
         assert await home.read(third, "stays") == noise(30_000, "stays")
         await home.remove("stays")
-        await home.desk.forget([third])
+        await home.service.forget([third])
         assert await home.read(first, "stays") == noise(30_000, "stays")
-        await home.desk.forget([first])
+        await home.service.forget([first])
         contents = await home.client.files.catalog.contents()
         assert await read_snapshots(home.client.link, contents) == []
         for one in (first, second, third):
@@ -108,7 +108,7 @@ async def test_forgetting_releases_what_nothing_else_shows(tmp_path: Path) -> No
 async def test_a_snapshot_is_complete_once_its_copies_are_made(tmp_path: Path) -> None:
     async with archive(tmp_path, "ann") as (network, home):
         await home.put("alone", "alone")
-        first = await home.desk.make()
+        first = await home.service.make()
         assert first.record.lacking == 1
         await network.up("bob")
         ann = network.node("ann")
@@ -117,7 +117,7 @@ async def test_a_snapshot_is_complete_once_its_copies_are_made(tmp_path: Path) -
             return not (await recount(home.client.link, [first], ann))[0].record.lacking
 
         await until(is_complete)
-        second = await home.desk.make()
+        second = await home.service.make()
         assert second.record.lacking == 0
         found = await read_snapshots(home.client.link, await home.client.files.catalog.contents())
         assert [one.record.lacking for one in found] == [0, 0]
@@ -128,7 +128,7 @@ async def test_what_snapshots_share_is_counted_once(tmp_path: Path, monkeypatch:
     async with archive(tmp_path, "ann") as (network, home):
         for key in ("one", "two"):
             await home.put(key, key)
-        made = [await home.desk.make() for _ in range(3)]
+        made = [await home.service.make() for _ in range(3)]
         link, asked = home.client.link, list[bytes]()
         ask = link.ask
 
@@ -145,7 +145,7 @@ async def test_what_snapshots_share_is_counted_once(tmp_path: Path, monkeypatch:
 async def test_the_cap_of_a_shared_snapshot_lasts(tmp_path: Path) -> None:
     async with archive(tmp_path, "ann") as (network, home):
         await home.put("alone", "alone")
-        shared = await home.desk.make(name=SHARED)
+        shared = await home.service.make(name=SHARED)
         assert shared.record.lacking == 1
         await network.up("bob")
 
@@ -153,5 +153,5 @@ async def test_the_cap_of_a_shared_snapshot_lasts(tmp_path: Path) -> None:
             return not (await recount(home.client.link, [shared], network.node("ann")))[0].record.lacking
 
         await until(is_complete)
-        assert (await home.desk.make()).record.lacking == 0
+        assert (await home.service.make()).record.lacking == 0
         assert shared in await read_snapshots(home.client.link, await home.client.files.catalog.contents())

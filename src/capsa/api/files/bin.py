@@ -10,6 +10,7 @@ from capsa.api.catalog.lookup import find_keys
 from capsa.api.files.put_run import StoredDetails, result_of
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, SkippedFile, TrashEntry
+from capsa.client.batches import abatched
 from capsa.client.bin.listing import BinState, examine, list_binned, removed_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.current import CurrentContents
@@ -21,7 +22,6 @@ from capsa.core.files.names import Spellings, check_key, check_new_key
 from capsa.core.files.restore_paths import Selection
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, NotFoundError
-from capsa.runtime import batches_of
 
 _Found: TypeAlias = VersionEntry | FailedFile | SkippedFile
 """A removed version to restore, or why a key has none."""
@@ -132,7 +132,7 @@ async def _find_under(connection: HomeConnection, contents: CurrentContents, key
         async for view in contents.scan_removed(key)
         if not view.versions and (view.key == key or view.key.startswith(Selection(key).prefix))
     )
-    async for batch in batches_of(removed, RESTORED_MAX):
+    async for batch in abatched(removed, RESTORED_MAX):
         yield [
             SkippedFile(one.removed.version.key, one.state) if one.state is BinState.GONE else one.removed.version
             for one in await examine(connection.link, batch, now=connection.clock.now())

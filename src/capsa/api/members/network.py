@@ -1,4 +1,4 @@
-"""The network as this computer's node sees it; invite others, and announce_absence an absence to them."""
+"""The network as this computer's node sees it; invite others, and announce an absence to them."""
 
 from __future__ import annotations
 

@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import Numbered, number_removed
 from capsa.client.files.blocks import block_ids
@@ -21,7 +22,7 @@ from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
-from capsa.runtime import batches_of, flat_task_group
+from capsa.runtime import flat_task_group
 
 _WALKED_AT_ONCE: Final = 8
 
@@ -134,7 +135,7 @@ async def list_binned(
     Versions that can no longer be restored are left out, unless they were removed within the last seven days.
     """
     removed = (one async for view in contents.scan_removed(prefix, after) for one in removed_of(view, contents))
-    async for batch in batches_of(removed, LIST_MAX):
+    async for batch in abatched(removed, LIST_MAX):
         for binned in await examine(link, batch, now=now, shape=shape):
             recorded = binned.removed.recorded
             if binned.state is not BinState.GONE or (recorded is not None and recorded + BIN_SECONDS > now):

@@ -16,6 +16,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.disk_paths import name_of
 from capsa.client.gets.blocks import PATIENCE_SECONDS, LastingBlocks, ManyBlocks, NothingComesError, PatientBlocks
@@ -37,7 +38,7 @@ from capsa.errors import (
     NotFoundError,
 )
 from capsa.net.rpc import RequestLimiter
-from capsa.runtime import Lane, Workers, batches_of, flat_task_group, wait_uncancelled
+from capsa.runtime import Lane, Workers, flat_task_group, wait_uncancelled
 
 BUDGET: Final = 32 * 1024 * 1024
 """Bytes that all files under way may weigh together."""
@@ -168,10 +169,10 @@ class Restorer:
         for kind in (Kind.FILE, Kind.LINK, Kind.FOLDER):
             if kind in kinds:
                 async with asyncio.TaskGroup() as files:
-                    async for some in batches_of(of_kind(kind), _LOOK_AT_ONCE):
+                    async for some in abatched(of_kind(kind), _LOOK_AT_ONCE):
                         await self._begin(some, files)
         if has_metadata:  # last, since new files change a folder's time
-            async for some in batches_of((one async for one in versions() if one.is_folder_metadata), _LOOK_AT_ONCE):
+            async for some in abatched((one async for one in versions() if one.is_folder_metadata), _LOOK_AT_ONCE):
                 await self._finish_folders(some)
 
     def _place(self, version: VersionEntry) -> RestorePath:

@@ -13,6 +13,7 @@ from enum import Enum
 
 from msgspec import Struct
 
+from capsa.client.batches import abatched
 from capsa.client.catalog.removal import Removed
 from capsa.client.catalog.versions import version_id
 from capsa.client.puts.exclusions import NO_RULES, Rules
@@ -26,7 +27,7 @@ from capsa.core.files.names import SEPARATOR
 from capsa.core.messages import LIST_MAX
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, RefusedError
-from capsa.runtime import Lane, batches_of
+from capsa.runtime import Lane
 
 
 class LocalState(Enum):
@@ -168,7 +169,7 @@ class FolderMirror:
         contents = await self._files.catalog.contents()
         stored, device = contents.scan(self.folder.prefix), self._files.device
         own = (view async for view in stored if all(version.dot.device == device for version in view.versions))
-        async for views in batches_of(own, LIST_MAX):
+        async for views in abatched(own, LIST_MAX):
             share = await self._compare(views)
             if share.gone:
                 contents.check_whole("Nothing was taken out of the view")

@@ -1,4 +1,4 @@
-"""`away`: announce_absence that this computer will be off for a while."""
+"""`away`: announce that this computer will be off for a while."""
 
 from __future__ import annotations
 
