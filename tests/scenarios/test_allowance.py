@@ -11,7 +11,7 @@ from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import keep_small
 from capsa.core.claims import ClaimItem, page_claim
 from capsa.core.ids import block_id
-from capsa.node.store import allowance
+from capsa.node.store import page_allowance
 from capsa.testing.world.members import TIMING, Circle
 from capsa.testing.world.world import simulate
 from tests.scenarios.test_devices import settle_again
@@ -62,7 +62,7 @@ def test_a_holder_without_room_takes_the_list_of_files(limit, offline):
 
 
 def test_what_a_member_calls_pages_has_a_bound_that_outlasts_a_restart(monkeypatch):
-    monkeypatch.setattr(allowance, "ALLOWANCE", 6 * 16 * 1024)
+    monkeypatch.setattr(page_allowance, "ALLOWANCE", 6 * 16 * 1024)
 
     async def main(world):
         circle = await crowded(world, "capacity")
@@ -97,7 +97,7 @@ async def removed_beside_a_holder_that_refuses_pages(world, monkeypatch, capacit
     await circle.put("ann", {"thesis": world.chance.randbytes(20_000)})
     await asyncio.sleep(10)
     claim = await claim_of(circle, "laptop", "thesis")
-    monkeypatch.setattr(allowance, "ALLOWANCE", 0)
+    monkeypatch.setattr(page_allowance, "ALLOWANCE", 0)
     await restart(circle, "ben", capacity=capacity)
     await circle.cut_power("ann")
     await asyncio.sleep(60)

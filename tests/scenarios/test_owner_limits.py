@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 
 from capsa.core.control.status import Balance, BalanceLine, BalanceReply, Status, StatusReply
-from capsa.node.store import allowance
+from capsa.node.store import page_allowance
 from capsa.testing.world.members import Circle
 from capsa.testing.world.world import World, simulate
 
@@ -22,7 +22,7 @@ LIMIT = 100_000
 @pytest.fixture(autouse=True)
 def _no_allowance(monkeypatch):
     """Limits are exact here: what is taken beyond them is the subject of `test_allowance.py`."""
-    monkeypatch.setattr(allowance, "ALLOWANCE", 0)
+    monkeypatch.setattr(page_allowance, "ALLOWANCE", 0)
 
 
 async def line_of(circle: Circle, owner: str, *, at: str) -> BalanceLine:

@@ -21,7 +21,7 @@ from capsa.api.home.settings import HomeSettings, check_relay, read_settings
 from capsa.api.runtime import ThreadWorkers
 from capsa.api.web.endpoint import save_address
 from capsa.core.members.statements import check_name
-from capsa.core.store.owner_limit import parse_limit
+from capsa.core.store.owner_limits import parse_limit
 from capsa.core.text.quantities import check_rate_limit, parse_rate_limit, parse_size
 from capsa.errors import CapsaError, HomeInUseError
 from capsa.node.app import Node, Ready

@@ -1,4 +1,4 @@
-"""Decide when a folder is to be kept: by its schedule, after changes, and again after a failure."""
+"""Decide when a folder's backup is due: by its schedule, after changes, and again after a failure."""
 
 from __future__ import annotations
 

@@ -7,11 +7,11 @@ import logging
 from capsa.node.context import NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
-from capsa.node.store.allowance import PageAllowance
 from capsa.node.store.block_repair import BlockRepairer
 from capsa.node.store.collector import ActivePuts, Collector
 from capsa.node.store.former_members import FormerMemberClaims
 from capsa.node.store.owner_limits import Balances, OwnerLimits
+from capsa.node.store.page_allowance import PageAllowance
 from capsa.node.store.refill import Refiller
 from capsa.node.store.scrubber import Scrubber
 from capsa.runtime import concurrently

@@ -88,7 +88,7 @@ class NodeConfig:
     """Those of them that were given now: they are dialled even while others are connected."""
     capacity: int = 0
     owner_limit: int | None = None
-    """Most bytes kept for one other owner; None for a fair share (`capsa.core.store.owner_limit`)."""
+    """Most bytes kept for one other owner; None for a fair share (`capsa.core.store.owner_limits`)."""
     zone: str = ""
     relay: int = 0
     """Most connections between others that this node passes on at once."""

@@ -14,7 +14,7 @@ from capsa.api.home.folder import Home
 from capsa.api.home.settings import HomeSettings, settings_or_defaults
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.core.keys import Label
-from capsa.core.store.owner_limit import limit_in_bytes
+from capsa.core.store.owner_limits import limit_in_bytes
 from capsa.core.store.scrub import PERIOD_SECONDS
 from capsa.net.base import Transport
 from capsa.net.lan import LanDiscovery, check_installed

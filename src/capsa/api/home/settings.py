@@ -26,7 +26,7 @@ from capsa.api.home.schedule_settings import check_names, parse_command, parse_f
 from capsa.core.members.statements import check_name
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules
-from capsa.core.store.owner_limit import parse_limit
+from capsa.core.store.owner_limits import parse_limit
 from capsa.core.text.charsets import decode_text
 from capsa.core.text.quantities import (
     SIZE_MAX,

@@ -60,7 +60,7 @@ def indexes_of(bits: int) -> list[int]:
 
 SILENT: Final = frozenset((HolderStatus.OFFLINE, HolderStatus.AWAY))
 """Nodes that do not answer now, and whose copies count."""
-GONE: Final = frozenset((HolderStatus.AWAY, HolderStatus.LOST))
+LONG_ABSENT: Final = frozenset((HolderStatus.AWAY, HolderStatus.LOST))
 """Homes that do not repair their own files now, so that holders do."""
 _LEFT_MIN: Final = 2
 """Other copies of a block, the home's own included, with which those on nodes that are away count."""

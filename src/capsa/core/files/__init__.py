@@ -1,4 +1,6 @@
 """Files as blocks: `chunks`, the `pages` and `tree` above them, `caps`, and the rules for `names`.
 
+These are the formats; `capsa.client.puts.sealer` cuts a file into chunks and encrypts them.
+
 May use, of the packages beside it: `text`.
 """

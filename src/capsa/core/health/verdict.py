@@ -1,4 +1,4 @@
-"""Say in one sentence whether an owner's files are safe: at whose homes, how many, when the rest is, and what to do."""
+"""Say in one sentence whether an owner's files are safe, such as "Safe at Ben's: all 32 files", and what to do."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ from typing import Final, Self
 from capsa.api.home.settings import HomeSettings, write_settings
 from capsa.api.node_runner import LOCK_SECONDS, Beside, Ready, completed, run_home
 from capsa.core.ids import format_id
-from capsa.core.store.owner_limit import limit_in_bytes
+from capsa.core.store.owner_limits import limit_in_bytes
 from capsa.core.text.quantities import show_size
 from capsa.errors import CapsaError, HomeInUseError
 from capsa.faces.cli.exits import Exit

@@ -8,7 +8,7 @@ from typing import Protocol
 from capsa.core.copies.placement import picks
 from capsa.core.ids import BlockId, NodeId, OwnerId
 from capsa.core.members.statements import NodeRecord
-from capsa.core.store.owner_limit import is_scarce
+from capsa.core.store.owner_limits import is_scarce
 from capsa.node.members.membership import Members
 from capsa.node.peers.links import Links
 

@@ -12,7 +12,7 @@ from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.members.features import FEATURES
 from capsa.core.messages import LIST_MAX
-from capsa.core.store.owner_limit import is_reached
+from capsa.core.store.owner_limits import is_reached
 from capsa.errors import CapsaError, DiskError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session

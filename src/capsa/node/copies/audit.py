@@ -16,7 +16,7 @@ from typing import Final
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.holder_status import GONE, HolderStatus, bits_of, indexes_of
+from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus, bits_of, indexes_of
 from capsa.core.ids import NodeId
 from capsa.errors import CapsaError
 from capsa.node.blocks.placement import Placement
@@ -130,7 +130,7 @@ class Auditor(Component):
         """Count anew the copies of nodes that were lost or came back, and audit the nodes that are due."""
         if not self._begun:
             await self._begin()
-        gone = {(node, status) for node, status in self._liveness.holders().items() if status in GONE}
+        gone = {(node, status) for node, status in self._liveness.holders().items() if status in LONG_ABSENT}
         for node in sorted({node for node, _ in gone ^ self._gone}):
             await self._recount(node)
         self._gone = gone

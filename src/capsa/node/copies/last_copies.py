@@ -11,7 +11,7 @@ import logging
 from collections.abc import Set
 
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.holder_status import GONE, HolderStatus, indexes_of
+from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus, indexes_of
 from capsa.core.copies.plan import Need, Plan, plan
 from capsa.core.ids import NodeId
 from capsa.node.blocks.placement import Placement
@@ -80,7 +80,7 @@ class LastCopies(Component):
         for node, bits in (await self._on_disk(self._state.copies.held, part.digest)).items():
             if node in late:
                 away |= bits
-            elif statuses.get(node, HolderStatus.LOST) not in GONE:
+            elif statuses.get(node, HolderStatus.LOST) not in LONG_ABSENT:
                 there |= bits
         preferring, alone = self._placement.preferring(part.home), indexes_of(away & ~there)
         offloaded = set(await self._storage.store.missing([part.ids[index] for index in alone]))

@@ -22,7 +22,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.holder_status import GONE, HolderStatus, bits_of, counting_holders
+from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus, bits_of, counting_holders
 from capsa.core.copies.plan import Need, Plan, distinct_size
 from capsa.core.ids import ID_SIZE, NodeId, OwnerId
 from capsa.core.members.features import GROWTH, REPAIR
@@ -139,7 +139,7 @@ class OrphanRepair(Component):
 
     async def _look(self) -> None:
         """Look at all parts when another node is lost, and when what lacked copies may get some; else at a sample."""
-        lost = {node for node, status in self._peers.liveness.holders().items() if status in GONE}
+        lost = {node for node, status in self._peers.liveness.holders().items() if status in LONG_ABSENT}
         takers, now = self._sender.takers(self._refusals), asyncio.get_running_loop().time()
         is_time = now - self._looked_at >= self._timing.confirm
         if lost - self._lost or (self._unfinished and is_time) or (self._waiting and takers - self._takers):
@@ -161,7 +161,7 @@ class OrphanRepair(Component):
     async def _compare_inventories(self) -> None:
         """Look at the parts of absent owners of which other nodes, by their own word, lack blocks they should hold."""
         statuses = self._peers.liveness.holders()
-        there = {node for node, status in statuses.items() if status not in GONE}
+        there = {node for node, status in statuses.items() if status not in LONG_ABSENT}
         present = [node for node, status in statuses.items() if status is HolderStatus.PRESENT]
         for owner in sorted(self._peers.members.roster.owners_without({self._config.node, *there})):
             parts = await self._store.parts(owner)
@@ -174,7 +174,7 @@ class OrphanRepair(Component):
     async def _expected_on(self, node: NodeId, part: ClaimPart) -> list[int] | None:
         """Return which blocks of a part, by index, a node should hold; None unless the part's home is gone."""
         layout = self._survey.layout(part)
-        if part.home == self._config.node or layout.home not in GONE:
+        if part.home == self._config.node or layout.home not in LONG_ABSENT:
             return None
         return [index async for index in in_turns(range(len(part.ids))) if node in layout.picks(index)]
 
@@ -190,7 +190,7 @@ class OrphanRepair(Component):
             return None
         here = retained = await self._survey.retained_here(part)
         layout = self._survey.layout(part, retained=bool(retained))
-        if part.home != me and (layout.home in GONE or self._peers.features.lacks(part.home, GROWTH)):
+        if part.home != me and (layout.home in LONG_ABSENT or self._peers.features.lacks(part.home, GROWTH)):
             here = [*await self._survey.claimed_here(part), *retained]
         elif not retained:
             return None  # the home repairs what it stored, until that is released
@@ -206,7 +206,7 @@ class OrphanRepair(Component):
         for index in (index for index in here if index not in released):
             unasked = [node for node in layout.picks(index) if node not in layout.present]  # they may be asleep
             holders = [me, *found.holders[index], *unasked]
-            counting = counting_holders(holders, layout.statuses, at_home=layout.home not in GONE)
+            counting = counting_holders(holders, layout.statuses, at_home=layout.home not in LONG_ABSENT)
             needs[index] = layout.need(index, layout.wanted(index), counting)
         planned, now = self._sender.choose(part, needs, self._refusals), self._clock.now()
         return Shortage(

@@ -1,4 +1,8 @@
-"""This node's store: delete what is unclaimed, find and repair damage, and limit what others keep here.
+"""The upkeep and the limits of this node's store. The store itself is in `capsa.stores`.
+
+- Deleting: `collector` frees unclaimed blocks, `former_members` ends the claims of revoked owners.
+- Damage: `scrubber` finds it, `block_repair` repairs it, `refill` fetches all that a lost store had.
+- Limits: `owner_limits` refuses blocks, and `page_allowance` takes catalog pages in spite of that.
 
 May use, of the packages beside it: `blocks`, `copies`, `members`, `peers`, `state`.
 """

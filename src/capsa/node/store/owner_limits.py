@@ -1,6 +1,6 @@
-"""Refuse blocks of owners for whom this node keeps enough already, by `capsa.core.store.owner_limit`.
+"""Refuse blocks of owners for whom this node keeps enough already, by `capsa.core.store.owner_limits`.
 
-Signed claims say whose blocks are. Blocks come ahead of their claim, and other members may pass them on. Until the
+A claim says who owns a block. Blocks come ahead of their claim, and other members may pass them on. Until the
 claim comes, they count for the owner whose node sent them, or whose claim it had shown.
 """
 
@@ -19,7 +19,7 @@ from capsa.core.copies.held_sizes import HeldSizes
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.ids import BlockId, NodeId, OwnerId
 from capsa.core.messages import PAYLOAD_SIZE_MAX
-from capsa.core.store.owner_limit import fair_share, is_scarce
+from capsa.core.store.owner_limits import fair_share, is_scarce
 from capsa.errors import IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.context import Component, NodeContext
 from capsa.node.peers.stack import PeerStack

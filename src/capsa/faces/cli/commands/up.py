@@ -11,7 +11,7 @@ from capsa.api.home.addresses import NOWHERE, advertised_addresses, check_http, 
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import LOG_FORMATS, HomeSettings, check_relay
 from capsa.core.members.statements import check_name
-from capsa.core.store.owner_limit import parse_limit
+from capsa.core.store.owner_limits import parse_limit
 from capsa.core.text.quantities import parse_count, parse_rate_limit, parse_size
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.logs.setup import level_of_environment

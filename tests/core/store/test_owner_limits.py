@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.store.owner_limit import fair_share, is_reached, limit_in_bytes, parse_limit
+from capsa.core.store.owner_limits import fair_share, is_reached, limit_in_bytes, parse_limit
 from capsa.errors import UsageError
 
 GB = 10**9
