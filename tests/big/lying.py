@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import sys
 from functools import partial
+from unittest import mock
 
 from capsa.api.home import node_factory
 from capsa.faces.cli import main
@@ -14,6 +15,6 @@ from capsa.testing.world.lying.node import LyingNode
 
 if __name__ == "__main__":
     lies = {Lie.FALSE_ACKNOWLEDGEMENT, Lie.FALSE_HAVE}
-    vars(reputation)["_TOLD_SECONDS"] = 0.0  # it logs each time that it is told of missing blocks, not once a day
-    vars(node_factory)["Node"] = partial(LyingNode, lies=lies, chance=random.Random(0))
+    mock.patch.object(reputation, "_REPORT_SECONDS", 0.0).start()  # it logs each report of missing blocks
+    mock.patch.object(node_factory, "Node", partial(LyingNode, lies=lies, chance=random.Random(0))).start()
     sys.exit(main())
