@@ -203,7 +203,8 @@ def test_a_member_that_gives_nothing_is_left_out_and_asked_again_later() -> None
 
 
 @pytest.mark.gate
-def test_a_member_that_was_away_is_asked_when_it_is_back() -> None:
+@pytest.mark.parametrize("away_s", [20 * HOUR, 60])
+def test_a_member_that_was_away_is_asked_when_it_is_back(away_s) -> None:
     async def main() -> None:
         scene = Scene()
         scene.others.append(LIAR)
@@ -212,10 +213,12 @@ def test_a_member_that_was_away_is_asked_when_it_is_back() -> None:
         await scene.put(store)
         async with asyncio.TaskGroup() as group:
             group.create_task(scene.live(store, 40 * HOUR))
-            await asyncio.sleep(20 * HOUR)
+            await asyncio.sleep(away_s)
             assert scene.asked == 1
             scene.away.clear()
-        assert scene.asked == 3  # both once more
+            await asyncio.sleep(HOUR)
+            assert scene.asked == 3  # both once more
+        assert scene.asked == 3
 
     run(main())
 

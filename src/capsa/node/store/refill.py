@@ -75,6 +75,8 @@ class Refiller(Component):
         self._opened = False
         self._sought: dict[bytes, float] = {}
         self._left_out_at = -math.inf
+        self._asked = set[NodeId]()
+        """The members that any refill since this node's start has asked, with success or not."""
         self._crowded: set[BlockStore] = set()
         """Which of the stores had no room left in this refill: one's own blocks are not bound as others' are."""
 
@@ -138,7 +140,9 @@ class Refiller(Component):
         if any(now >= self._sought.get(digest, -math.inf) + _AGAIN_SECONDS for digest in lost):
             return True
         left_out = await self._on_disk(self._state.value, _LEFT_OUT) or b""
-        return now >= self._left_out_at + _AGAIN_SECONDS and any(map(left_out.count, self._there()))
+        # A member that was away is asked as soon as it is back: it may have the only copy of something.
+        due = self._there() if now >= self._left_out_at + _AGAIN_SECONDS else self._there() - self._asked
+        return any(node in left_out for node in due)
 
     async def _refill(self) -> None:
         if not await self._on_disk(self._state.value, REFILLING):
@@ -167,6 +171,7 @@ class Refiller(Component):
             left_out |= asked
         left_out |= set(self._members.others()) - asked
         self._opened = True
+        self._asked |= asked
         self._left_out_at = asyncio.get_running_loop().time()
         self._sought = dict.fromkeys(lost, self._left_out_at)
         await self._on_disk(self._state.set_value, _LEFT_OUT, b"".join(sorted(left_out)))
