@@ -125,13 +125,13 @@ def test_all_comes_back_to_a_new_device_after_the_loss_of_the_old_one(seed: int,
 def test_what_was_lost_with_its_device_is_stored_by_a_put_of_the_same_bytes(
     seed: int, *, repeatable: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def send_nothing(replicator: Replicator) -> None:
+    async def send_nothing(replicator: Replicator, digest: bytes) -> None:
         """The node of Ann dies before it sends what was not waited for."""
 
     async def main(world: World) -> None:
         circle = Circle(world, NAMES, copies=2)
         await circle.gather()
-        monkeypatch.setattr(Replicator, "_complete", send_nothing)
+        monkeypatch.setattr(Replicator, "_complete_part", send_nothing)
         content = world.chance.randbytes(9_000)
         await circle.put("ann", {"key": content}, PutOptions(wait=False))
         await circle.cut_power("ann")
@@ -157,7 +157,7 @@ def test_what_was_lost_with_its_device_is_stored_by_a_put_of_the_same_bytes(
 def test_what_a_home_lost_before_others_had_it_is_stored_by_a_put_of_the_same_bytes(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def send_nothing(replicator: Replicator) -> None:
+    async def send_nothing(replicator: Replicator, digest: bytes) -> None:
         """Ann's disk dies before her node sends what was not waited for."""
 
     async def main(world: World) -> None:
@@ -167,7 +167,7 @@ def test_what_a_home_lost_before_others_had_it_is_stored_by_a_put_of_the_same_by
         backup = copy_disk(world, circle.host("ann").disk)
         circle.start("ann")
         files = {"key": world.chance.randbytes(9_000)}
-        monkeypatch.setattr(Replicator, "_complete", send_nothing)
+        monkeypatch.setattr(Replicator, "_complete_part", send_nothing)
         await circle.put("ann", files, PutOptions(wait=False))
         await circle.cut_power("ann")
         monkeypatch.undo()
