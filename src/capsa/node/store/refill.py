@@ -142,7 +142,7 @@ class Refiller(Component):
         left_out = await self._on_disk(self._state.value, _LEFT_OUT) or b""
         # A member that was away is asked as soon as it is back: it may have the only copy of something.
         due = self._there() if now >= self._left_out_at + _AGAIN_SECONDS else self._there() - self._asked
-        return any(node in left_out for node in due)
+        return any(map(left_out.count, due))
 
     async def _refill(self) -> None:
         if not await self._on_disk(self._state.value, REFILLING):
