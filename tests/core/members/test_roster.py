@@ -345,6 +345,16 @@ def test_admissions_by_a_revoked_device_stay_if_kept(keep: bool, left: str) -> N
     assert cast.members() == left
 
 
+def test_revoked_devices_are_those_that_their_own_owner_revoked() -> None:
+    cast = Cast("a")
+    cast.bring("a", "b")
+    cast.revoke("a", cast.node("b"))
+    assert not cast.roster().revoked_devices(cast.owner("a")) | cast.roster().revoked_devices(cast.owner("b"))
+    cast.revoke("b", cast.node("b"))
+    assert cast.roster().revoked_devices(cast.owner("b")) == {cast.node("b")}
+    assert not cast.roster().revoked_devices(cast.owner("a"))
+
+
 def test_nobody_else_can_claim_a_device() -> None:
     """A certificate needs the device's consent; a device that gives it twice is one owner's all the same."""
     cast = Cast("a")

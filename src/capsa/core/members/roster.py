@@ -159,6 +159,15 @@ class Roster:
         signers = {OwnerId(each.signer) for each in others if each.body.name != CHAIN_NAME}
         return signers & self._full.keys()
 
+    def revoked_devices(self, owner: OwnerId) -> frozenset[NodeId]:
+        """Return the computers that an owner has revoked. Their files stay the owner's."""
+        return frozenset(
+            node
+            for node, certificates in self.ledger.certificates.items()
+            if self.ledger.device_scope(owner, node) is not None
+            and any(each.signer == owner and each.body.name != CHAIN_NAME for each in certificates)
+        )
+
     def was_admitted(self, node: NodeId) -> bool:
         """Whether this is or once was a device of a member; one that was and has no `owner_of` is revoked."""
         return any(OwnerId(statement.signer) in self._chains for statement in self.ledger.certificates.get(node, ()))
