@@ -19,6 +19,7 @@ PUBLIC = {
         NamedNode NewFile NewHome NodeFigures NodeOffline OffloadedFile OwnerBalance Peer PeerCounts PutArguments
         RecoveredHome RemovedFile RepairWork Revocation Rotation Safety SkippedFile SlowedMember Snapshot Status
         StoredFile TrashEntry UsedFolder Verification Version WatchedFolder create_home join recover run_node
+        Drill Miss
     """,
     "capsa.core.claims": "ClaimPart ReleaseNote",
     "capsa.core.ids": "BlockId Buffer ClaimId NodeId OwnerId",

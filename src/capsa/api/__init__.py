@@ -17,6 +17,7 @@ A method of a client calls one function of these packages, and so does a command
 | make snapshots, and read files as they were | `snapshots` |
 | let all members read a folder | `publications` |
 | verify, repair, offload, evict, leave | `copies` |
+| try a recovery | `drill` |
 | status, metrics, `doctor` | `health` |
 | list, invite and revoke members | `members` |
 | open the owner's keys, print the kit | `keystore` |
@@ -78,6 +79,7 @@ if TYPE_CHECKING:
     from capsa.api.search.usage import DiskUsage, UsedFolder
     from capsa.api.snapshots.listing import Snapshot
     from capsa.api.snapshots.point_in_time import Change, FileThen
+    from capsa.core.drill import Drill, Miss
     from capsa.core.health.verdict import Safety
     from capsa.core.keystore.kit import Kit
     from capsa.core.snapshots.rules import KeepRules
@@ -93,6 +95,7 @@ __all__ = [
     "Copies",
     "Departure",
     "DiskUsage",
+    "Drill",
     "Event",
     "EvictedOwner",
     "FailedFile",
@@ -117,6 +120,7 @@ __all__ = [
     "Loss",
     "Member",
     "MemberDevice",
+    "Miss",
     "NamedNode",
     "NewFile",
     "NewHome",
@@ -167,6 +171,7 @@ _PLACES: Final = (
     "snapshots.listing",
     "search.find",
     "search.usage",
+    "drill.run",
 )
 
 

@@ -14,6 +14,7 @@ from capsa.api.copies import holders, offload
 from capsa.api.copies.holders import Holders
 from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
+from capsa.api.drill.run import drill
 from capsa.api.files import get, moves, put, remove
 from capsa.api.files.bin import list_bin, restore
 from capsa.api.files.open_file import AsyncStoredFile
@@ -49,6 +50,7 @@ from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.point_in_time import Change, When
 from capsa.client.catalog.writer import Expected
 from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.core.drill import Drill
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection
@@ -387,6 +389,13 @@ class AsyncClient(OpenHome):
     async def repair(self, key: str = "") -> Verification:
         """Verify copies, and have the missing ones made now; the node goes on if this is cancelled."""
         return (await verify_copies(await self._unlocked(), key, repair=True)).verification
+
+    async def drill(self, *, everything: bool = False, words: str | None = None) -> Drill:
+        """Try a recovery: fetch the lists of files and a sample, or `everything`, from the other members alone.
+
+        Nothing is kept. Raises `UsageError` if `words` are given, and are not this owner's recovery words.
+        """
+        return await drill(await self._unlocked(), everything=everything, words=words)
 
     @may_be_incomplete
     async def offload(self, *keys: str, recursive: bool = False, undo: bool = False) -> list[OffloadedFile]:

@@ -153,6 +153,7 @@ class Client:
     wait = _waits_for(AsyncClient.wait)
     verify = _waits_for(AsyncClient.verify)
     repair = _waits_for(AsyncClient.repair)
+    drill = _waits_for(AsyncClient.drill)
     offload = _waits_for(AsyncClient.offload)
 
     status = _waits_for(AsyncClient.status)

@@ -12,19 +12,22 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 from msgspec.structs import replace
 
+from capsa.api.drill.scheduler import drill_when_due
 from capsa.api.health.event_log import logged_life
 from capsa.api.home.addresses import advertised_addresses, listen_addresses, peer_addresses
 from capsa.api.home.folder import Home, home_folder
 from capsa.api.home.node_factory import make_node
 from capsa.api.home.running_node import attempts, has_node
 from capsa.api.home.settings import HomeSettings, check_relay, read_settings
-from capsa.api.runtime import ThreadWorkers
+from capsa.api.runtime import SystemClock, ThreadWorkers
 from capsa.api.web.endpoint import save_address
+from capsa.core.drill import SAMPLE_SIZE
 from capsa.core.members.statements import check_name
 from capsa.core.store.owner_limits import parse_limit
 from capsa.core.text.quantities import check_rate_limit, parse_rate_limit, parse_size
 from capsa.errors import CapsaError, HomeInUseError
 from capsa.node.app import Node, Ready
+from capsa.node.settings import REPAIR_PERCENT
 from capsa.runtime import flat_task_group
 
 if TYPE_CHECKING:
@@ -135,6 +138,9 @@ async def run_home(
         from capsa.api.schedule.alarms import Alarms
 
         beside = (*beside, Alarms(root, settings.on_problem, workers).run)
+    if size := SAMPLE_SIZE if settings.drill is None else settings.drill:
+        share = (settings.repair_share or REPAIR_PERCENT) / 100
+        beside = (*beside, lambda: drill_when_due(root, SystemClock(), size, share, lambda: False))
     try:
         async with _locked(home, waiting, until_exit=until_exit):
             node = make_node(home, workers, settings)

@@ -110,9 +110,9 @@ class OpenHome:
         """Have the home's running node keep the keys open for its owner's programs, as `capsa unlock` does."""
         return await unlock_home(self._open, unlock_with(passphrase), time)
 
-    async def kit(self) -> Kit:
-        """Return the recovery words, and what else brings everything back: a secret, to be printed."""
-        return await make_kit(self._open, self._unlock)
+    async def kit(self, *, to_print: bool = True) -> Kit:
+        """Return the recovery words, and what else brings everything back: a secret. Drills try one `to_print`."""
+        return await make_kit(self._open, self._unlock, to_print=to_print)
 
     async def lock(self) -> None:
         """Have the home's node forget the keys."""

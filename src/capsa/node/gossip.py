@@ -14,13 +14,15 @@ from typing import Final
 
 from msgspec.structs import asdict, replace
 
-from capsa.core.gossip.sync import Learned
+from capsa.core.catalog.heads import Head
+from capsa.core.gossip.sync import Learned, within
+from capsa.core.gossip.values import check_value
 from capsa.core.ids import NodeId
 from capsa.core.lots import Lots
 from capsa.core.members.statements import AwayRecord, NodeRecord, record
-from capsa.core.messages import LIST_MAX, Sync
+from capsa.core.messages import LIST_MAX, HeadMark, Sync
 from capsa.core.signatures import encode_signed
-from capsa.errors import CapsaError, NotMemberError
+from capsa.errors import CapsaError, NotMemberError, ProtocolError
 from capsa.net.pool import JOINER_SECONDS, Pool
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
@@ -127,6 +129,35 @@ class Gossiper(Component):
                 if not learned:
                     break
             return True
+
+    async def ask_for_own_heads(self) -> tuple[set[NodeId], set[Head]]:
+        """Return the nodes that answer, and the heads of this home's owner that they send. Nothing is learnt."""
+        await self.catch_up()
+        answered, heads, in_turn = set[NodeId](), dict[bytes, Head](), asyncio.Semaphore(_ASKED_AT_ONCE)
+
+        async def ask(node: NodeId) -> None:
+            async with in_turn:
+                with suppress(CapsaError):
+                    for offer in self._members.gossip.ask_for_heads(self._config.owner):
+                        await self._take_own_heads(node, offer, heads)
+                    answered.add(node)
+
+        await concurrently(ask(node) for node in self._members.others())
+        return answered, set(heads.values())
+
+    async def _take_own_heads(self, node: NodeId, offer: Sync, heads: dict[bytes, Head]) -> None:
+        """Add those that a node has in one shard to `heads`, by their digests."""
+        for _ in range(_HEARING_ROUNDS):
+            came = [head for head in heads.values() if within(head.digest, offer.shard, offer.shards)]
+            marks = [HeadMark(head.owner, head.device, head.sequence, head.digest) for head in came]
+            reply = await self._links.ask(node, replace(offer, head_marks=(*marks, *offer.head_marks)[:LIST_MAX]))
+            if not isinstance(reply, Sync):
+                raise ProtocolError("A node sent an unexpected answer when asked for heads.")
+            values = (check_value(blob, self._config.network) for blob in (*reply.heads, *(reply.others or ())))
+            own = {one.digest: one for one in values if isinstance(one, Head) and one.owner == self._config.owner}
+            if own.keys() <= {head.digest for head in came}:
+                return
+            heads |= own
 
     # --- what this node says
 

@@ -8,6 +8,7 @@
     store/           segments and index             lock, control.sock
     names/           the index of names: it may be deleted
     kept.json        when folders that the node keeps by itself were stored
+    drill.json       what became of the last drills
     http.token       the secret of programs that use HTTP, and http.address, where the node answers
 
 Everything secret has mode 0600 in folders of mode 0700.
@@ -109,7 +110,7 @@ class Home(Struct, frozen=True):
         try:
             make_folder(root)
             _make_private(root)
-            with _folder_locked(root, fcntl.LOCK_EX):  # two who make one home must not mix their keys
+            with folder_locked(root, fcntl.LOCK_EX):  # two who make one home must not mix their keys
                 if cls.exists(root):
                     raise RefusedError(f"There is already a home in {root}.", "Choose another folder with --home.")
                 make_folder(root / "keys")
@@ -194,14 +195,14 @@ class Home(Struct, frozen=True):
         """
         from capsa.stores.ownership import write_file
 
-        with _folder_locked(self.root / "keys", fcntl.LOCK_EX):
+        with folder_locked(self.root / "keys", fcntl.LOCK_EX):
             if self.keystore() != before:
                 raise RefusedError("The passphrase was changed by another command meanwhile.", "Try again.")
             write_file(self.root / _KEYSTORE, after.encode())
 
     def _forget_draft(self) -> None:
         """Remove what a killed change of the keystore left behind: it may hold keys that are locked by now."""
-        with suppress(OSError), _folder_locked(self.root / "keys", fcntl.LOCK_EX | fcntl.LOCK_NB):
+        with suppress(OSError), folder_locked(self.root / "keys", fcntl.LOCK_EX | fcntl.LOCK_NB):
             for draft in (self.root / "keys").glob("*.new"):
                 draft.unlink()
 
@@ -300,7 +301,8 @@ def _make_private(root: Path) -> None:
 
 
 @contextmanager
-def _folder_locked(folder: Path, how: int) -> Iterator[None]:
+def folder_locked(folder: Path, how: int) -> Iterator[None]:
+    """Hold a lock on a folder; `how` is as for flock(2)."""
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         fcntl.flock(descriptor, how)

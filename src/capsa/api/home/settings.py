@@ -49,6 +49,7 @@ _REMEDY: Final = "Correct the file, or remove it."
 _SEGMENT_SIZES: Final = (64 * 1024, 4 * 1024**3)
 _CARE_RATES: Final = (64 * 1024, 1024**4)
 _SCRUB_SECONDS: Final = (86400, 3650 * 86400)
+_DRILL_SIZE_MIN: Final = 5 * 10**6
 _RELAY_MAX: Final = 1000
 _REPAIR_SECONDS: Final = (1, 3650 * 86400)
 _LOG_SIZES: Final = (10_000, 10**9)
@@ -108,6 +109,7 @@ ABOUT: Final = {
         '"/etc/capsa/ca.pem"',
     ),
     "on_problem": ("command that is run when something is wrong, and when it is over", '["/home/ann/bin/tell-me"]'),
+    "drill": ("most data of your files that the monthly drill fetches from others; 0 means no drill", '"200MB"'),
     "keep": (
         "folders that this node keeps by itself; or write a [[keep]] table for each, at the end of this file",
         '[{ folder = "~/Photos", every = "1d" }]',
@@ -158,6 +160,7 @@ class HomeSettings(Struct, frozen=True):
     on_problem: tuple[str, ...] | None = None
     keep: tuple[FolderRule, ...] | None = None
     forget: KeepRules | None = None
+    drill: int | None = None
 
     @property
     def tls(self) -> TlsFiles:
@@ -297,6 +300,7 @@ class _Setting(Struct, frozen=True):
             "tls_key": self._file,
             "tls_authorities": self._file,
             "on_problem": lambda: parse_command(value, path),
+            "drill": self._drill,
             "keep": lambda: parse_folders(value, path),
             "forget": lambda: parse_keep_rules(value, path),
         }
@@ -351,6 +355,10 @@ class _Setting(Struct, frozen=True):
             return parse_limit(self.value)
         except UsageError as error:
             raise self._error(f"cannot be used: {error.message}", error.hint) from None
+
+    def _drill(self) -> int:
+        size = 0 if self.value is False or self.value == "off" else self._size()
+        return size and self._within(size, _DRILL_SIZE_MIN, SIZE_MAX, "0, or 5MB at least")
 
     def _rate_limit(self) -> int:
         rate = self._number(parse_rate_limit, "a rate")

@@ -1,6 +1,7 @@
 """The recovery kit of a home's owner, and whether its words were tried.
 
 recovery.tried   since when it is known that the owner has the recovery words at hand
+kit.card         the contact card on the kit that was made last
 """
 
 from __future__ import annotations
@@ -12,23 +13,33 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.recovery_phrase import phrase_of
+from capsa.api.home.folder import Home
+from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.api.keystore.unlock import Unlocker
 from capsa.api.members.network import make_contact_card
+from capsa.api.members.rotation import newest_secret
+from capsa.client.batches import map_concurrently
 from capsa.client.members import read_roster
+from capsa.core.control.status import Probe, Probed
+from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.kit import Kit
+from capsa.core.members.cards import format_card, parse_card
 from capsa.core.text.times import rfc3339
-from capsa.errors import UnknownKindError
-from capsa.runtime import Clock
+from capsa.errors import UnknownKindError, UsageError
+from capsa.runtime import Clock, Lane
 from capsa.stores.ownership import write_file
 
 _TRIED_FILE: Final = "recovery.tried"
+_CARD_FILE: Final = "kit.card"
 
 
-async def make_kit(connection: HomeConnection, unlocker: Unlocker) -> Kit:
-    """Return the kit of the home's owner, with the contact card as it is now."""
+async def make_kit(connection: HomeConnection, unlocker: Unlocker, *, to_print: bool = True) -> Kit:
+    """Return the kit of the home's owner, with the contact card as it is now; note the card of one `to_print`."""
     home = connection.home
     entropy, card = await unlocker.reveal(home, connection.link), await make_contact_card(connection)
+    if to_print:
+        with suppress(OSError):  # a kit matters most where the disk is failing
+            await connection.workers.run(Lane.DISK, write_file, home.root / _CARD_FILE, format_card(card).encode())
     name = home.name
     with suppress(UnknownKindError):  # the running node may be older than this program
         # A recovered computer's home has a name of its own.
@@ -41,6 +52,28 @@ async def make_kit(connection: HomeConnection, unlocker: Unlocker) -> Kit:
         words=tuple(phrase_of(entropy).split()),
         card=card,
     )
+
+
+async def try_printed_card(connection: HomeConnection) -> str:
+    """Dial the other computers on the kit that was made last; return what `capsa.core.drill.Drill.kit` says."""
+    try:
+        card = parse_card(await connection.workers.run(Lane.DISK, (connection.home.root / _CARD_FILE).read_text))
+    except (OSError, ValueError, UsageError):
+        return "unknown"
+    if card.secret != await newest_secret(connection):
+        return "outdated"
+    others = [member for member in card.members if member.node != connection.home.node]
+    probes = [Probe(address, member.node) for member in others for address in member.addresses]
+    found = await map_concurrently(lambda probe: connection.link.ask(probe, Probed), probes)
+    return "reachable" if any(one.outcome == "expected" for one in found) else "unreachable"
+
+
+def check_words(home: Home, text: str, clock: Clock) -> None:
+    """Note that the owner has the recovery words; `UsageError` if those in a text are mistyped, or another owner's."""
+    if OwnerKeys.from_entropy(read_phrase(text)).owner != home.owner:
+        raise UsageError("These recovery words belong to another owner.", "Print your own with 'capsa kit'.")
+    with suppress(OSError):
+        note_tried(home.root, clock)
 
 
 def are_words_of(kit: Kit, typed: Mapping[int, str]) -> bool:

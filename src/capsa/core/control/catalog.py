@@ -7,6 +7,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
+from capsa.core.control.status import NamedNodes
 from capsa.core.messages import Blob, Blobs, Claims16, Count, Id, Ids, Indexes, Message, Text
 
 
@@ -103,3 +104,28 @@ class ReleasedFound(Message, frozen=True, array_like=True):
 
     code = 184
     indexes: Indexes
+
+
+class HearElsewhere(Message, frozen=True, array_like=True):
+    """Have the other nodes send the heads of the home's owner, as to a new computer. The reply is `HeardElsewhere`."""
+
+    code = 236
+    after: Blob = b""
+
+
+class HeardElsewhere(Message, frozen=True, array_like=True):
+    """How many nodes `answered`, those that were `silent`, and all `heads` that came, in pages as in `HeadsReply`."""
+
+    code = 237
+    answered: Count
+    silent: NamedNodes
+    heads: Blobs
+    last: Blob = b""
+
+
+class FetchElsewhere(Message, frozen=True, array_like=True):
+    """Return a block of about this size from another node within reach, and do not keep it. The reply is `Got`."""
+
+    code = 238
+    id: Id
+    size: Count = 0

@@ -494,6 +494,8 @@ _REPLIES: Replies = {
     TakeKeys: KeysTaken,
     AreKeysKept: KeysKept,
     catalog.HearAll: catalog.HeardAll,
+    catalog.HearElsewhere: catalog.HeardElsewhere,
+    catalog.FetchElsewhere: Got,
     catalog.FallBack: Done,
     catalog.Gather: catalog.Gathered,
     catalog.TellDevice: catalog.DeviceReport,

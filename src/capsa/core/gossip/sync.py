@@ -236,6 +236,13 @@ class Gossip(Generic[R]):
         shard, self._turn = self._turn % shards, self._turn + 1
         return self._marks(shard, shards)
 
+    def ask_for_heads(self, owner: OwnerId) -> list[Sync]:
+        """Return offers of all shards that leave out an owner's heads: a peer answers each with those that it has."""
+        offers = [self._marks(shard, self._listing().shards) for shard in range(self._listing().shards)]
+        return [
+            replace(one, head_marks=tuple(mark for mark in one.head_marks if mark.owner != owner)) for one in offers
+        ]
+
     def compare(self) -> Sync:
         """Return sums over what we have, which tell a peer at little cost whether it has the same.
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Container, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from itertools import chain
 
@@ -187,12 +187,16 @@ class Fetcher(Component):
                     group.create_task(get(block))
         return left
 
-    async def fetch_remote(self, block: BlockId, size: int = 0) -> Buffer:
-        """Return the block's bytes from another node; `size` and what is raised are those of `fetch`."""
-        nodes, without = self._placement.readers(block), set[NodeId]()
+    async def fetch_remote(self, block: BlockId, size: int = 0, *, among: Container[NodeId] | None = None) -> Buffer:
+        """Return the block's bytes from another node, if given one `among` these; the rest is as for `fetch`."""
+        nodes, without = (
+            [node for node in self._placement.readers(block) if among is None or node in among],
+            set[NodeId](),
+        )
         found = await self._get_first(nodes, block, size, without)
         if found is None:
-            finders = await self.find({node: [block] for node in self._members.others() if node not in nodes})
+            others = (node for node in self._members.others() if among is None or node in among)
+            finders = await self.find({node: [block] for node in others if node not in nodes})
             without.update(node for node, has in finders.items() if not has)
             found = await self._get_first([node for node, has in finders.items() if has], block, size, without)
         if found is not None:

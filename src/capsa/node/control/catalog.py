@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, first_number
-from capsa.core.catalog.heads import Head
+from capsa.core.catalog.heads import Head, keep
 from capsa.core.control import catalog as h
 from capsa.core.control import commands as c
 from capsa.core.gossip.sync import Learned
@@ -21,6 +21,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
+from capsa.node.members.node_lists import name_nodes
 from capsa.node.peers.stack import PeerStack
 from capsa.node.state.claims import PageChange
 
@@ -74,6 +75,7 @@ class CatalogHandlers(Component):
             TellChain: self._tell_chain,
             ChangeChain: self._change_chain,
             h.HearAll: self._hear_all,
+            h.HearElsewhere: self._hear_elsewhere,
             h.FallBack: self._fall_back,
             h.Gather: self._gather,
             h.FindReleased: self._find_released,
@@ -157,6 +159,12 @@ class CatalogHandlers(Component):
             tuple(h.DeviceBehind(device, behind[device]) for device in sorted(behind)[:LIST_MAX]),
             last,
         ), ()
+
+    async def _hear_elsewhere(self, session: Session, message: h.HearElsewhere, payload: memoryview) -> Answer:
+        answered, came = await self._gossiper.ask_for_own_heads()
+        heads, last = _fitting(keep(head for head in came if head.device > message.after))
+        silent = name_nodes(self._members, set(self._members.others()) - answered)
+        return h.HeardElsewhere(len(answered), silent, tuple(head.signed for head in heads), last), ()
 
     async def _fall_back(self, session: Session, message: h.FallBack, payload: memoryview) -> Answer:
         return c.Done(), ()

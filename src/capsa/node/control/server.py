@@ -7,6 +7,7 @@ from typing import Final
 
 from capsa.core.catalog.chains import ChangeChain
 from capsa.core.control import commands as c
+from capsa.core.control.catalog import FetchElsewhere
 from capsa.core.control.claims import Adopt, TakeBack
 from capsa.core.control.copies import Evict
 from capsa.core.copies.offload import Offload
@@ -86,6 +87,7 @@ class CommandHandlers(Component):
             c.Greet: self._greet,
             c.End: self._end,
             c.Fetch: self._fetch,
+            FetchElsewhere: self._fetch_elsewhere,
             c.FetchSeveral: self._fetch_several,
             **self._catalog.handlers,
             **self._puts.handlers,
@@ -154,6 +156,11 @@ class CommandHandlers(Component):
     async def _fetch(self, session: Session, message: c.Fetch, payload: memoryview) -> Answer:
         async with self._pacer.fetching(message.size):
             return Got(), (await self._fetcher.fetch(BlockId(message.id), keep=message.keep, size=message.size),)
+
+    async def _fetch_elsewhere(self, session: Session, message: FetchElsewhere, payload: memoryview) -> Answer:
+        async with self._pacer.fetching(message.size):
+            near = set(self._peers.links.within_reach())  # else each block would wait for the nodes that are off
+            return Got(), (await self._fetcher.fetch_remote(BlockId(message.id), message.size, among=near),)
 
     async def _fetch_several(self, session: Session, message: c.FetchSeveral, payload: memoryview) -> Answer:
         return several(await self._fetcher.fetch_several([BlockId(block) for block in message.ids]))

@@ -64,6 +64,7 @@ PURPOSES: Final = {
     },
     "keys": {
         "kit": "make a recovery page to print: words, card, and what to do",
+        "drill": "try a recovery, without losing anything",
         "unlock": "let the running node keep the keys unlocked",
         "lock": "let the running node forget the keys",
         "passphrase": "set, change or remove the passphrase of the keys",

@@ -16,7 +16,7 @@ from capsa.faces.cli.commands.init import ids_of, show_ids
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.inputs import STDIN, read_pasted, read_text
 from capsa.faces.cli.keys.passphrases import new_passphrase
-from capsa.faces.cli.keys.prompts import ask_hidden_lines, read_or_paste, somebody_is_there
+from capsa.faces.cli.keys.prompts import ask_words, read_or_paste, somebody_is_there
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.runner import run
@@ -116,12 +116,4 @@ def _phrase_text(path: str | None, screen: Screen) -> str:
         raise UsageError(
             "No recovery words were given, and there is no terminal to ask for them.", "Give --phrase-file."
         )
-    words = wordlist()
-
-    def missing(typed: str) -> str:
-        count = words.count(typed)
-        if count >= PHRASE_WORDS or any(words.find(typed)):
-            return ""
-        return f"{count} of {PHRASE_WORDS} words so far. Type the others, or press Enter to give up: "
-
-    return ask_hidden_lines(f"The {PHRASE_WORDS} recovery words: ", missing)
+    return ask_words(f"The {PHRASE_WORDS} recovery words: ")

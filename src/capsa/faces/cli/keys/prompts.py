@@ -67,6 +67,22 @@ def ask_hidden_lines(prompt: str, missing: Callable[[str], str]) -> str:
     return run(_ask_alone(_Question(prompt, hidden=True, instead="Give --phrase-file.", missing=missing)))
 
 
+def ask_words(prompt: str) -> str:
+    """Ask for the recovery words, as `ask_hidden_lines` does."""
+    from capsa.api.home.recovery_phrase import wordlist  # here, since every command loads this module
+    from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
+
+    words = wordlist()
+
+    def missing(typed: str) -> str:
+        count = words.count(typed)
+        if count >= PHRASE_WORDS or any(words.find(typed)):
+            return ""
+        return f"{count} of {PHRASE_WORDS} words so far. Type the others, or press Enter to give up: "
+
+    return ask_hidden_lines(prompt, missing)
+
+
 def read_or_paste(source: str, what: str) -> str:
     """Read as `read_text` does; where stdin is a terminal, ask for `what` there, as `ask_hidden_lines` does.
 

@@ -91,7 +91,7 @@ async def get_kit(call: Call) -> Response:
 @routes.add("POST", "/api/v1/kit/try")
 async def try_words(call: Call, body: TypedWords) -> Judged:
     """Check recovery words."""
-    right = are_words_of(await call.client.kit(), body.words)
+    right = are_words_of(await call.client.kit(to_print=False), body.words)
     if right:
         note_tried(_root(call), SystemClock())
     return Judged(right)

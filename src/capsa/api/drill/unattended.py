@@ -1,0 +1,87 @@
+"""The node's own drill: it gives way to other work, and takes as many tries as sleeping holders need.
+
+drill.proven   the seed of the drill that is under way, then what has come back so far: 32 bytes each
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+from typing import Final
+
+from capsa.api.drill.record import change_drills, read_drills
+from capsa.api.drill.run import try_and_record
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_transfers
+from capsa.api.keystore.unlock import open_unattended
+from capsa.client.catalog.current import ask_heads
+from capsa.client.drill.trial import DrillOrder
+from capsa.core.drill import SEED_SIZE, Drill
+from capsa.runtime import Lane, loop_time
+from capsa.stores.ownership import write_file
+
+_PAUSE_S: Final = 60.0
+_BUSY_SIZE: Final = 4 * 1024**2
+"""Bytes stored between two looks that show a put at work. A log that is watched must not hold up a drill for ever."""
+_log = logging.getLogger(__name__)
+
+
+class UnattendedDrill:
+    """Takes a sample of `size` bytes, and uses the line for a `share` of the time, but never while `backing_up`."""
+
+    def __init__(self, connection: HomeConnection, size: int, share: float, backing_up: Callable[[], bool]) -> None:
+        self._connection = connection
+        self._path = connection.home.root / "drill.proven"
+        self._size = size
+        self._share = share
+        self._backing_up = backing_up
+        self._line = asyncio.Lock()
+        self._stored = 0
+
+    async def try_once(self) -> Drill | None:
+        """Make a try, unless nothing was ever stored. Raises `LockedError`.
+
+        Raises `OSError`, before anything is fetched, if the try cannot be noted: it would be repeated without end.
+        """
+        connection, on_disk = self._connection, self._connection.workers.run
+        if not await ask_heads(connection.link):
+            return None
+        connection = replace(connection, opened=connection.opened or await open_unattended(connection))
+        now, new = connection.clock.now(), connection.entropy.take(SEED_SIZE)
+        seed = (await on_disk(Lane.DISK, change_drills, connection.home.root, lambda old: old.trying(now, new))).seed
+        proven = await on_disk(Lane.DISK, self._read_proven, seed)
+        try:
+            done = await try_and_record(connection, DrillOrder(self._size, seed, proven, self._turn))
+        finally:
+            await on_disk(Lane.DISK, self._write_proven, seed, proven)
+        _log.info("drill: %s; %d files came back, %d did not", done.outcome, done.files, done.missing)
+        return done
+
+    @asynccontextmanager
+    async def _turn(self) -> AsyncIterator[None]:
+        """Wait until the line is free for one fetch, and leave it to others afterwards."""
+        async with self._line:
+            while True:
+                before = self._stored
+                self._stored = sum(node.copies_size for node in await ask_transfers(self._connection.link))
+                if self._stored - before < _BUSY_SIZE and not self._backing_up():
+                    break
+                await asyncio.sleep(_PAUSE_S)
+            began = loop_time()
+            yield
+            await asyncio.sleep((loop_time() - began) * (1 / self._share - 1))
+
+    def _read_proven(self, seed: bytes) -> set[bytes]:
+        with suppress(OSError):
+            if (data := self._path.read_bytes()).startswith(seed):
+                return {data[at : at + SEED_SIZE] for at in range(SEED_SIZE, len(data), SEED_SIZE)}
+        return set()
+
+    def _write_proven(self, seed: bytes, proven: set[bytes]) -> None:
+        if read_drills(self._path.parent).tries:
+            write_file(self._path, seed + b"".join(sorted(proven)))
+        else:
+            self._path.unlink(missing_ok=True)

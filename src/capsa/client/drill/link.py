@@ -1,0 +1,86 @@
+"""A link over which readers see the network as a new computer would, and leave nothing in the home."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractAsyncContextManager, nullcontext
+from typing import NoReturn, TypeAlias, TypeVar, cast
+
+from msgspec.structs import replace
+
+from capsa.client.batches import map_concurrently
+from capsa.client.link import HomeLink
+from capsa.core.catalog.heads import Head, keep
+from capsa.core.control.catalog import DeviceReport, FetchElsewhere, Gather, Gathered, TellDevice
+from capsa.core.control.commands import Heads
+from capsa.core.ids import BlockId, Buffer
+from capsa.core.messages import Got, Message
+from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
+
+M = TypeVar("M", bound=Message)
+Turn: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
+"""Is entered for each fetch from the others, and may hold it up."""
+
+
+class DrillLink(HomeLink):
+    """Stands for the node of a new computer. It passes on only questions that change nothing.
+
+    A block counts once it has come from another node, and is added to `proven`. After that, the home's copy will do,
+    which has the same bytes. With `at_home`, it does from the start.
+    """
+
+    def __init__(
+        self, link: HomeLink, proven: set[bytes] | None = None, turn: Turn = nullcontext, *, at_home: bool = False
+    ) -> None:
+        super().__init__(_no_session)
+        self._link = link
+        self._proven = proven
+        self._turn = turn
+        self._at_home = at_home
+        self.heads: Sequence[Head] = ()
+        """Those that the new computer would know."""
+        self.missing: dict[BlockId, bool] = {}
+        """The blocks that `gather` did not get, and whether all nodes answered."""
+
+    async def ask(self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
+        if isinstance(message, Gather):
+            missing = await self.gather(map(BlockId, message.ids))
+            return cast(M, Gathered(tuple(missing), all(missing.values())))
+        assert isinstance(message, TellDevice | Heads)
+        reply = await self._link.ask(message, answer)
+        if isinstance(message, TellDevice) and isinstance(reply, DeviceReport):
+            earlier = keep(head for head in self.heads if head.device == message.device)[1:]
+            return cast(M, replace(reply, own=False, earlier=tuple(head.signed for head in earlier)))
+        return reply
+
+    async def fetch(self, block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
+        if self._at_home or block in (self._proven or ()):
+            return await self._link.fetch(block, size)
+        async with self._turn():
+            _, found, _ = await self._link.call(FetchElsewhere(block, size), Got)
+        if self._proven is not None:
+            self._proven.add(block)
+        return found
+
+    async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
+        return {}
+
+    async def gather(self, blocks: Iterable[BlockId]) -> dict[BlockId, bool]:
+        """Fetch those of these blocks that are not proven; return those that did not come, as in `missing`."""
+        missing: dict[BlockId, bool] = {}
+
+        async def fetch(block: BlockId) -> None:
+            try:
+                await self.fetch(block)
+            except LostConnectionError:
+                raise
+            except (NotFoundError, UnreachableError) as error:
+                missing[block] = isinstance(error, NotFoundError)
+
+        await map_concurrently(fetch, [block for block in blocks if block not in (self._proven or ())])
+        self.missing |= missing
+        return missing
+
+
+async def _no_session() -> NoReturn:
+    raise AssertionError("a drill has no session of its own")

@@ -1,0 +1,288 @@
+"""Try a recovery: read the catalog, the snapshots and files from the other members, and note what does not come."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from contextlib import nullcontext
+from itertools import chain, islice
+from typing import Final, TypeAlias
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.batches import abatched, map_concurrently
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read_contents
+from capsa.client.copies.counts import BATCH_MAX, ask_copies
+from capsa.client.drill.link import DrillLink, Turn
+from capsa.client.gets.reader import FileReader
+from capsa.client.link import HomeLink
+from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.client.snapshots.lookup import FOLDER, LISTING, read_snapshots
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.heads import Head, Relation, compare, newest
+from capsa.core.catalog.pages import Page, PageRef
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView
+from capsa.core.control.catalog import HeardElsewhere, HearElsewhere
+from capsa.core.control.status import Unfinished, UnfinishedReply
+from capsa.core.drill import NAMED_MAX, SAMPLE_SIZE, Drill, Miss, Outcome, Sample, mark_of
+from capsa.core.files.pages import CHUNK_SIZE, Kind, Root
+from capsa.core.ids import ID_SIZE, BlockId, NodeId, format_id
+from capsa.core.snapshots.listing import pages_of, versions_on
+from capsa.core.text.times import rfc3339
+from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+
+_NEW_COMPUTER: Final = NodeId(bytes(ID_SIZE))
+_MISSING: Final = (IntegrityError, NotFoundError, UnreachableError)
+
+_Piece: TypeAlias = tuple[VersionEntry, VersionEntry, Sequence[range]]
+"""A version, the entry of the catalog that keeps it, and the bytes to fetch."""
+
+
+class DrillOrder(Struct, frozen=True):
+    """What to try: a sample of `size` bytes, or everything if that is None; `progress` is told of the bytes.
+
+    `proven` is for a drill of several tries: it has what came back in the earlier ones, and is added to.
+    """
+
+    size: int | None = SAMPLE_SIZE
+    seed: bytes = b""
+    proven: set[bytes] | None = None
+    turn: Turn = nullcontext
+    on_miss: Callable[[Miss], None] = lambda miss: None
+    progress: Progress = ignore_progress
+
+
+class Trial:
+    """One try. `reader_on` returns a reader of files that takes its blocks from a link."""
+
+    def __init__(
+        self, link: HomeLink, owner: Owner, reader_on: Callable[[HomeLink], FileReader], order: DrillOrder
+    ) -> None:
+        self._link = link
+        self._owner = replace(owner, device=_NEW_COMPUTER)
+        self._order = order
+        self._proven = set() if order.proven is None else order.proven
+        self._home = DrillLink(link, at_home=True)
+        self._others = DrillLink(link, self._proven, order.turn)
+        self._reader = reader_on(self._others if order.size else DrillLink(link))  # all blocks are too many to note
+        self._large, self._looking = asyncio.Lock(), asyncio.Lock()
+        self._home_pages: dict[BlockId, Page] = {}
+        self._missed: defaultdict[Outcome, list[Miss]] = defaultdict(list)
+        self._snapshots: dict[VersionEntry, str] = {}
+        self._stored = self._files = self._size = self._missing = self._unlisted = 0
+        self.suspects: dict[str, int] = {}
+        """Where the first lost files failed, as `Sample` takes them."""
+
+    async def run(self, suspects: Mapping[str, int]) -> Drill:
+        """Return what came back; raises only what the link to the home's node does."""
+        known = [Head.parse(signed, self._owner.network) for signed in await ask_heads(self._link)]
+        heard = await self._hear()
+        silent = tuple(node.name or format_id(node.node)[:12] for node in heard.silent)
+        if heard.answered:
+            try:
+                there = await self._read_catalog(known, all_answered=not silent)
+                async for some in abatched(self._choose(there, suspects), BATCH_MAX):
+                    await map_concurrently(self._check, some)
+            except _MISSING as error:
+                self._miss(Miss("", _reason_of(error)))
+        elif (here := await read_contents(self._home, self._owner)).gaps or await here.views(KeyRange(), 1):
+            if not silent:
+                return Drill(Outcome.ALONE)
+            self._miss(Miss("", Outcome.UNREACHABLE))
+        found = {*self._missed, Outcome.PASSED if self._files else Outcome.EMPTY}
+        missed = islice(chain.from_iterable(self._missed.get(reason, ()) for reason in Outcome), NAMED_MAX)
+        outcome = next(one for one in Outcome if one in found)
+        counts = self._stored, self._files, self._size, len(self._snapshots) - self._unlisted, self._missing
+        return Drill(outcome, *counts, tuple(missed), silent)
+
+    def _miss(self, miss: Miss) -> None:
+        self._missing += 1
+        if len(self._missed[miss.reason]) < NAMED_MAX:
+            self._missed[miss.reason].append(miss)
+        self._order.on_miss(miss)
+
+    # --- the lists of files
+
+    async def _hear(self) -> HeardElsewhere:
+        """Have the others send the owner's heads."""
+        reply = first = await self._link.ask(HearElsewhere(), HeardElsewhere)
+        heads = list(reply.heads)
+        while reply.last:
+            reply = await self._link.ask(HearElsewhere(reply.last), HeardElsewhere)
+            heads += reply.heads
+        self._others.heads = [Head.parse(signed, self._owner.network) for signed in heads]
+        return first
+
+    async def _read_catalog(self, known: list[Head], *, all_answered: bool) -> CurrentContents:
+        """Read the catalog by the others' heads, and name what it lacks of that by the heads `known` here."""
+        came = self._others.heads
+        read = [*newest(came).values(), *(head for head in known if head in came)]  # both sides of a fork, too
+        there = await CurrentContents(self._others, self._owner, [head.signed for head in read], {}).read()
+        behind = any(
+            head not in came and not any(compare(other, head) is Relation.NEWER for other in read) for head in known
+        )
+        if not behind and not there.partial:
+            return there
+        if there.gaps or not behind:
+            reason = await self._why(lost=all(self._others.missing.values()))
+        else:
+            reason = Outcome.WAITING if all_answered else Outcome.UNREACHABLE
+        if behind or there.gaps:
+            self._miss(Miss("", reason))
+        here = await CurrentContents(self._home, self._owner, [head.signed for head in known], self._home_pages).read()
+        async for views in abatched(here.scan(), BATCH_MAX):
+            found = await there.look_up_all(view.key for view in views)
+            for view in views:
+                if not {*view.versions} <= {*found[view.key].versions, *found[view.key].removed}:
+                    self._miss(Miss(view.key, reason))
+        return there
+
+    async def _why(self, *, lost: bool) -> Outcome:
+        """Return why pages of a list did not come. While anything waits for its first copy, they may be among that."""
+        if not lost:
+            return Outcome.UNREACHABLE
+        short = (await self._link.ask(Unfinished(), UnfinishedReply)).short
+        return Outcome.WAITING if any(line.durable == 1 for line in short) else Outcome.LOST
+
+    async def _choose(self, there: Contents, suspects: Mapping[str, int]) -> AsyncIterator[_Piece]:
+        size = self._order.size
+        sample = None if size is None else Sample(self._order.seed, size, suspects)
+        async for version, source in self._versions(there):
+            self._stored += not version.is_folder_metadata
+            if not version.copies:
+                if not version.is_folder_metadata:
+                    self._miss(Miss(version.key, Outcome.NO_COPIES, self._snapshots.get(source, "")))
+            elif sample is None:
+                yield version, source, [range(version.size)]
+            else:
+                sample.add(version, source)
+        for piece in sample.chosen() if sample else ():
+            yield piece
+
+    async def _versions(self, there: Contents) -> AsyncIterator[tuple[VersionEntry, VersionEntry]]:
+        """Yield the versions of the catalog, then those that only snapshots show, each with the entry that keeps it."""
+        records: list[VersionEntry] = []
+        async for view in there.scan_all():
+            records += view.snapshots
+            for version in _kept([view]):
+                yield version, version
+        missing = await self._others.gather(BlockId(entry.root) for entry in records)
+        for entry in records:
+            if entry.root in missing and await self._is_kept(entry):
+                name = entry.key.removeprefix(f"{FOLDER}/")
+                self._miss(Miss("", await self._why(lost=missing[BlockId(entry.root)]), name))
+        last: dict[tuple[NodeId, str], PageRef | None] = {}
+        for snapshot in await read_snapshots(self._others, there, without_lost=True):
+            name = self._snapshots[snapshot.entry] = snapshot.name or rfc3339(snapshot.created)
+            series = snapshot.device, snapshot.prefix
+            try:
+                async for version in self._only_in(snapshot.record.listing, last.get(series), there):
+                    yield version, snapshot.entry
+                last[series] = snapshot.record.listing
+            except _MISSING as error:
+                lost = _reason_of(error) is Outcome.LOST
+                self._unlisted += 1
+                if await self._is_kept(snapshot.entry):
+                    self._miss(Miss("", await self._why(lost=lost), name))
+
+    async def _only_in(
+        self, listing: PageRef | None, before: PageRef | None, there: Contents
+    ) -> AsyncIterator[VersionEntry]:
+        """Yield the versions in a snapshot's listing that neither the catalog has, nor the listing `before` it."""
+        earlier = Contents(self._others, {LISTING: before})
+        leaves, pages = await earlier.drive(pages_of(listing))
+        await self._others.gather(map(BlockId, pages))  # many at once, and all that can be had today
+        _, shared = await earlier.drive(pages_of(before))
+        for leaf in (leaf for leaf in leaves if leaf.child.page.id not in shared):
+            versions = await earlier.drive(versions_on(leaf))
+            for contents in (there, earlier):
+                views = await contents.look_up_all(version.key for version in versions)
+                seen = {version.root for version in _kept(views.values())}
+                versions = [version for version in versions if version.root not in seen]
+            for version in versions:
+                yield version
+
+    # --- files
+
+    async def _check(self, piece: _Piece) -> None:
+        version, source, parts = piece
+        sink = _Discard()
+        reason = await self._fetch(version, parts, sink)
+        if reason is Outcome.LOST:
+            [copies] = await ask_copies(self._link, [version], home=self._owner.device, prove=False)
+            waits = copies.durable == 1 and not copies.offloaded
+            reason = Outcome.WAITING if waits else await self._fetch(version, parts, sink)  # copies may have just come
+        if reason is Outcome.PASSED:
+            self._files += not version.is_folder_metadata
+            self._size += min(version.size, sum(map(len, parts)))
+        elif await self._is_kept(source):
+            if reason is Outcome.LOST and len(self.suspects) < NAMED_MAX:
+                self.suspects[version.root.hex()] = min(sink.place, max(0, version.size - 1))
+            self._miss(Miss(version.key, reason, self._snapshots.get(source, "")))
+
+    async def _fetch(self, version: VersionEntry, parts: Sequence[range], sink: _Discard) -> Outcome:
+        mark = mark_of(version, *(place for part in parts for place in (part.start, part.stop)))
+        if mark in self._proven:
+            return Outcome.PASSED
+        try:
+            async with self._large if version.size > CHUNK_SIZE else nullcontext():  # each fills a window of memory
+                sink.place = parts[0].start
+                root = await self._reader.open(version.cap)
+                try:
+                    for part in parts if root.kind is Kind.FILE else ():
+                        sink.place = part.start
+                        await self._reader.read(
+                            root, sink, start=part.start, stop=part.stop, progress=self._order.progress
+                        )
+                except UnreachableError:
+                    if self._order.proven is None or not await self._collect(version, root, parts):
+                        raise
+        except _MISSING as error:
+            return _reason_of(error)
+        if self._order.proven is not None:
+            self._proven.add(mark)
+        return Outcome.PASSED
+
+    async def _collect(self, version: VersionEntry, root: Root, parts: Sequence[range]) -> bool:
+        """Fetch the chunks that can be had today; return whether all have come by now."""
+        marks = {mark_of(version, start): start for part in parts for start in part[:: root.chunk_size]}
+        for mark, start in marks.items():
+            try:
+                if mark not in self._proven:
+                    await self._reader.read(root, _Discard(), start=start, stop=start + root.chunk_size)
+                    self._proven.add(mark)
+            except LostConnectionError:
+                raise
+            except UnreachableError:
+                continue
+        return self._proven.issuperset(marks)
+
+    async def _is_kept(self, entry: VersionEntry) -> bool:
+        """Whether an entry is still in the catalog, as this computer knows it: it may have been removed meanwhile."""
+        async with self._looking:  # the first look reads all pages, for all that follow
+            view = await (await read_contents(self._home, self._owner, self._home_pages)).look_up(entry.key)
+        return not any(entry.dot in removal.removes for removal in view.removals)
+
+
+class _Discard:
+    """Takes plaintext and keeps only how far it has come."""
+
+    place = 0
+
+    def write(self, data: memoryview, /) -> None:
+        self.place += len(data)
+
+
+def _kept(views: Iterable[KeyView]) -> list[VersionEntry]:
+    return [version for view in views for version in (*view.versions, *view.metadata)]
+
+
+def _reason_of(error: Exception) -> Outcome:
+    """Return what an error of a reader means; raise it if the home's own node has gone, which says nothing."""
+    if isinstance(error, LostConnectionError):
+        raise error
+    return Outcome.UNREACHABLE if isinstance(error, UnreachableError) else Outcome.LOST

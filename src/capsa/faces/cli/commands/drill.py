@@ -1,0 +1,96 @@
+"""`drill`: try a recovery without losing anything."""
+
+from __future__ import annotations
+
+import sys
+import time
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from msgspec.structs import asdict
+
+from capsa.api.drill.run import drill
+from capsa.core.drill import Drill, Miss, Outcome
+from capsa.core.text.quantities import count_of, show_size
+from capsa.faces.cli.drawing.progress import Progress
+from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.inputs import read_text
+from capsa.faces.cli.keys.prompts import ask_words, somebody_is_there
+from capsa.faces.cli.options import add_keys, expanded
+from capsa.faces.cli.output import Screen, is_terminal, one_line
+from capsa.faces.cli.runner import run
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "Fetches your lists of files, your snapshots and a random sample of at most 200 MB from the other members, as a "
+    "new computer would, and checks them. Copies on this computer do not count, and nothing is kept. At a terminal "
+    "it asks for your printed recovery words. Your node drills by itself once a month.\n\n"
+    "Exit code 0: all came back. 4: some files still wait for copies. 5: some are lost or damaged. 6: computers "
+    "that may have them are off."
+)
+EXAMPLES: Final = (
+    ("capsa drill", "try a sample"),
+    ("capsa drill --all", "fetch everything, older versions and snapshots too"),
+)
+
+_REASONS: Final = {
+    Outcome.LOST: "lost or damaged on the other computers",
+    Outcome.UNREACHABLE: "on no computer that answers",
+    Outcome.WAITING: "only on this computer so far",
+    Outcome.NO_COPIES: "stored without copies",
+}
+_ENDS: Final = {
+    Outcome.PASSED: (Exit.DONE, "The drill passed."),
+    Outcome.EMPTY: (Exit.DONE, "Nothing is stored yet, so there is nothing to try."),
+    Outcome.ALONE: (Exit.UNREACHABLE, "No other computer is in your network, so nothing would come back."),
+    Outcome.NO_COPIES: (Exit.FEWER_COPIES, "Your files were stored without copies, so none would come back."),
+    Outcome.WAITING: (Exit.FEWER_COPIES, "Some copies are still to be made. Run 'capsa wait', then drill again."),
+    Outcome.UNREACHABLE: (Exit.UNREACHABLE, "The drill cannot tell now. Repeat it when more computers are on."),
+    Outcome.LOST: (Exit.INTEGRITY, "The drill failed. Run 'capsa repair', and store again what it finds lost."),
+}
+_KITS: Final = {
+    "unreachable": "No member answers at the addresses on your kit. If they are on, print a new one: 'capsa kit'.",
+    "outdated": "The network's secret has changed since your kit was made. Print a new one: 'capsa kit'.",
+}
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--all", action="store_true", help="fetch everything, not a sample")
+    parser.add_argument(
+        "--phrase-file", type=expanded, metavar="F", help="check the 24 words in this file ('-': stdin); default: ask"
+    )
+    add_keys(parser)
+
+
+def main(options: Namespace, screen: Screen) -> Exit:
+    """Name what a recovery would miss, and sum up."""
+    words = None if options.phrase_file is None else read_text(options.phrase_file)
+    if words is None and not options.json and is_terminal(sys.stdin) and somebody_is_there():
+        words = ask_words("Type the 24 recovery words from your paper, or press Enter to skip: ").strip() or None
+    done = run(_drill(options, screen, words))
+    screen.document({name: value for name, value in asdict(done).items() if name != "missed"})
+    if done.files:
+        lists = f", and the lists of {count_of(done.snapshots, 'snapshot')}" if done.snapshots else ""
+        screen.say(f"{done.files:,} of {count_of(done.stored, 'file')} fetched ({show_size(done.size)}){lists}.")
+    if done.words_checked:
+        screen.say("Your recovery words are right.")
+    if done.outcome is Outcome.UNREACHABLE and done.silent:
+        screen.note(f"No answer from {one_line(', '.join(done.silent))}.")
+    if done.kit in _KITS and done.outcome is not Outcome.ALONE:
+        screen.note(_KITS[done.kit])
+    code, sentence = _ENDS[done.outcome]
+    (screen.note if code else screen.say)(sentence)
+    return code
+
+
+async def _drill(options: Namespace, screen: Screen, words: str | None) -> Drill:
+    with Progress(screen, "drill", None, time.monotonic) as progress:
+
+        def show(miss: Miss) -> None:
+            progress.clear()
+            screen.document(miss)
+            where = f" in the snapshot {miss.snapshot}" if miss.snapshot else ""
+            screen.say(one_line(f"{miss.key or 'the list of files'}{where}: {_REASONS[miss.reason]}"))
+
+        async with at_home(options, keys=True, members=True) as context:
+            return await drill(context, everything=options.all, words=words, on_miss=show, progress=progress)

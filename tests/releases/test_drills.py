@@ -1,0 +1,20 @@
+"""A drill beside the nodes of a release, and under one."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.releases.capsas import TODAY
+from tests.releases.test_together import make_file, mixed_network, old  # noqa: F401 - a fixture
+
+
+@pytest.mark.full
+def test_an_old_holder_serves_a_drill_and_an_old_node_at_home_is_to_be_restarted(tmp_path, old):  # noqa: F811
+    with mixed_network(tmp_path, TODAY, old) as network:
+        network.put("ann", make_file(tmp_path / "film", 1))
+        network.put("ben", tmp_path / "film")
+        network.stop("cleo")
+        assert network.ask("ann", "drill")["outcome"] == "passed"
+        refused = TODAY.run(tmp_path / "ben", "drill")
+        assert refused.code == 1
+        assert "Restart it" in refused.stderr + str(refused.documents)
