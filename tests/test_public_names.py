@@ -14,6 +14,7 @@ PUBLIC = {
     "capsa.__main__": "main",
     "capsa.api": """
         Absence AsyncClient AsyncStoredFile Balance Change Client CopiedFile Copies Departure DiskUsage Event
+        EmptiedBin LastCopies
         EvictedOwner FailedFile FetchedFile Figures File FileDetails FileThen FindArguments Flow FoundFile Health
         Holder Holders Invitation JoinedCopies KeepRules KeptFolder KeysState Kit Listing Loss Member MemberDevice
         NamedNode NewFile NewHome NodeFigures NodeOffline OffloadedFile OwnerBalance Peer PeerCounts PutArguments

@@ -86,7 +86,7 @@ def test_three_people_keep_each_others_files_and_one_loses_her_laptop(tmp_path: 
         check_every_day(machines["ann"].folder, machines["ben"].folder, walker)
 
         kept = lose_the_laptop(walker, tmp_path)
-        words = {"24 recovery words: ": the_phrase(walker), r"Revoke the device Ann\? \[y/N\]": "y"}
+        words = {"24 recovery words: ": the_phrase(walker), r"Revoke your computer Ann\? \[y/N\]": "y"}
         new = {
             name: street.machine(name, answers("ann") | words) for name in ("new laptop", "spare laptop", "old desktop")
         }

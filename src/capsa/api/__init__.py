@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from capsa.api.blocking_client import Client
     from capsa.api.copies.departure import Departure
     from capsa.api.copies.holders import Holder, Holders
+    from capsa.api.files.bin import EmptiedBin
     from capsa.api.files.open_file import AsyncStoredFile
     from capsa.api.files.put import NewFile, PutArguments
     from capsa.api.health.figures import Figures, Flow, NodeFigures
@@ -58,6 +59,7 @@ if TYPE_CHECKING:
         Invitation,
         KeptFolder,
         KeysState,
+        LastCopies,
         Listing,
         Loss,
         NamedNode,
@@ -96,6 +98,7 @@ __all__ = [
     "Departure",
     "DiskUsage",
     "Drill",
+    "EmptiedBin",
     "Event",
     "EvictedOwner",
     "FailedFile",
@@ -116,6 +119,7 @@ __all__ = [
     "KeptFolder",
     "KeysState",
     "Kit",
+    "LastCopies",
     "Listing",
     "Loss",
     "Member",

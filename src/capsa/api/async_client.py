@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import AsyncIterable, AsyncIterator, Sequence
+from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 from typing import BinaryIO, Unpack
@@ -16,7 +17,7 @@ from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.drill.run import drill
 from capsa.api.files import get, moves, put, remove
-from capsa.api.files.bin import list_bin, restore
+from capsa.api.files.bin import EmptiedBin, empty_bin, list_bin, restore
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, PutFolderArguments
 from capsa.api.files.put_run import stored_or_raise
@@ -56,6 +57,7 @@ from capsa.core.files.names import prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.text.quantities import parse_duration
+from capsa.errors import LockedError
 
 
 class AsyncClient(OpenHome):
@@ -330,6 +332,13 @@ class AsyncClient(OpenHome):
             one async for one in restore(await self._unlocked(), [spellings(key)], version=_text(version), to=to)
         ]
         return stored_or_raise(result)
+
+    async def empty_trash(self, *, preview: bool = False) -> EmptiedBin:
+        """Delete all in this computer's bin, of all owners; with `preview`, only return what would be lost."""
+        connection = self._open
+        with suppress(LockedError):
+            connection = await self._unlocked()
+        return await empty_bin(connection, preview=preview)
 
     # --- snapshots
 

@@ -142,6 +142,7 @@ class Client:
     move = _waits_for(AsyncClient.move)
     remove = _waits_for(AsyncClient.remove)
     trash = _each_of(AsyncClient.trash, together=_TOGETHER)
+    empty_trash = _waits_for(AsyncClient.empty_trash)
     restore = _waits_for(AsyncClient.restore)
 
     snapshot = _waits_for(AsyncClient.snapshot)

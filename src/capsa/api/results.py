@@ -256,9 +256,10 @@ class Peer(Struct, frozen=True):
 
 
 class OwnerBalance(Struct, frozen=True):
-    """An owner: bytes that this computer keeps for them, and about how many they keep for this computer.
+    """An owner: bytes that this computer keeps for them, and that their computers keep for this one's owner.
 
     It keeps at most `limit` bytes for them, as things are; they are `limited` when they have reached it.
+    `kept_by` is `estimated` if a computer of theirs did not tell it, and then lacks what the owner's others stored.
     """
 
     owner: str
@@ -267,29 +268,53 @@ class OwnerBalance(Struct, frozen=True):
     kept_by: int
     limit: int | None = None
     limited: bool = False
+    estimated: bool = False
 
 
 class Balance(Struct, frozen=True):
-    """What this computer keeps for other `owners`, and they for it: in all, and for each."""
+    """What this computer keeps for other `owners`, and they for its owner: in all, and for each.
+
+    All figures are bytes of encrypted blocks, equal ones once on each computer, with those in its bin. Of the owner's
+    own, so many are `here`, None if the running node is too old to tell, and so many on its `own_computers` besides.
+    """
 
     kept_for: int
     kept_by: int
     owners: tuple[OwnerBalance, ...]
+    here: int | None = None
+    own_computers: int = 0
 
 
 class EvictedOwner(Struct, frozen=True):
-    """An owner for whom this computer stores nothing more, and the bytes of theirs that are `left` to be moved."""
+    """An owner for whom this computer stores nothing more, and the bytes of theirs that are `left` to be moved.
+
+    At least `last` of these are on no other computer that answers.
+    """
 
     owner: str
     name: str
     left: int
+    last: int = 0
+
+
+class LastCopies(Struct, frozen=True):
+    """Another owner, and the bytes of theirs that no computer which stays and answers has."""
+
+    owner: str
+    name: str
+    size: int
 
 
 class Loss(Struct, frozen=True):
-    """What losing `nodes` for good would do to this owner's files.
+    """What losing `nodes` for good would do to the files of all of this owner's computers.
 
     Of all `files`, `lost` ones would have no copy left, `one_copy` ones a single one, and `fewer` ones, these included,
-    fewer than wanted. Of `unknown` ones, no node that answers now has another copy.
+    fewer than wanted. Also lost would be `older` versions, and versions that are only `in_snapshots`. Of `unknown`
+    files and versions, no node that answers now has another copy. `names` are the keys of up to eight of all these;
+    `fetchable` ones, with `fetchable_size` bytes, can still be read. Of `unlisted` computers, the newest list of files
+    cannot be read.
+
+    `others` are the last copies of other members' files; there may be more unless `others_counted`.
     """
 
     nodes: tuple[Peer, ...]
@@ -298,11 +323,24 @@ class Loss(Struct, frozen=True):
     one_copy: int
     fewer: int
     unknown: int
+    older: int = 0
+    in_snapshots: int = 0
+    names: tuple[str, ...] = ()
+    fetchable: int = 0
+    fetchable_size: int = 0
+    unlisted: int = 0
+    others: tuple[LastCopies, ...] = ()
+    others_counted: bool = False
+
+    @property
+    def endangered(self) -> int:
+        """Return how many files and versions would be lost, or might be; a list that is not read counts as one."""
+        return self.lost + self.older + self.in_snapshots + self.unknown + self.unlisted
 
     @property
     def safe(self) -> bool:
-        """Whether every file would certainly survive."""
-        return not self.lost and not self.unknown
+        """Whether every file and version of this owner would certainly survive."""
+        return not self.endangered
 
 
 class Invitation(Struct, frozen=True):

@@ -376,6 +376,19 @@ class RepairCopies(Message, frozen=True, array_like=True):
     code = 50
 
 
+class GetKeptSize(Message, frozen=True, array_like=True):
+    """Ask how much a node keeps for the sender's owner. The reply is `KeptSize`."""
+
+    code = 51
+
+
+class KeptSize(Message, frozen=True, array_like=True):
+    """The bytes of the blocks there that claims of that owner cover, released or not. Thousands can be added up."""
+
+    code = 52
+    size: Annotated[int, Meta(ge=0, le=2**50)]
+
+
 class GetSums(Message, frozen=True, array_like=True):
     """Ask for the sums of an owner's blocks on a node (`capsa.core.copies.inventories`), unless they have this root."""
 
@@ -428,6 +441,7 @@ _REPLIES: Replies = {
     Missed: Pong,
     GivenUp: Pong,
     RepairCopies: Pong,
+    GetKeptSize: KeptSize,
     GetSums: Sums,
     GetPartSums: PartSums,
 }

@@ -9,6 +9,8 @@ from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import looks
+from capsa.api.members.loss import try_to_foresee
+from capsa.api.results import Loss
 from capsa.client.members import read_roster
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
 from capsa.core.members.revocation import time_after
@@ -19,6 +21,8 @@ from capsa.errors import RefusedError
 
 _LOOKS_MIN: Final = 10
 """How often a node has to say that the same is stuck, over some twenty seconds: others may be about to answer."""
+_LOOK_SECONDS: Final = 60.0
+"""How long a computer that leaves at once looks for what is lost with it."""
 
 
 class Departure(Struct, frozen=True):
@@ -26,6 +30,7 @@ class Departure(Struct, frozen=True):
 
     `moving` bytes are still to be moved to others, and for `stuck` bytes other nodes lack copies. `alone` versions of
     this owner's files and catalog are on no other computer that answers. `told` other nodes heard that it left.
+    `loss` is what leaving at once did to files, if that could be found out.
     """
 
     left: bool
@@ -33,6 +38,7 @@ class Departure(Struct, frozen=True):
     stuck: int
     alone: int
     told: int = 0
+    loss: Loss | None = None
 
 
 async def is_last_device(connection: HomeConnection) -> bool:
@@ -49,8 +55,8 @@ async def undo_leaving(connection: HomeConnection) -> Departure:
 async def leave(connection: HomeConnection, *, now: bool = False) -> AsyncIterator[Departure]:
     """Leave the network, and yield how far that is; a repeat goes on where an earlier call ended.
 
-    Raises `RefusedError`, and this computer stays for now, if no other node answers or takes what is here. With `now`,
-    it leaves at once, whatever lacks copies then.
+    Raises `RefusedError`, and this computer keeps copies for others as before, if no other node answers or takes what
+    is here. With `now`, it leaves without waiting, whatever lacks copies then.
     """
     reply = await connection.link.ask(Leave(LeaveStep.ASK if now else LeaveStep.BEGIN), LeaveReply)
     stuck, before = 0, reply
@@ -66,10 +72,12 @@ async def leave(connection: HomeConnection, *, now: bool = False) -> AsyncIterat
         stuck = stuck + 1 if same and readiness is not Readiness.MOVING else 0
         before = reply
         if stuck >= _LOOKS_MIN:
+            await undo_leaving(connection)
             raise _refusal(readiness, reply)
+    loss = await try_to_foresee(connection, {connection.home.node}, _LOOK_SECONDS) if now and not reply.left else None
     if not reply.left:
         reply = await connection.link.ask(Leave(LeaveStep.END, await _revoke(connection)), LeaveReply)
-    yield _departure(reply)
+    yield _departure(reply, loss)
 
 
 async def _revoke(connection: HomeConnection) -> bytes:
@@ -100,5 +108,5 @@ def _refusal(readiness: Readiness, reply: LeaveReply) -> RefusedError:
     )
 
 
-def _departure(reply: LeaveReply) -> Departure:
-    return Departure(reply.left, reply.moving, reply.stuck, reply.alone, reply.told)
+def _departure(reply: LeaveReply, loss: Loss | None = None) -> Departure:
+    return Departure(reply.left, reply.moving, reply.stuck, reply.alone, reply.told, loss)

@@ -6,10 +6,11 @@ from collections.abc import Sequence
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
+from capsa.api.members.loss import find_last_copies
 from capsa.api.members.roster import find_nodes
 from capsa.api.results import EvictedOwner
 from capsa.core.control.copies import Evict, Evicted
-from capsa.core.ids import format_id
+from capsa.core.ids import format_id, parse_id
 
 
 async def evict(connection: HomeConnection, names: Sequence[str], *, undo: bool = False) -> list[EvictedOwner]:
@@ -21,5 +22,11 @@ async def evict(connection: HomeConnection, names: Sequence[str], *, undo: bool 
     owners = {peer.owner for name in names for peer in find_nodes(name, peers)}
     reply = await connection.link.ask(Evict(tuple(sorted(owners)), undo), Evicted)
     called = {peer.owner: peer.name for peer in peers}
-    lines = [EvictedOwner(format_id(one.owner), called.get(one.owner, ""), one.size_bytes) for one in reply.owners]
+    left = [one.owner for one in reply.owners if one.size_bytes]
+    found, _ = await find_last_copies(connection.link, {connection.home.node}, left) if left else ((), True)
+    last = {parse_id(one.owner): one.size for one in found}
+    lines = [
+        EvictedOwner(format_id(one.owner), called.get(one.owner, ""), one.size_bytes, last.get(one.owner, 0))
+        for one in reply.owners
+    ]
     return sorted(lines, key=lambda line: (line.name, line.owner))

@@ -2,5 +2,5 @@
 
 A put takes its `sources` through a `put_run`; `after_put` mirrors folders and makes snapshots of them.
 
-May use, of the packages beside it: `catalog`, `home`, `snapshots`.
+May use, of the packages beside it: `catalog`, `home`, `keystore`, `members`, `snapshots`.
 """

@@ -1,15 +1,22 @@
-"""List the removed files in the bin, and restore them."""
+"""List the removed files in the bin, restore them, or delete them for good."""
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
-from typing import TypeAlias
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final, TypeAlias
+
+from msgspec import Struct
 
 from capsa.api.catalog.lookup import find_keys
 from capsa.api.files.put_run import StoredDetails, result_of
 from capsa.api.home.connection import HomeConnection
-from capsa.api.results import FailedFile, SkippedFile, TrashEntry
+from capsa.api.keystore.unlock import unlock_with
+from capsa.api.members.loss import foresee_emptying
+from capsa.api.results import FailedFile, Loss, SkippedFile, TrashEntry
 from capsa.client.batches import abatched
 from capsa.client.bin.listing import BinState, examine, list_binned, removed_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
@@ -18,11 +25,13 @@ from capsa.client.catalog.versions import pick_removed, version_id
 from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.names import Spellings, check_key, check_new_key
 from capsa.core.files.restore_paths import Selection
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, NotFoundError
 
+_LOOK_SECONDS: Final = 30.0
 _Found: TypeAlias = VersionEntry | FailedFile | SkippedFile
 """A removed version to restore, or why a key has none."""
 
@@ -64,6 +73,34 @@ async def list_bin(connection: HomeConnection, prefix: Spellings, after: str = "
             silent=binned.blocks.silent,
             seconds_left=None if binned.until is None else max(0.0, binned.until - now),
         )
+
+
+class EmptiedBin(Struct, frozen=True):
+    """What emptying this computer's bin did: so many `blocks` and `bytes` went, and `freed` bytes of the disk.
+
+    `unfinished` bytes were left by interrupted puts, and `left` blocks could not be deleted yet. `loss` counts this
+    owner's removed versions that could be restored before; None if the keys are locked, or that takes too long.
+    """
+
+    blocks: int = 0
+    bytes: int = 0
+    unfinished: int = 0
+    freed: int = 0
+    left: int = 0
+    loss: Loss | None = None
+
+
+async def empty_bin(connection: HomeConnection, *, preview: bool = False) -> EmptiedBin:
+    """Delete all in this computer's bin, of all owners; with `preview`, only find the loss. Asks for no passphrase."""
+    loss = None
+    with suppress(CapsaError, TimeoutError):  # this is how a full disk is freed: nothing must stand in its way
+        keys = connection.opened or await unlock_with(None)(connection.home, connection.link)
+        async with asyncio.timeout(_LOOK_SECONDS):
+            loss = await foresee_emptying(replace(connection, opened=keys))
+    if preview:
+        return EmptiedBin(loss=loss)
+    done = await connection.link.ask(EmptyBin(), BinEmptied)
+    return EmptiedBin(done.blocks, done.size_bytes, done.unfinished, done.freed, done.left, loss)
 
 
 async def restore(

@@ -8,12 +8,10 @@ from typing import Final, TypeAlias
 from capsa.api.home.running_node import attempts
 from capsa.client.link import HomeLink
 from capsa.core.control import status as q
-from capsa.core.control.commands import BinEmptied, EmptyBin
 
 NodeStatus: TypeAlias = q.StatusReply
 NodeCare: TypeAlias = q.CareReply
 UnfinishedWork: TypeAlias = q.UnfinishedReply
-EmptiedTrash: TypeAlias = BinEmptied
 PeerLine: TypeAlias = q.PeerLine
 AwayLine: TypeAlias = q.AwayLine
 NodeTransfers: TypeAlias = q.NodeTransfers
@@ -51,11 +49,6 @@ async def ask_transfers(link: HomeLink) -> Sequence[NodeTransfers]:
 async def ask_unfinished(link: HomeLink) -> UnfinishedWork:
     """Return what it has still to do."""
     return await link.ask(q.Unfinished(), q.UnfinishedReply)
-
-
-async def empty_trash(link: HomeLink) -> EmptiedTrash:
-    """Empty this computer's trash, and return what went."""
-    return await link.ask(EmptyBin(), BinEmptied)
 
 
 def looks(timeout: float | None) -> AsyncIterator[bool]:

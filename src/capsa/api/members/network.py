@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from msgspec import Struct
+from msgspec.structs import astuple
 
 from capsa.api.home import node_status
 from capsa.api.home.connection import HomeConnection
@@ -33,14 +34,17 @@ async def ask_peers(connection: HomeConnection) -> list[Peer]:
 
 async def ask_balance(connection: HomeConnection) -> Balance:
     """Return what this computer keeps for other owners, and they for it; first those with whom it shares most."""
-    lines = (await connection.link.ask(AskBalance(), BalanceReply)).owners
+    reply = await connection.link.ask(AskBalance(), BalanceReply)
+    lines, own = reply.owners, reply.own
     return Balance(
         sum(line.kept_for for line in lines),
         sum(line.kept_by for line in lines),
         tuple(
-            OwnerBalance(format_id(line.owner), line.name, line.kept_for, line.kept_by, line.limit, line.limited)
+            OwnerBalance(format_id(line.owner), *astuple(line)[1:])
             for line in sorted(lines, key=lambda line: (-line.kept_for - line.kept_by, line.name))
         ),
+        here=own.kept_for if own else None,
+        own_computers=own.kept_by if own else 0,
     )
 
 

@@ -2,27 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
-from typing import TypedDict
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Final, TypedDict
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import PeerLine, ask_peers
+from capsa.api.members.loss import rescue, try_to_foresee
 from capsa.api.members.network import ask_balance
 from capsa.api.members.roster import ID_SHOWN, Member, MemberDevice, device_of, find_subjects, member_of
 from capsa.api.members.rotation import Rotation, rotate
+from capsa.api.results import Loss
 from capsa.client.members import publish, read_roster, read_statements
 from capsa.core.catalog.chains import ChainReply, TellChain
 from capsa.core.control.members import PUBLISHED_MAX
-from capsa.core.ids import OwnerId, format_id, parse_id
+from capsa.core.ids import NodeId, OwnerId, format_id, parse_id
 from capsa.core.members.member_list import MemberEntry, list_members
 from capsa.core.members.revocation import RevocationPlan, check_revoker, plan_revocation
 from capsa.core.members.roster import Roster
 from capsa.core.members.secrets import read_change
 from capsa.core.members.statements import CHAIN_NAME
 from capsa.errors import RefusedError, UsageError
+
+_AFTERWARDS_SECONDS: Final = 10.0
+"""How long to look for what was lost with a stolen device."""
 
 
 class RevokeArguments(TypedDict, total=False):
@@ -31,12 +36,19 @@ class RevokeArguments(TypedDict, total=False):
     `with_invitees` also revokes everybody who came through the owner, `stolen` changes the network's secret as well.
     With `preview`, nothing is done. `shown` are the ids of the devices that a preview named: `RefusedError` is raised
     if others would leave.
+
+    What only those who leave have of this owner's files is fetched first; `progress` gets the bytes. `RefusedError` is
+    raised if more than `lose` files and versions may be lost nevertheless, or if that cannot be found out. With `now`
+    or `stolen`, nothing is fetched or looked at first.
     """
 
     with_invitees: bool
     stolen: bool
     preview: bool
     shown: Collection[str] | None
+    now: bool
+    lose: int | None
+    progress: Callable[[int], None]
 
 
 class Revocation(Struct, frozen=True):
@@ -49,6 +61,9 @@ class Revocation(Struct, frozen=True):
 
     `changed` is false if all this was done before. `told` is how many other nodes know it already, None before it is
     carried out. `secret` is the network's new one, if it was changed because the device was stolen.
+
+    `loss` is what becomes of files, None if that is not known. `fetched` bytes of last copies came to this computer
+    first; `hindrance` says why others could not.
     """
 
     subject: str
@@ -66,6 +81,9 @@ class Revocation(Struct, frozen=True):
     changed: bool
     told: int | None = None
     secret: Rotation | None = None
+    loss: Loss | None = None
+    fetched: int = 0
+    hindrance: str = ""
 
 
 async def revoke(
@@ -76,12 +94,17 @@ async def revoke(
     stolen: bool = False,
     preview: bool = False,
     shown: Collection[str] | None = None,
+    now: bool = False,
+    lose: int | None = None,
+    progress: Callable[[int], None] = lambda size: None,
 ) -> Revocation:
     """Revoke an owner or a device, given by name or id, as `RevokeArguments` says. A repeat changes nothing.
 
     Raises `NotFoundError` for an unknown name, `UsageError` for one with several meanings, `RefusedError` if this owner
     may not, and as `rotate`.
     """
+    if lose is not None and (now or stolen):
+        raise UsageError("To revoke at once, capsa cannot look for last copies first.", "Ask for one of the two.")
     roster = await read_roster(connection.link, connection.home.network)
     lines = await ask_peers(connection.link)
     peers, entries = {peer.node: peer for peer in lines}, list_members(roster, revoked=True)
@@ -106,19 +129,48 @@ async def revoke(
         now=int(connection.clock.now()),
         with_invitees=with_invitees,
     )
-    found = await _foresee(connection, roster, plan, entries, peers)
+    found = await _describe(connection, roster, plan, entries, peers)
     if shown is not None and {one.node for one in found.devices}.difference(shown):
         raise RefusedError(
             "The network changed meanwhile, and more members would leave.", "Look again at what this does."
         )
     if stolen and not found.device:
         raise UsageError("Only a device can be stolen.", "Name one of yours: 'capsa members' lists them.")
+    if plan.nodes and not (now or stolen):
+        if preview:
+            return replace(found, loss=await _look(connection, plan))
+        fetched, hindrance = await rescue(connection.link, plan.nodes, progress)
+        loss = await _look(connection, plan)
+        if lose is not None and (loss is None or loss.endangered > lose):
+            raise _too_much(loss, hindrance)
+        # That may have taken hours: what is signed must keep the members who joined meanwhile.
+        shown = {one.node for one in found.devices}
+        done = await revoke(connection, found.subject, with_invitees=with_invitees, shown=shown, now=True)
+        return replace(done, loss=loss, fetched=fetched, hindrance="" if loss and loss.safe else hindrance)
     if preview:
         return found
     told = 0
     for start in range(0, len(plan.statements), PUBLISHED_MAX):
         told = await publish(connection.link, plan.statements[start : start + PUBLISHED_MAX])
-    return replace(found, told=told, secret=await rotate_after(connection, found.subject) if stolen else None)
+    if not stolen:
+        return replace(found, told=told)
+    secret = await rotate_after(connection, found.subject)
+    return replace(found, told=told, secret=secret, loss=await _look(connection, plan, _AFTERWARDS_SECONDS))
+
+
+async def _look(connection: HomeConnection, plan: RevocationPlan, seconds: float | None = None) -> Loss | None:
+    """Return what a plan does to the files of those who stay."""
+    loss = await try_to_foresee(connection, plan.nodes or {NodeId(plan.subject)}, seconds)
+    return loss and replace(loss, others=tuple(one for one in loss.others if parse_id(one.owner) not in plan.leaving))
+
+
+def _too_much(loss: Loss | None, hindrance: str) -> RefusedError:
+    what = (
+        f"files of yours may be lost, such as {loss.names[0]!r}"
+        if loss and loss.names
+        else "your files cannot be checked"
+    )
+    return RefusedError(f"Nothing was revoked: {what}.", f"{hindrance} Try again later, or revoke with --now.".strip())
 
 
 async def rotate_after(connection: HomeConnection, device: str) -> Rotation | None:
@@ -168,7 +220,7 @@ def _ambiguous(
     )
 
 
-async def _foresee(
+async def _describe(
     connection: HomeConnection,
     roster: Roster,
     plan: RevocationPlan,

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_care, ask_status
-from capsa.client.catalog.contents import Contents
+from capsa.api.members.network import ask_balance
 from capsa.client.search.index import NameIndex
-from capsa.client.snapshots.lookup import read_snapshots
-from capsa.core.catalog.entries import VersionEntry
+from capsa.client.snapshots.lookup import versions_shown
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
-from capsa.core.search.leaves import UnreadLeaves
 from capsa.core.search.lines import ID_PART
 from capsa.core.search.usage import FolderUsage, Usage
 from capsa.errors import UsageError
@@ -47,9 +45,10 @@ class UsedFolder(Struct, frozen=True):
 class DiskUsage(Struct, frozen=True):
     """What is stored under a prefix, and the `folders` in it, the largest first.
 
-    Of files and older versions, `here` are about the bytes that this computer has because it stored them, equal files
-    once, and `elsewhere` the bytes of all copies that other computers shall have. `missing` is still to be sent, and
-    `binned` is in this computer's bin, of all owners: both are for all that this computer does.
+    That takes `here` bytes on this computer and `elsewhere` on all others, as `Balance` has them: `kept_by` of these
+    at other members. Of a prefix that is not known, and `kept_by` is None: the other two are what its files and older
+    versions should take, equal ones once. `missing` is still to be sent, and `binned` is in this computer's bin, of
+    all owners: both are for all that this computer does.
     """
 
     total: UsedFolder
@@ -58,6 +57,8 @@ class DiskUsage(Struct, frozen=True):
     elsewhere: int
     missing: int
     binned: int
+    kept_by: int | None = None
+    estimated: bool = True
 
 
 async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) -> DiskUsage:
@@ -72,38 +73,26 @@ async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) 
         await connection.workers.run(Lane.SEAL, usage.add, part)
     total = usage.folders[""]
     if usage.removed:
-        await _add_snapshots(connection, contents, usage)
+        async for version in versions_shown(connection.link, contents, usage.removed):
+            name = version.dot.device[:ID_PART], version.dot.sequence, version.dot.index
+            usage.add_shown(version.key, usage.removed.get(version.key, {}).pop(name, 0))
     elif selection.key and not total.versions:
         raise nothing_under(selection.key)
     folders = [
         UsedFolder.of(key, found) for key, found in usage.folders.items() if key and found.versions + found.snapshots
     ]
     status, care = await ask_status(connection.link), await ask_care(connection.link)
-    return DiskUsage(
+    found = DiskUsage(
         UsedFolder.of(selection.prefix, total),
         tuple(sorted(folders, key=lambda one: (-one.size - one.older - one.snapshots, one.key))),
         usage.here.size,
-        total.copies,
+        usage.elsewhere.size,
         status.repair_size,
         care.binned_size,
     )
-
-
-async def _add_snapshots(connection: HomeConnection, contents: Contents, usage: Usage) -> None:
-    """Add the removed versions that snapshots show. Pages that several share are read once, others not at all."""
-    keys, known = sorted(usage.removed), set[bytes]()
-
-    def wanted(low: str, high: str | None) -> bool:
-        place = bisect_left(keys, low)
-        return place < len(keys) and (high is None or keys[place] <= high)
-
-    for snapshot in await read_snapshots(connection.link, contents, without_lost=True):
-        unread = UnreadLeaves([snapshot.record.listing], known, wanted)
-        while (found := await contents.drive(unread.next_entries())) is not None:
-            key, entries = found
-            removed = usage.removed.get(key, {})
-            for entry in entries:
-                if isinstance(entry, VersionEntry):
-                    dot = entry.dot
-                    usage.add_shown(key, removed.pop((dot.device[:ID_PART], dot.sequence, dot.index), 0))
-        known |= unread.leaves | unread.inner
+    if selection.key or (balance := await ask_balance(connection)).here is None:
+        return found
+    elsewhere, estimated = balance.kept_by + balance.own_computers, any(one.estimated for one in balance.owners)
+    if estimated and not elsewhere:  # no holder tells, and only other computers have its receipts
+        return replace(found, here=balance.here)
+    return replace(found, here=balance.here, elsewhere=elsewhere, kept_by=balance.kept_by, estimated=estimated)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from bisect import bisect_left
+from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -22,6 +23,7 @@ from capsa.core.files.pages import parse_root
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
+from capsa.core.search.leaves import UnreadLeaves
 from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, layers, pages_of, spans_of, versions_on
 from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
@@ -145,6 +147,26 @@ async def read_snapshots(
     return sorted(
         (one for one in found if one.record.state in wanted), key=lambda one: (one.created, one.record.number)
     )
+
+
+async def versions_shown(link: HomeLink, contents: Contents, keys: Iterable[str]) -> AsyncIterator[VersionEntry]:
+    """Yield the versions that snapshots show of these keys, and of some others, maybe repeatedly.
+
+    Pages that several snapshots share are read once, and pages without any of the keys not at all.
+    """
+    in_order, known = sorted(keys), set[bytes]()
+
+    def wanted(low: str, high: str | None) -> bool:
+        place = bisect_left(in_order, low)
+        return place < len(in_order) and (high is None or in_order[place] <= high)
+
+    for snapshot in await read_snapshots(link, contents, without_lost=True) if in_order else ():
+        unread = UnreadLeaves([snapshot.record.listing], known, wanted)
+        while (found := await contents.drive(unread.next_entries())) is not None:
+            for entry in found[1]:
+                if isinstance(entry, VersionEntry):
+                    yield entry
+        known |= unread.leaves | unread.inner
 
 
 async def _fetch(

@@ -126,6 +126,13 @@ class WhereaboutsReply(Message, frozen=True, array_like=True):
     silent: Count
 
 
+class BinHolders(Message, frozen=True, array_like=True):
+    """Ask which nodes would have these blocks once this one has emptied its bin. The reply is `HoldersReply`."""
+
+    code = 154
+    ids: Ids
+
+
 class TakeBack(Message, frozen=True, array_like=True):
     """Check these blocks, fetch what is not at home, and keep all at home, pending under a claim id."""
 

@@ -1,4 +1,4 @@
-"""Messages from a home's commands to its node about copies: verify and repair them now, or evict an owner's."""
+"""Messages from a home's commands to its node about copies: verify, repair, evict, or rescue the last ones."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Annotated, Final
 from msgspec import Meta, Struct
 
 from capsa.core.control.status import Away
-from capsa.core.messages import LIST_MAX, Claims16, Count, Id, Ids, Message
+from capsa.core.messages import LIST_MAX, Claims16, Count, Id, Ids, Message, Text
 
 DEEP_MAX: Final = 16
 """Blocks of unknown size that are read for one request."""
@@ -100,15 +100,50 @@ class Evict(Message, frozen=True, array_like=True):
     undo: bool = False
 
 
-class EvictedOwner(Struct, frozen=True, array_like=True):
-    """An owner for whom nothing is stored, and the bytes of theirs that are still here."""
+class OwnerSize(Struct, frozen=True, array_like=True):
+    """Some bytes of an owner's."""
 
     owner: Id
     size_bytes: Count
+    name: Text = ""
 
 
 class Evicted(Message, frozen=True, array_like=True):
-    """All evicted owners."""
+    """All evicted owners, with the bytes of theirs that are still here."""
 
     code = 181
-    owners: Annotated[tuple[EvictedOwner, ...], Meta(max_length=LIST_MAX)]
+    owners: Annotated[tuple[OwnerSize, ...], Meta(max_length=LIST_MAX)]
+
+
+class FindLastCopies(Message, frozen=True, array_like=True):
+    """Ask what these nodes have of other `owners`, by default of all, that no other node proves to have."""
+
+    code = 210
+    nodes: Ids
+    owners: Ids = ()
+
+
+class LastCopiesFound(Message, frozen=True, array_like=True):
+    """Those bytes. Unless `whole`, there may be more: one of the nodes does not answer, or the time ran out."""
+
+    code = 211
+    owners: Annotated[tuple[OwnerSize, ...], Meta(max_length=LIST_MAX)]
+    whole: bool
+
+
+class Rescue(Message, frozen=True, array_like=True):
+    """Fetch blocks of this owner that `source` has, and no node besides these `nodes`; go on `after` a claim part."""
+
+    code = 212
+    nodes: Ids
+    source: Id
+    after: Annotated[bytes, Meta(max_length=32)] = b""
+
+
+class Rescued(Message, frozen=True, array_like=True):
+    """The bytes that were fetched; if there may be `more`, ask again with `after`."""
+
+    code = 213
+    size: Count
+    more: bool
+    after: Annotated[bytes, Meta(max_length=32)] = b""

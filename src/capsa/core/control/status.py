@@ -273,15 +273,16 @@ class UnfinishedReply(Message, frozen=True, array_like=True):
 
 
 class Balance(Message, frozen=True, array_like=True):
-    """Ask how much this node keeps for each other owner, and each of them for this home."""
+    """Ask how much this node keeps for each other owner, and each of them for this one."""
 
     code = 171
 
 
 class BalanceLine(msgspec.Struct, frozen=True, array_like=True):
-    """An owner: bytes that this node keeps for them, and about how many their nodes keep for this home.
+    """An owner: bytes that this node keeps for them, and that their nodes keep for this node's owner.
 
     `limit` is how many bytes this node keeps for them at most, as things are; `limited` says that they have reached it.
+    `kept_by` is `estimated` by receipts for nodes that did not tell it.
     """
 
     owner: Id
@@ -290,13 +291,15 @@ class BalanceLine(msgspec.Struct, frozen=True, array_like=True):
     kept_by: Count
     limit: Count | None = None
     limited: bool = False
+    estimated: bool = True
 
 
 class BalanceReply(Message, frozen=True, array_like=True):
-    """The other owners; of more than 1,024, those for whom most is kept here and there."""
+    """The other owners; of more than 1,024, those for whom most is kept here and there. And the `own` owner."""
 
     code = 172
     owners: Annotated[tuple[BalanceLine, ...], Meta(max_length=1024)]
+    own: BalanceLine | None = None
 
 
 class Care(Message, frozen=True, array_like=True):

@@ -20,14 +20,13 @@ Name: TypeAlias = tuple[bytes, int, int]
 
 class FolderUsage(Struct):
     """What is stored in a folder, with all below: bytes of the current versions, of older ones that are not removed,
-    and of removed ones that only snapshots show. `copies` are the bytes that other nodes shall have."""
+    and of removed ones that only snapshots show."""
 
     files: int = 0
     versions: int = 0
     size: int = 0
     older: int = 0
     snapshots: int = 0
-    copies: int = 0
 
 
 class DistinctSize:
@@ -68,6 +67,8 @@ class Usage:
         """`device` is the one that has what it stored itself."""
         self.folders = {"": FolderUsage()}
         self.here = DistinctSize()
+        self.elsewhere = DistinctSize()
+        """The copies that other nodes shall have."""
         self.removed: dict[str, dict[Name, int]] = {}
         """The removed versions of each key, and their sizes: snapshots may show them."""
         self._selection = selection
@@ -93,8 +94,8 @@ class Usage:
                 continue
             if own := device == self._device:
                 self.here.add(content, size)
+            self.elsewhere.add(content, size * (copies + (not own)))
             sums.versions += 1
-            sums.copies += size * (copies + (not own))
             if text:
                 sums.files += 1
                 sums.size += size
@@ -109,7 +110,6 @@ class Usage:
             place.versions += sums.versions
             place.size += sums.size
             place.older += sums.older
-            place.copies += sums.copies
 
     def add_shown(self, key: str, size: int) -> None:
         """Add a removed version that a snapshot shows."""

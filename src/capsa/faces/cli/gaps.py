@@ -38,7 +38,7 @@ async def heeding_gaps(work: Coroutine[None, None, int | None], options: Namespa
 
 
 def _reads(options: Namespace) -> bool:
-    return options.command not in _NOT_READERS and (options.command, vars(options).get("action")) != ("bin", "restore")
+    return options.command not in _NOT_READERS and (options.command != "bin" or options.action == "list")
 
 
 def _unread(options: Namespace, *consequence: str) -> IncompleteError | None:

@@ -6,7 +6,8 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from capsa.core.control.claims import TakeBack, TakenBack, Whereabouts, WhereaboutsReply
+from capsa.core.control.claims import BinHolders, TakeBack, TakenBack, Whereabouts, WhereaboutsReply
+from capsa.core.control.status import HoldersReply, NodeHolds
 from capsa.core.ids import BlockId, Buffer, ClaimId
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 from capsa.net.rpc import Answer
@@ -34,8 +35,9 @@ class BinHandlers(Component):
         super().__init__(context)
         self._store = self._storage.store
         self._members = peers.members
+        self._links = peers.links
         self._fetcher = fetcher
-        self.handlers: Handlers = {Whereabouts: self._whereabouts, TakeBack: self._take_back}
+        self.handlers: Handlers = {Whereabouts: self._whereabouts, BinHolders: self._holders, TakeBack: self._take_back}
 
     async def _whereabouts(self, session: Session, message: Whereabouts, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
@@ -52,6 +54,14 @@ class BinHandlers(Component):
             elsewhere=tuple(index for index, block in enumerate(blocks) if block in found),
             silent=len(asked) - len(answers),
         ), ()
+
+    async def _holders(self, session: Session, message: BinHolders, payload: memoryview) -> Answer:
+        """Take the others' word: they prove nothing that is in their bins."""
+        blocks = [BlockId(block) for block in message.ids]
+        held = await self._fetcher.find(dict.fromkeys(self._links.within_reach(), blocks))
+        held[self._config.node] = {*await self._store.claimed(blocks), *await self._storage.segments.retained(blocks)}
+        places = {node: tuple(i for i, block in enumerate(blocks) if block in has) for node, has in held.items() if has}
+        return HoldersReply(tuple(NodeHolds(*line) for line in places.items())), ()
 
     async def _take_back(self, session: Session, message: TakeBack, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]

@@ -9,7 +9,7 @@ from capsa.core.catalog.chains import ChangeChain
 from capsa.core.control import commands as c
 from capsa.core.control.catalog import FetchElsewhere
 from capsa.core.control.claims import Adopt, TakeBack
-from capsa.core.control.copies import Evict
+from capsa.core.control.copies import Evict, Rescue
 from capsa.core.copies.offload import Offload
 from capsa.core.ids import BlockId
 from capsa.core.messages import Got, Message
@@ -24,6 +24,7 @@ from capsa.node.control.catalog import CatalogHandlers
 from capsa.node.control.claims import ClaimHandlers
 from capsa.node.control.departure import DepartureHandlers
 from capsa.node.control.keyring import KeyringHandlers
+from capsa.node.control.last_copies import LastCopyHandlers
 from capsa.node.control.members import MemberHandlers
 from capsa.node.control.puts import PutHandlers
 from capsa.node.control.status import StatusHandlers
@@ -33,7 +34,7 @@ from capsa.node.maintenance import Maintenance
 from capsa.node.peer_handlers import several
 from capsa.node.peers.stack import PeerStack
 
-_FOR_PUTS: Final = {c.Keep, c.Commit, c.OpenPuts, c.ForgetPuts, c.StalePuts, Adopt, TakeBack}
+_FOR_PUTS: Final = {c.Keep, c.Commit, c.OpenPuts, c.ForgetPuts, c.StalePuts, Adopt, TakeBack, Rescue}
 _FOR_CATALOG: Final = {c.TakeHeadLock, c.PublishHead, ChangeChain, Publish}
 _FOR_SPACE: Final = {c.EndClaims, c.EmptyBin, Evict, Offload}
 _CHANGING: Final = _FOR_PUTS | _FOR_CATALOG | _FOR_SPACE
@@ -95,6 +96,7 @@ class CommandHandlers(Component):
             **BinHandlers(context, peers, self._fetcher).handlers,
             **ClaimHandlers(context, peers, replication).handlers,
             **KeyringHandlers(context).handlers,
+            **LastCopyHandlers(context, peers, replication).handlers,
             **MemberHandlers(context, peers).handlers,
             **StatusHandlers(context, peers, replication, maintenance, self._departure).handlers,
             **Verifier(context, peers, replication).handlers,

@@ -169,15 +169,21 @@ class StatusHandlers(Component):
 
     async def _balance(self, session: Session, message: q.Balance, payload: memoryview) -> Answer:
         balances, limits, roster = self._maintenance.balances, self._maintenance.limits, self._peers.members.roster
-        kept_by, lines = await balances.kept_by(), []
-        for owner in balances.others():
+        me, told, lines = self._config.owner, await balances.ask(), []
+        kept_by = await balances.kept_by(told)
+        estimated = {roster.owner_of(node) for node in self._peers.members.others() if node not in told}
+        # An owner may have no node: one that is revoked, or has lost its only computer.
+        for owner in sorted({*balances.others(), *await self._storage.segments.claimants()} - {me}):
             kept_for, limit = await balances.kept_for(owner), await limits.limit(owner)
             # A command without a node stores for no other owner: that says nothing of this owner.
             limited = self._config.serving and kept_for > 0 and is_reached(kept_for, limit)
-            lines.append(q.BalanceLine(owner, roster.name_of(owner), kept_for, kept_by[owner], limit, limited))
+            name, about = roster.name_of(owner), owner in estimated
+            if kept_for or owner in roster.members:
+                lines.append(q.BalanceLine(owner, name, kept_for, kept_by[owner], limit, limited, about))
         if len(lines) > LIST_MAX:
             lines.sort(key=lambda line: line.kept_for + line.kept_by, reverse=True)
-        return q.BalanceReply(tuple(lines[:LIST_MAX])), ()
+        own = q.BalanceLine(me, "", await balances.kept_for(me), kept_by[me], estimated=me in estimated)
+        return q.BalanceReply(tuple(lines[:LIST_MAX]), own), ()
 
     async def _holders(self, session: Session, message: q.Holders, payload: memoryview) -> Answer:
         blocks = tuple(BlockId(block) for block in message.ids)

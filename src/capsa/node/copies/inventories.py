@@ -42,9 +42,8 @@ Check: TypeAlias = Callable[[Sequence[bytes]], Awaitable[bool]]
 """Look into parts, given by their digests; whether nothing is left to be done."""
 
 
-async def list_parts(session: Session, *, timeout: float) -> AsyncIterator[bytes]:
-    """Yield the digests of all claim parts that a node has, in order; `ProtocolError` if the list may never end."""
-    after = b""
+async def list_parts(session: Session, *, timeout: float, after: bytes = b"") -> AsyncIterator[bytes]:
+    """Yield the digests of a node's claim parts in order, from `after` on; `ProtocolError` if they may never end."""
     while True:
         reply = await session.call(Inventory(after), timeout=timeout)
         if not isinstance(reply.body, Parts):

@@ -24,6 +24,7 @@ from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.blocks.fetcher import Fetcher
+from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.replicator import Replicator
@@ -46,6 +47,7 @@ class Offloader(Component):
         self,
         context: NodeContext,
         peers: PeerStack,
+        placement: Placement,
         survey: Survey,
         fetcher: Fetcher,
         replicator: Replicator,
@@ -57,6 +59,7 @@ class Offloader(Component):
         self._copies = self._state.copies
         self._offloaded = self._state.offloaded
         self._liveness = peers.liveness
+        self._placement = placement
         self._survey = survey
         self._fetcher = fetcher
         self._replicator = replicator
@@ -203,6 +206,12 @@ class Offloader(Component):
         found = {block: wanted for block, some in kept_by.items() if (wanted := strictest(some, whole)) is not None}
         return found, set(whole)
 
+    async def take_back(self, part: ClaimPart, claims: set[ClaimId]) -> None:
+        """Keep those of these claims of a part at home again that were offloaded."""
+        async with self._turn:
+            if offloaded := claims & await self._on_disk(self._offloaded.of_part, part.digest):
+                await self._fetch_back(part, offloaded)
+
     async def _fetch_back(self, part: ClaimPart, claims: Collection[ClaimId]) -> None:
         blocks = [(block, item.claim) for block, _, item in part.blocks if item.claim in claims]
         missing = set(await self._store.missing([block for block, _ in blocks]))
@@ -238,8 +247,13 @@ class Offloader(Component):
             return
         if (part := await self._storage.readable_part(digest)) is None:
             raise refused
-        await self._auditor.given_up(node, digest, indexes, at_once=False)
         needed = [i for i in indexes if i < len(part.blocks) and part.blocks[i][2].claim in claims]
+        held, takers = await self._on_disk(self._copies.held, digest), self._placement.takers()
+        for index in needed:
+            possible = takers.union(other for other, bits in held.items() if bits >> index & 1) - {node}
+            if not _offloaded(part, index).may_drop(len(possible)):
+                raise refused  # no node could take its place: its copy stays, and goes on counting
+        await self._auditor.given_up(node, digest, indexes, at_once=False)
         proven = await self._prove(part, needed, without=node)
         if any(not _offloaded(part, index).may_drop(proven[index]) for index in needed):
             raise refused

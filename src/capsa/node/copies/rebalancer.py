@@ -17,7 +17,7 @@ from typing import Final
 from msgspec import Struct, field
 
 from capsa.core.claims import ClaimPart
-from capsa.core.control.copies import Evict, Evicted, EvictedOwner
+from capsa.core.control.copies import Evict, Evicted, OwnerSize
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.plan import Need, distinct_size
 from capsa.core.copies.redundancy import Redundancy
@@ -127,7 +127,7 @@ class Rebalancer(Component):
                 self._peers.links.renew(owners)
         held = (await self._store.stats()).size_bytes
         sizes = {owner: held - (await self._store.stats(owner)).size_bytes for owner in sorted(self.evicted)}
-        return Evicted(tuple(EvictedOwner(owner, size) for owner, size in sizes.items())), ()
+        return Evicted(tuple(OwnerSize(owner, size) for owner, size in sizes.items())), ()
 
     def check_welcome(self, owner: OwnerId) -> None:
         """Raise `RefusedError` for an owner who was evicted."""

@@ -39,7 +39,7 @@ class ReplicationStack:
         self.replicator = Replicator(context, peers, placement, sender, self.arrivals, survey, copy_sender)
         self.sums = InventorySums(context)
         self.auditor = Auditor(context, peers, placement, survey, self.replicator)
-        self.offloader = Offloader(context, peers, survey, fetcher, self.replicator, self.auditor)
+        self.offloader = Offloader(context, peers, placement, survey, fetcher, self.replicator, self.auditor)
         self.releases = PendingReleases(context, peers, sender)
         self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
         self.rebalancer = Rebalancer(context, peers, survey, copy_sender)

@@ -18,9 +18,11 @@ from capsa.core.claims import ClaimPart
 from capsa.core.copies.held_sizes import HeldSizes
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.ids import BlockId, NodeId, OwnerId
-from capsa.core.messages import PAYLOAD_SIZE_MAX
+from capsa.core.messages import PAYLOAD_SIZE_MAX, GetKeptSize, KeptSize
 from capsa.core.store.owner_limits import fair_share, is_scarce
-from capsa.errors import IntegrityError, NoSpaceError, NotFoundError
+from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
+from capsa.net.rpc import Answer
+from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.peers.stack import PeerStack
 from capsa.runtime import loop_time
@@ -53,13 +55,34 @@ class Balances(Component):
         """Return the bytes that this node keeps for an owner."""
         return await self._storage.segments.size_of(owner)
 
-    async def kept_by(self) -> Counter[OwnerId | None]:
-        """Return about how many bytes the nodes of each owner keep for this home's claims that are not released."""
-        roster, statuses = self._peers.members.roster, self._peers.liveness.holders()
+    async def tell(self, session: Session, message: GetKeptSize, payload: memoryview) -> Answer:
+        """Answer with what this node keeps for the owner of another."""
+        owner = self._peers.members.roster.owner_of(session.peer.node)
+        return KeptSize(await self.kept_for(owner) if owner else 0), ()
+
+    async def ask(self) -> dict[NodeId, int]:
+        """Return what the connected nodes say that they keep for this owner. That is to be shown, not relied on."""
+        told: dict[NodeId, int] = {}
+
+        async def ask(node: NodeId) -> None:
+            with suppress(CapsaError, TimeoutError):  # it is too old for this, or silent
+                async with asyncio.timeout(self._timing.hedge):
+                    if isinstance(reply := await self._peers.links.ask(node, GetKeptSize()), KeptSize):
+                        told[node] = reply.size
+
+        async with asyncio.TaskGroup() as group:
+            for node in self._peers.links.connected():
+                group.create_task(ask(node))
+        return told
+
+    async def kept_by(self, told: Mapping[NodeId, int] | None = None) -> Counter[OwnerId | None]:
+        """Return the bytes that each owner's nodes keep for this one: as they `told`, else about, by their receipts."""
+        roster, statuses, told = self._peers.members.roster, self._peers.liveness.holders(), told or {}
+        sizes = {} if told.keys() >= statuses.keys() else await self._held_sizes()
+        counting = {node: size for node, size in sizes.items() if statuses.get(node) is not HolderStatus.LOST}
         kept_by = Counter[OwnerId | None]()
-        for node, size in (await self._held_sizes()).items():
-            if statuses.get(node) is not HolderStatus.LOST:
-                kept_by[roster.owner_of(node)] += size
+        for node, size in {**counting, **told}.items():
+            kept_by[roster.owner_of(node)] += size
         return kept_by
 
     async def _held_sizes(self) -> Mapping[NodeId, int]:

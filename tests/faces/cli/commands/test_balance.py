@@ -15,10 +15,18 @@ from tests.faces.cli.networks import Network, start, until_alive
 def test_a_balance_has_a_line_for_each_owner() -> None:
     owners = (OwnerBalance("a" * 52, "Ben", 300 * 10**9, 5 * 10**6), OwnerBalance("b" * 52, "", 0, 0, 5, limited=True))
     assert balance_lines(Balance(300 * 10**9, 5 * 10**6, owners)) == [
-        "You keep 300 GB for others, others keep about 5.0 MB for you.",
+        "You keep 300 GB for others, others keep 5.0 MB for you.",
         "  Ben           you keep   300 GB, they keep   5.0 MB",
         "  bbbbbbbbbbbb  you keep      0 B, they keep      0 B; they get no more space (limit 5 B)",
     ]
+
+
+def test_what_is_estimated_is_marked_and_never_called_nothing() -> None:
+    def lines(size: int) -> list[str]:
+        return balance_lines(Balance(0, size, (OwnerBalance("a" * 52, "Ben", 0, size, estimated=True),)))
+
+    assert "others keep about 5 B" in lines(5)[0] and lines(5)[1].endswith("5 B*") and lines(5)[2].startswith("* ")
+    assert "is not known" in lines(0)[0]
 
 
 @pytest.mark.steady

@@ -28,7 +28,8 @@ def test_folders_are_added_up_the_largest_first(alone: Capsa, tmp_path: Path) ->
     small = {"key": "small/", "files": 1, "versions": 1, "size": 10, "older": 0, "snapshots": 0}
     [whole] = alone("du")[1]
     assert (whole["files"], whole["size"], whole["older"], whole["snapshots"]) == (4, 6017, 1000, 500)
-    assert whole["here"] == 4017  # equal files once
+    assert whole["here"] == alone("balance")[1][0]["here"] > 4517
+    assert alone("du", "large")[1][0]["here"] == 4000  # equal files once
     assert whole["folders"] == [large, small]
     [part] = alone("du", "large", "--depth", "2")[1]
     assert {key: part[key] for key in large} == large

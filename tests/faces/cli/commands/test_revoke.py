@@ -44,7 +44,7 @@ def test_what_it_does_is_shown_before_the_question(network: Network) -> None:
     with AtTerminal(network.ann, "revoke", "ben", "--no-passphrase") as terminal:
         terminal.expect("No longer a member: Ben.")
         terminal.expect("cannot be undone")
-        terminal.expect("Revoke Ben? [y/N] ")
+        terminal.expect("Revoke the person Ben? [y/N] ")
         terminal.type("")
         assert terminal.end() == 7
     assert not run_well(network.ann, "members", "--all").last["members"][1]["revoked"]
@@ -61,8 +61,8 @@ def test_the_question_names_a_device_by_its_own_name(tmp_path: Path) -> None:
         devices = run_well(network.ann, "members").last["members"][0]["devices"]
         assert [one["name"] for one in devices] == ["Ann", "laptop"]
         with AtTerminal(network.ann, "revoke", "laptop", "--no-passphrase") as terminal:
-            terminal.expect(f"Your device laptop ({laptop['node'][:12]}")
-            terminal.expect("Revoke the device laptop? [y/N] ")
+            terminal.expect(f"Your computer laptop ({laptop['node'][:12]}")
+            terminal.expect("Revoke your computer laptop? [y/N] ")
             terminal.type("y")
             assert terminal.end() == 0
         again = run(network.home("laptop"), "recover", "--kit", str(kit))
@@ -87,3 +87,25 @@ def test_a_revoked_member_is_out_and_its_invitee_stays(tmp_path: Path) -> None:
             until(lambda: all(one["state"] != "alive" for one in run_well(ben, "peers").last["nodes"][1:]))
         finally:
             stop_all(nodes)
+
+
+@pytest.mark.full
+def test_last_copies_are_fetched_or_named_and_yes_still_revokes(tmp_path: Path) -> None:
+    with running_network(tmp_path) as network:
+        ann = network.ann
+        run_well(ann, "put", "-", "--as", "film", "--copies", "1", stdin=b"x" * 300_000)
+        run_well(ann, "offload", "film")
+        network.nodes["cleo"].stop()
+        until(lambda: run(ann, "what-if", "Ben").last["unknown"] == 1)
+        with AtTerminal(ann, "revoke", "Ben", "--no-passphrase") as terminal:
+            terminal.expect("Among them: film.")
+            terminal.expect("will be fetched here first.")
+            terminal.expect("[y/N] ")
+            network.nodes["ben"].stop()
+            terminal.type("y")
+            terminal.expect("Nothing was revoked")
+            assert terminal.end() == 7
+        assert run(ann, "revoke", "Ben", "--yes", "--if-safe").code == 7
+        assert run(ann, "revoke", "Ben", "--yes", "--if-safe", "--now").code == 2
+        done = run_well(ann, "revoke", "Ben", "--yes")
+        assert "film" in done.stderr and done.last["loss"]["names"] == ["film"] and not done.last["device"]

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 import capsa
-from capsa.api.results import Loss, Peer
+from capsa.api.results import LastCopies, Loss, Peer
 from capsa.faces.cli.commands.what_if import loss_lines
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import run, run_well
@@ -43,6 +43,18 @@ def test_a_loss_is_told_in_words() -> None:
     ]
 
 
+def test_older_versions_and_the_last_copies_of_others_are_told() -> None:
+    ben = Peer("b" * 52, "o" * 52, "Ben", "attic", "alive", (), 0, 0, None)
+    others = (LastCopies("c" * 52, "Cleo", 2_000_000),)
+    assert loss_lines(Loss((ben,), 40, 0, 0, 0, 0, older=2, in_snapshots=1, names=("a\nb", "c"), others=others)) == [
+        "Without Ben: no file of yours lost.",
+        "No copy left: 2 older versions, 1 file that only snapshots show.",
+        "Among them: a\\x0ab, c.",
+        "Of other members' files, no other computer that answers has 2.0 MB of Cleo's.",
+        "Safe for your files: no",
+    ]
+
+
 def what_if(home: Path, *names: str, code: int = 0) -> dict[str, Any]:
     outcome = run(home, "what-if", *names)
     assert outcome.code == code, outcome
@@ -63,6 +75,8 @@ def test_programs_are_told_the_same(pair: tuple[Path, Path, NodeProcess]) -> Non
 def test_what_is_left_is_counted(pair: tuple[Path, Path, NodeProcess]) -> None:
     ann, _, ben = pair
     left = {"files": 1, "lost": 0, "one_copy": 1, "fewer": 1, "unknown": 0, "safe": True}
+    left |= {"older": 0, "in_snapshots": 0, "names": [], "fetchable": 0, "fetchable_size": 0, "unlisted": 0}
+    left |= {"others": [], "others_counted": True}
     for name in ("ben", "attic", ben.node):
         told = what_if(ann, name)
         [gone] = told.pop("nodes")
@@ -71,6 +85,8 @@ def test_what_is_left_is_counted(pair: tuple[Path, Path, NodeProcess]) -> None:
     assert (told["safe"], told["one_copy"]) == (True, 1)
     told = what_if(ann, "Ann", "attic", code=4)
     assert (told["lost"], told["one_copy"], told["safe"]) == (1, 0, False)
+    assert "bring everything back" in run(ann, "what-if", "Ann").stderr
+    assert "24 words" not in run(ann, "what-if", "Ann", "attic").stderr
     assert "Did you mean 'attic'?" in run(ann, "what-if", "attik").stderr
     assert run(ann, "what-if", "attik").code == 3
 

@@ -13,14 +13,16 @@ from capsa.faces.cli.output import Screen, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Counts the copies of this computer's files on nodes of other owners. Equal content counts once. Removed files "
-    "do not count, though others keep them in their bins. For very many files the size is an estimate.\n\n"
+    "Each computer tells what it keeps for an owner: the encrypted data from all that owner's computers, equal content "
+    "once, with snapshots and the bin. So both sides see the same figure. For a computer that is off or runs an older "
+    "capsa, it is estimated from its receipts.\n\n"
     "An owner who has reached the limit ('owner_limit' in capsa.toml) gets no more space here. What is stored stays."
 )
 EXAMPLES: Final = (
     ("capsa balance", "see who keeps how much for whom"),
     ("capsa --json balance | jq .kept_for", "print only the bytes that this computer keeps for others"),
 )
+_ESTIMATED: Final = "* Off, or an older capsa: estimated, without the files of your other computers."
 
 
 async def main(options: Namespace, screen: Screen) -> None:
@@ -35,13 +37,18 @@ def balance_lines(balance: Balance) -> list[str]:
     """Return the totals in a sentence, and a line for each owner."""
     names = [show_name(one.name, one.owner) for one in balance.owners]
     width = max(map(cells, names), default=0)
+    about = "about " if any(one.estimated for one in balance.owners) else ""
+    theirs = f"others keep {about}{show_size(balance.kept_by)} for you"
+    if about and not balance.kept_by:
+        theirs = "what they keep for you is not known now"
     return [
-        f"You keep {show_size(balance.kept_for)} for others, others keep about {show_size(balance.kept_by)} for you.",
+        f"You keep {show_size(balance.kept_for)} for others, {theirs}.",
         *(f"  {left(name, width)}  {_line(one)}" for name, one in zip(names, balance.owners, strict=True)),
+        *([_ESTIMATED] if about else []),
     ]
 
 
 def _line(one: OwnerBalance) -> str:
     limit = f" (limit {show_size(one.limit)})" if one.limit is not None else ""
     limited = f"; they get no more space{limit}" if one.limited else ""
-    return f"you keep {show_size(one.kept_for):>8}, they keep {show_size(one.kept_by):>8}{limited}"
+    return f"you keep {show_size(one.kept_for):>8}, they keep {show_size(one.kept_by):>8}{'*' * one.estimated}{limited}"

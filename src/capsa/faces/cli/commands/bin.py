@@ -6,8 +6,9 @@ import time
 from argparse import SUPPRESS, ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.files.bin import BinDetails, list_bin, restore
-from capsa.api.home.node_status import EmptiedTrash, empty_trash
+from msgspec.structs import asdict
+
+from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore
 from capsa.api.results import SkippedFile
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, prefix_spellings, spellings, typed_new_key, usual
@@ -19,6 +20,7 @@ from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
 from capsa.faces.cli.line_buffer import gathering
+from capsa.faces.cli.losses import loss_as_json, paragraphs, warnings_of
 from capsa.faces.cli.options import add_common, add_keys
 from capsa.faces.cli.output import Json, Screen
 from capsa.faces.cli.reports import PutReport
@@ -27,8 +29,8 @@ from capsa.faces.cli.versions import ID_SHOWN
 
 _UNKNOWN: Final = "-"
 _QUESTION: Final = (
-    "This deletes everything in this computer's bin, also files of other members.\n"
-    "It cannot be undone. Empty the bin? [y/N] "
+    "This deletes everything in this computer's bin, also files of other members.",
+    "It cannot be undone. Empty the bin? [y/N]",
 )
 
 EXPLANATION: Final = (
@@ -38,7 +40,8 @@ EXPLANATION: Final = (
     "restore checks the blocks on this computer, fetches missing ones, and makes copies as put does (exit code 4 "
     "while some are missing). If a block is lost, the file is not restored. If the key has other content now, use "
     "--as to restore under another key, or with -r under another prefix. Retained files stay retained.\n\n"
-    "empty asks first at a terminal, unless --yes is given. It cannot be undone. It also deletes what unfinished "
+    "empty names the removed files that no other computer has, and asks first at a terminal, unless --yes is given. "
+    "It cannot be undone. It also deletes what unfinished "
     "puts left. Other computers keep their copies for seven days, so restoring may still work. Stored and retained "
     "files are not touched."
 )
@@ -182,18 +185,14 @@ def _keys_to_restore(options: Namespace) -> list[Spellings]:
 
 async def _empty(options: Namespace, screen: Screen) -> None:
     async with at_home(options, members=True) as connection:
-        sure = options.yes or not somebody_is_there()
-        if not (sure or await ask_whether(_QUESTION, connection.workers, instead="Give --yes.")):
-            raise RefusedError("The bin was not emptied.", "Answer y to empty it, or give --yes.")
-        emptied = await empty_trash(connection.link)
-    screen.document(
-        {
-            "blocks": emptied.blocks,
-            "bytes": emptied.size_bytes,
-            "unfinished": emptied.unfinished,
-            "freed": emptied.freed,
-        }
-    )
+        if ask := not options.yes and somebody_is_there():
+            question = paragraphs([*_losses(await empty_bin(connection, preview=True)), *_QUESTION])
+            if not await ask_whether(f"{question} ", connection.workers, instead="Give --yes."):
+                raise RefusedError("The bin was not emptied.", "Answer y to empty it, or give --yes.")
+        emptied = await empty_bin(connection)
+    screen.document(asdict(emptied) | {"loss": emptied.loss and loss_as_json(emptied.loss)})
+    if not ask and emptied.blocks and (losses := _losses(emptied)):
+        screen.note(paragraphs(losses))
     screen.say(_sum_up(emptied))
     if emptied.unfinished:
         screen.note(
@@ -207,10 +206,16 @@ async def _empty(options: Namespace, screen: Screen) -> None:
     screen.note("Other computers keep removed files for seven days.")
 
 
-def _sum_up(emptied: EmptiedTrash) -> str:
+def _losses(emptied: EmptiedBin) -> list[str]:
+    if emptied.loss is None:
+        return ["Your removed files were not checked for other copies: the keys are locked, or it took too long."]
+    return warnings_of(emptied.loss, what="removed file")
+
+
+def _sum_up(emptied: EmptiedBin) -> str:
     if not emptied.blocks and not emptied.freed:
         return "Nothing in the bin could be deleted yet." if emptied.left else "The bin was empty."
-    what = f"Deleted {count_of(emptied.blocks, 'block')}, {show_size(emptied.size_bytes)}"
+    what = f"Deleted {count_of(emptied.blocks, 'block')}, {show_size(emptied.bytes)}"
     if not emptied.freed:
         return f"{what}; the disk space is freed later, when more data is deleted."
     return f"{what}; {show_size(emptied.freed)} of disk space freed."

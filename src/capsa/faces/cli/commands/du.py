@@ -15,7 +15,8 @@ from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
     "Lists the folders in PREFIX, the largest first: the number of files, their size, that of older versions, and that "
-    "of removed files which only snapshots show. Equal files are stored once, but each is counted in its folder."
+    "of removed files which only snapshots show. Equal files are stored once, but each is counted in its folder. "
+    "Without PREFIX, the space that all this takes is that of 'capsa balance', with snapshots and the bin."
 )
 EXAMPLES: Final = (
     ("capsa du", "see which folders take most space"),
@@ -31,10 +32,18 @@ def add_options(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Show how much is stored in each folder, what that costs on this computer and others, and what could be freed."""
-    async with at_home(options, keys=True) as context:
+    async with at_home(options, keys=True, members=not options.prefix) as context:
         usage = await measure(context, options.prefix, options.depth)
     costs = {name: getattr(usage, name) for name in ("here", "elsewhere", "missing", "binned")}
-    screen.document({**asdict(usage.total), **costs, "folders": usage.folders})
+    screen.document(
+        {
+            **asdict(usage.total),
+            **costs,
+            "folders": usage.folders,
+            "kept_by": usage.kept_by,
+            "estimated": usage.estimated,
+        }
+    )
     screen.result("\n".join(_as_lines(usage)))
 
 
@@ -43,8 +52,15 @@ def _as_lines(usage: DiskUsage) -> list[str]:
     for folder in (*usage.folders, usage.total):
         sizes = f"{show_size(folder.size):>8}  {show_size(folder.older):>8}  {show_size(folder.snapshots):>9}"
         lines.append(f"{folder.files:>9,}  {sizes}  {folder.key if folder is not usage.total else 'in all'}")
-    here, elsewhere = show_size(usage.here), show_size(usage.elsewhere)
-    lines.append(f"This takes about {here} on this computer, and {elsewhere} on others.")
+    here, about = show_size(usage.here), "about " * usage.estimated
+    if usage.kept_by is None:
+        lines.append(f"This should take about {here} on this computer, and {show_size(usage.elsewhere)} on others.")
+    else:
+        lines.append(
+            f"This computer has {here} of it; others keep {about}{show_size(usage.kept_by)} for you, in all copies."
+        )
+        if own := usage.elsewhere - usage.kept_by:
+            lines.append(f"Your other computers have {show_size(own)}.")
     if usage.missing:
         lines.append(f"{show_size(usage.missing)} of copies are still to be sent.")
     if usage.total.snapshots:

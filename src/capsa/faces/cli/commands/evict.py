@@ -42,4 +42,5 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 def _line(one: EvictedOwner) -> str:
     left = f"{show_size(one.left)} to be moved to other nodes" if one.left else "nothing is stored here"
-    return f"{show_name(one.name, one.owner)}: {left}"
+    last = f"\n  {show_size(one.last)} are on no other computer that answers, and stay until one has them."
+    return f"{show_name(one.name, one.owner)}: {left}{last if one.last else ''}"

@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import sys
-import textwrap
 from argparse import ArgumentParser, Namespace
+from asyncio import CancelledError
+from collections.abc import AsyncIterator
 from typing import Final
 
+from msgspec.structs import asdict
+
 from capsa.api.copies.departure import Departure, is_last_device, leave, undo_leaving
+from capsa.api.members.loss import try_to_foresee
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import RefusedError, UsageError
-from capsa.faces.cli.keys.prompts import confirm
+from capsa.faces.cli.keys.prompts import confirm, somebody_is_there
+from capsa.faces.cli.losses import loss_as_json, paragraphs, warnings_of
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, is_terminal
 from capsa.faces.cli.start import at_home
@@ -18,7 +23,7 @@ from capsa.faces.cli.start import at_home
 EXPLANATION: Final = (
     "The node takes nothing more, makes sure that other nodes have all copies that it keeps for others, and then this "
     "computer is revoked. That may take hours: if interrupted, the node goes on, and so does the next 'capsa leave'. "
-    "Your own files stay with the others."
+    "If it is refused, the computer keeps copies for others as before. Your own files stay with the others."
 )
 EXAMPLES: Final = (
     ("capsa leave", "leave once others have all copies"),
@@ -29,7 +34,6 @@ _LAST: Final = (
     "This is your last computer in this network. Your files stay with the others: the recovery words and any member's "
     "contact card bring them back. If they are to go, remove them first with 'capsa rm -r .'."
 )
-_WIDTH: Final = 79
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -49,27 +53,46 @@ async def main(options: Namespace, screen: Screen) -> None:
             screen.say("This computer stays in the network.")
             return
         if not options.yes:
-            last = f"{textwrap.fill(_LAST, _WIDTH)}\n" if await is_last_device(context) else ""
+            sentences = [_LAST] if await is_last_device(context) else []
+            if options.now and somebody_is_there():
+                sentences += warnings_of(await try_to_foresee(context, {context.home.node}))
             await confirm(
-                f"{last}Leave the network?",
+                paragraphs([*sentences, "Leave the network?"]),
                 context.workers,
                 unasked=RefusedError("There is no terminal for the question, so nothing was done.", "Give --yes."),
                 declined=RefusedError("This computer stays in the network.", "Answer y to leave, or give --yes."),
             )
-        shown: Departure | None = None
-        async for departure in leave(context, now=options.now):
-            if departure != shown:
-                screen.document(departure)
-                if departure.moving and is_terminal(sys.stderr):
-                    screen.note(f"{show_size(departure.moving)} to move to other nodes")
-            shown = departure
-    assert shown is not None
-    screen.say("This computer has left the network. Its home folder can be deleted.")
-    if shown.alone:
-        screen.note(
-            f"{count_of(shown.alone, 'version')} of your files had no copy elsewhere: keep the folder for them."
-        )
+        shown = await _follow(leave(context, now=options.now), screen)
+    warnings = warnings_of(shown.loss)
+    advice = (
+        "Keep its home folder: it may have last copies."
+        if warnings or shown.alone
+        else "Its home folder can be deleted."
+    )
+    screen.say(f"This computer has left the network. {advice}")
+    if warnings:
+        screen.note(paragraphs(warnings))
+    elif shown.alone:
+        screen.note(f"{count_of(shown.alone, 'version')} of your files had no copy elsewhere.")
     if shown.moving or shown.stuck:
         screen.note("Some files of others have fewer copies now. Their nodes make new ones, as far as there is space.")
     if not shown.told:
         screen.note("No other node was told now. Leave this one running until it has met one.")
+
+
+async def _follow(departures: AsyncIterator[Departure], screen: Screen) -> Departure:
+    """Show each change, and return the last state."""
+    shown: Departure | None = None
+    try:
+        async for departure in departures:
+            if departure != shown:
+                screen.document(asdict(departure) | {"loss": departure.loss and loss_as_json(departure.loss)})
+                if departure.moving and is_terminal(sys.stderr):
+                    screen.note(f"{show_size(departure.moving)} to move to other nodes")
+            shown = departure
+    except CancelledError:
+        if shown is not None:
+            screen.note("The node goes on, and takes no new copies. Run 'capsa leave' again, or 'capsa leave --undo'.")
+        raise
+    assert shown is not None
+    return shown

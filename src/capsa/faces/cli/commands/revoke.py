@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import textwrap
+import time
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
-from capsa.api.members.revoke import Revocation, revoke, rotate_after
+from msgspec.structs import replace
+
+from capsa.api.members.revoke import Revocation, revoke
 from capsa.api.members.roster import ID_SHOWN
 from capsa.api.members.rotation import Rotation
 from capsa.core.text.quantities import count_of, show_size
@@ -15,14 +19,17 @@ from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.commands.members import member_as_json
 from capsa.faces.cli.commands.rotate import show_nodes
-from capsa.faces.cli.keys.prompts import confirm
+from capsa.faces.cli.drawing.progress import Progress
+from capsa.faces.cli.keys.prompts import confirm, somebody_is_there
+from capsa.faces.cli.losses import loss_as_json, paragraphs, warnings_of
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen, and_more, safe_line, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
     "A revoked device can no longer connect to any member, and a revoked owner with none of their devices. Shows who "
-    "and what is affected, and asks before it does anything.\n\n"
+    "and what is affected, and asks before it does anything. If they have the last copies of files of yours, these "
+    "are fetched first. What cannot be fetched is named, and with --yes it is lost, unless --if-safe is given.\n\n"
     "Who leads the network (the founder, until another takes over) can revoke every other owner, a member those whom "
     "they invited, and everybody their own devices. Members whom a revoked owner invited stay, unless --with-invitees "
     "is given."
@@ -55,54 +62,86 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--stolen", action="store_true", help="also change the network's secret, and say what is left to do"
     )
+    parser.add_argument("--now", action="store_true", help="do not look for last copies, nor fetch them first")
+    parser.add_argument("--if-safe", action="store_true", help="refuse if a file of yours might be lost")
     parser.add_argument("--yes", "-y", action="store_true", help="do not ask")
     add_keys(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Show what a revocation does, ask, and carry it out."""
+    if options.if_safe and (options.now or options.stolen):
+        raise UsageError("--if-safe excludes --now and --stolen, which do not look first.", "Leave out one of them.")
     async with at_home(options, keys=True, members=True) as context:
-        found = await revoke(context, options.name, with_invitees=options.with_invitees, preview=True)
+        now, lose = options.now or options.stolen, 0 if options.if_safe else None
+        revoking = partial(revoke, context, with_invitees=options.with_invitees)
+        found = await revoking(options.name, preview=True, now=True)
         if options.stolen and not found.device:
             raise UsageError("--stolen is for a device.", "Name the stolen one: 'capsa members' lists yours.")
         if found.changed and not options.yes:
+            if not now and somebody_is_there():
+                screen.note("Looking for last copies; --now skips this.")
+                found = await revoking(found.subject, preview=True)
             await confirm(
-                f"{explain(found)}\nRevoke {'the device ' if found.device else ''}{_called(found)}?",
+                f"{explain(found, now=now)}\nRevoke {_who(found)}?",
                 context.workers,
                 unasked=RefusedError("Nothing was revoked: there is no terminal for the question.", "Give --yes."),
                 declined=RefusedError("Nothing was revoked.", "Answer y to revoke, or give --yes."),
             )
+            if found.loss is not None and lose is None:  # the answer was to what the question said
+                lose = found.loss.endangered - found.loss.fetchable
         shown = {device.node for device in found.devices}
-        done = await revoke(context, options.name, with_invitees=options.with_invitees, shown=shown)
+        with Progress(screen, "fetch last copies", None, time.monotonic) as progress:
+            async with progress.watching(context):
+                done = await revoking(found.subject, shown=shown, now=now, lose=lose, progress=progress)
         _tell(done, screen)
-        changed = await rotate_after(context, done.subject) if options.stolen else None
-    screen.document(_as_json(done) | ({"secret": _rotation_as_json(changed)} if options.stolen else {}))
+        if options.stolen:  # apart, so that the revocation is told even if the secret cannot be changed
+            after = await revoking(found.subject, stolen=True)
+            done = replace(done, secret=after.secret, loss=after.loss)
+    if warnings := warnings_of(done.loss):
+        screen.note(paragraphs([*warnings, *filter(None, [done.hindrance])]))
+    elif done.loss is None and done.devices and not options.now:
+        screen.note("Your files could not be checked. Run 'capsa verify'.")
+    screen.document(_as_json(done) | ({"secret": _rotation_as_json(done.secret)} if options.stolen else {}))
     if options.stolen:
-        _advise(screen, changed)
+        _advise(screen, done.secret)
 
 
 def _tell(done: Revocation, screen: Screen) -> None:
     if not done.changed:
-        screen.say(f"{_called(done)} was revoked before.")
+        screen.say(f"Nothing changes: {_who(done)} was revoked before.")
         return
+    if done.fetched:
+        screen.say(f"Fetched the last copies of {show_size(done.fetched)} of your files to this computer.")
     told = f" {count_of(done.told, 'other node')} told; the rest learn it from them." if done.told else ""
-    screen.say(f"Revoked {_called(done)}.{told}")
+    screen.say(paragraphs([f"Revoked {_who(done)}.{told}"]))
     if not done.told:
         screen.note("No other node was reached. Keep 'capsa up' running until one is: only then does this take effect.")
 
 
-def explain(found: Revocation) -> str:
+def explain(found: Revocation, *, now: bool = False) -> str:
     """Return what a revocation does, and what cannot be undone, in sentences for people."""
-    sentences = _of_device(found) if found.device else _of_owner(found)
-    return "\n".join(textwrap.fill(each, _WIDTH) for each in sentences)
+    sentences, loss = _of_device(found) if found.device else _of_owner(found), found.loss
+    sentences += warnings_of(loss)
+    if loss is None:
+        sentences.append(f"Your files {'are not' if now else 'could not be'} checked first: last copies may be lost.")
+    elif loss.safe:
+        sentences.append("All your files have a copy elsewhere.")
+    if loss and loss.fetchable:
+        size = show_size(loss.fetchable_size)
+        sentences.append(f"{count_of(loss.fetchable, 'file')} of yours ({size}) will be fetched here first.")
+    if loss and (rest := loss.endangered - loss.unlisted - loss.fetchable):
+        will = "may" if loss.unknown else "will"
+        sentences.append(f"{count_of(rest, 'file')} of yours cannot be fetched now, and {will} be lost for good.")
+    return paragraphs(sentences)
 
 
 def _of_device(found: Revocation) -> list[str]:
     [device] = found.devices or (None,)
     seen = f", last seen {rfc3339(device.seen.timestamp())}" if device is not None and device.seen else ""
     return [
-        f"Your device {_called(found)} ({found.subject[:ID_SHOWN]}{seen}) can no longer connect to any member. Files "
-        "that you stored from it stay yours.",
+        f"Your computer {_called(found)} ({found.subject[:ID_SHOWN]}{seen}) can no longer connect to any member. You "
+        "remain a member, and files that you stored from it stay yours.",
         *_stored(found),
         "This cannot be undone. To use that computer again, delete its home folder, then run 'capsa recover' on it.",
     ]
@@ -115,7 +154,7 @@ def _of_owner(found: Revocation) -> list[str]:
         sentences.append(f"No longer {'a member' if len(found.leaving) == 1 else 'members'}: {leaving}.")
     if found.devices:
         devices = _list([one.name or one.node[:ID_SHOWN] for one in found.devices])
-        sentences.append(f"{count_of(len(found.devices), 'device')} can no longer connect: {devices}.")
+        sentences.append(f"{count_of(len(found.devices), 'computer')} can no longer connect: {devices}.")
     if found.inviters:
         sentences.append(f"{name} remains a member until revoked by {_list(found.inviters)}, too.")
     if found.staying:
@@ -123,7 +162,7 @@ def _of_owner(found: Revocation) -> list[str]:
         sentences.append(f"{count_of(found.staying, 'member')} whom {name} invited {stay}.")
     sentences += _stored(found)
     if found.kept_by:
-        sentences.append(f"Among them are about {show_size(found.kept_by)} of yours.")
+        sentences.append(f"They keep about {show_size(found.kept_by)} for you.")
     if found.leaving:
         here = f" ({show_size(found.kept_for)} on this one)" if found.kept_for else ""
         sentences.append(f"Their own files stay on members' computers{here} for 30 days, and are then deleted.")
@@ -139,7 +178,11 @@ def _stored(found: Revocation) -> list[str]:
     if not found.stored:
         return []
     size = f"at most {show_size(found.stored)}"
-    return [f"Copies of other members' files are lost with it ({size}): other nodes make them again."]
+    return [f"Copies of other members' files are lost with it ({size}): other nodes make them again from the rest."]
+
+
+def _who(found: Revocation) -> str:
+    return f"{'your computer' if found.device else 'the person'} {_called(found)}"
 
 
 def _called(found: Revocation) -> str:
@@ -161,6 +204,10 @@ def _as_json(done: Revocation) -> dict[str, object]:
         "devices": done.devices,
         "inviters": done.inviters,
         "told": done.told,
+        "device": done.device,
+        "loss": done.loss and loss_as_json(done.loss),
+        "fetched": done.fetched,
+        "hindrance": done.hindrance,
     }
 
 

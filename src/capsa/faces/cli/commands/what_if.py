@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from msgspec.structs import asdict
+from msgspec.structs import replace
 
 from capsa.api.copies.what_if import predict
 from capsa.api.members.network import ask_balance
@@ -13,13 +13,14 @@ from capsa.api.results import Loss
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.losses import loss_as_json, paragraphs, warnings_of
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, show_name
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Answers for all your files, not for those of other members: ask them before a node that stores theirs leaves. "
-    "Files that another of your computers stored are judged by their first block. Exit code 0: no file would be lost. "
+    "Answers for the files of all your computers, with older versions and snapshots. Also looks, for some seconds, for "
+    "the last copies of other members' files. Exit code 0: nothing of yours would be lost. "
     "Exit code 4: some would be, or it is unknown, as other nodes do not answer."
 )
 EXAMPLES: Final = (
@@ -41,16 +42,13 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         loss = await predict(context, options.names)
         here = any(one.node == format_id(context.home.node) for one in loss.nodes)
         kept = (await ask_balance(context)).kept_for if here else 0
-    nodes = [{"node": one.node, "owner": one.owner, "name": one.name, "zone": one.zone} for one in loss.nodes]
-    screen.document(asdict(loss) | {"nodes": nodes, "safe": loss.safe})
-    screen.result("\n".join(loss_lines(loss)))
+    screen.document(loss_as_json(loss))
+    screen.result(paragraphs(loss_lines(loss)))
     if kept:
-        screen.note(
-            f"This computer also keeps {show_size(kept)} for other members. Only they can find out whether they would "
-            "lose files: ask them to run 'capsa what-if', too."
-        )
-    if here:
-        screen.note("With this computer its keys are lost, too: your 24 words bring everything back ('capsa recover').")
+        screen.note(f"This computer also keeps {show_size(kept)} for other members.")
+    if here and (loss.safe or loss.lost + loss.unknown < loss.files):
+        back = "everything" if loss.safe else "the rest"
+        screen.note(f"With this computer its keys are lost, too: your 24 words bring {back} back ('capsa recover').")
     return Exit.DONE if loss.safe else Exit.FEWER_COPIES
 
 
@@ -62,9 +60,5 @@ def loss_lines(loss: Loss) -> list[str]:
         left.append(f"{loss.one_copy:,} with one copy left")
     if loss.fewer > loss.one_copy:
         left.append(f"{loss.fewer:,} with fewer copies than wanted")
-    lines = [f"Without {names}: {', '.join(left)}.", f"Safe for your files: {'yes' if loss.safe else 'no'}"]
-    if loss.unknown:
-        lines.insert(
-            1, f"Not known: {count_of(loss.unknown, 'file')} whose other copies are on nodes that are offline."
-        )
-    return lines
+    rest = warnings_of(replace(loss, lost=0))
+    return [f"Without {names}: {', '.join(left)}.", *rest, f"Safe for your files: {'yes' if loss.safe else 'no'}"]

@@ -1,19 +1,35 @@
 // What would become of this owner's files without some computers, in a few short sentences.
 
 import { h } from "./dom.js";
-import { count } from "./words.js";
+import { count, size } from "./words.js";
+
+export const endangered = (loss) => loss.lost + loss.older + loss.in_snapshots + loss.unknown + loss.unlisted;
+
+// What has no copy left, or may have none, of the owner's and of others'; nothing if all is safe, or `loss` is null.
+export function lossLines(loss) {
+  if (!loss) return [];
+  const lost = [loss.lost && `${count(loss.lost, "file")} of yours`, loss.older && count(loss.older, "older version"), loss.in_snapshots && `${count(loss.in_snapshots, "file")} of earlier days`].filter(Boolean);
+  return [
+    lost.length && `No copy left: ${lost.join(", ")}.`,
+    loss.unknown && `For ${count(loss.unknown, "file")} nobody can tell now: other copies are on computers that are off.`,
+    loss.names.length && `Among them: ${loss.names.join(", ")}.`,
+    loss.unlisted && `Not known: the newest files of ${count(loss.unlisted, "computer")} of yours.`,
+    loss.others.length && `Of other people's files, no other computer that is on has ${loss.others.slice(0, 8).map((one) => `${size(one.size)} of ${one.name}'s`).join(", ")}.`,
+  ].filter(Boolean);
+}
 
 export function tellLoss(house, loss, here) {
   const names = [...new Set(house.nodes.map((node) => node.name))];
   const people = names.length > 3 ? `${names.slice(0, 2).join(", ")} and ${names.length - 2} others` : names.join(" and ");
   const where = house.name ? `Without ${house.name} (${people})` : `Without ${people}`;
   const told = [];
-  if (!loss.files) told.push(`${where}, nothing would be lost: you have stored nothing yet.`);
+  if (!loss.files && !endangered(loss)) told.push(`${where}, nothing would be lost: you have stored nothing yet.`);
   else if (loss.lost) told.push(h("strong", { class: "bad" }, `${where}, you would lose ${loss.lost === loss.files ? "all " : ""}${count(loss.lost, "file")}.`));
-  else told.push(h("strong", {}, `${where}, you would ${loss.unknown ? "probably " : ""}lose no file.`));
-  if (loss.unknown) told.push(`For ${count(loss.unknown, "file")} nobody can tell now: other copies are on computers that are off.`);
+  else told.push(h("strong", {}, `${where}, you would ${loss.unknown ? "probably " : ""}lose no ${loss.older + loss.in_snapshots ? "current " : ""}file.`));
+  told.push(...lossLines({ ...loss, lost: 0 }));
   if (loss.one_copy) told.push(`${count(loss.one_copy, "file")} would have a single copy left, until new ones are made.`);
   else if (loss.fewer) told.push(`${count(loss.fewer, "file")} would have fewer copies, until new ones are made.`);
-  if (house.nodes.some((node) => node.node === here)) told.push("This computer's keys would be gone, too: your 24 recovery words bring everything back.");
+  const back = !endangered(loss) ? "everything" : loss.lost + loss.unknown < loss.files && "the rest";
+  if (back && house.nodes.some((node) => node.node === here)) told.push(`This computer's keys would be gone, too: your 24 recovery words bring ${back} back.`);
   return told.flatMap((one) => [one, " "]);
 }

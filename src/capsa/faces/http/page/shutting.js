@@ -2,6 +2,7 @@
 
 import { call } from "./api.js";
 import { button, h, notify, notifyProblem, openDialog } from "./dom.js";
+import { endangered, lossLines } from "./loss.js";
 import { count, size } from "./words.js";
 
 const NAMED_MAX = 8;
@@ -22,6 +23,7 @@ export async function openRemoval(person, changed) {
       found.stored > 0 && `Copies that they keep for others are lost (at most ${size(found.stored)}${found.kept_by ? `, about ${size(found.kept_by)} of them yours` : ""}). The other computers make new ones.`,
       found.leaving.length > 0 && "Their own files are deleted from your computers after 30 days.",
       "What they have read or copied already stays with them.",
+      ...fate(found.loss).map((line) => h("strong", { class: "bad" }, line)),
     ];
   };
   const end = (found) => found.final
@@ -29,8 +31,18 @@ export async function openRemoval(person, changed) {
     : `You cannot undo this. Another member can invite ${name} again.`;
   await open({ id: person.owner, title: `Remove ${name} from the network?`, go: `Remove ${name}`, lines, end, invitees: name }, (done) => {
     const what = done.inviters.length ? `${name} remains a member until ${list(done.inviters)} removes them, too.` : `${name} is removed.`;
-    notify([what, !done.told && ALONE].filter(Boolean).join(" "));
+    notify([what, ...lossLines(done.loss), !done.told && ALONE].filter(Boolean).join(" "));
   }, changed);
+}
+
+// What becomes of files that have their last copies with those who leave.
+function fate(loss) {
+  const rest = loss && endangered(loss) - loss.unlisted - loss.fetchable;
+  return [
+    ...lossLines(loss),
+    loss?.fetchable && `${count(loss.fetchable, "file")} of yours (${size(loss.fetchable_size)}) will be fetched to this computer first.`,
+    rest && `${count(rest, "file")} of yours cannot be fetched now, and ${loss.unknown ? "may" : "will"} be lost for good.`,
+  ].filter(Boolean);
 }
 
 // `leads`: this person can remove everybody, and nobody can remove them.
@@ -51,18 +63,21 @@ async function open({ id, title, go, lines, end, stolen = false, invitees }, tel
   const wrong = h("p", { class: "bad", role: "alert" });
   const all = h("input", { type: "checkbox", onchange: () => { wrong.replaceChildren(); look().catch(fail); } });
   const more = h("label", { class: "row", hidden: true }, all, `Also remove everybody who came through ${invitees}`);
-  let found;
+  let found, refused = false;
 
-  async function look() {
-    doing.disabled = true;
+  // First what is known at once; the loss follows, since it may take long to find.
+  async function look(now = true) {
+    if (now) doing.disabled = true;
     const everybody = all.checked;
-    const next = await call("POST", "/revocations/preview", { id, with_invitees: everybody });
+    const next = await call("POST", "/revocations/preview", { id, with_invitees: everybody, now });
     if (everybody !== all.checked) return; // the box was clicked again, which asks again
     found = next;
     effects.replaceChildren(...[!found.changed && "This was done before.", ...lines(found)].filter(Boolean).map((line) => h("li", {}, line)));
     last.textContent = end(found);
     if (found.staying) more.hidden = false;
+    if (!now) return;
     doing.disabled = false;
+    if (!stolen) look(false).catch(fail);
   }
 
   const fail = (problem) => wrong.replaceChildren([problem.message, problem.hint].filter(Boolean).join(" "));
@@ -71,12 +86,17 @@ async function open({ id, title, go, lines, end, stolen = false, invitees }, tel
     doing.disabled = true;
     wrong.replaceChildren();
     try {
-      const done = await call("POST", "/revocations", { id, stolen, with_invitees: all.checked, devices: found.devices.map((one) => one.node) });
+      const lose = stolen || refused ? null : found.loss ? endangered(found.loss) - found.loss.fetchable : 0;
+      if (found.loss?.fetchable) last.textContent = "Fetching the last copies …";
+      const done = await call("POST", "/revocations", { id, stolen, lose, with_invitees: all.checked, devices: found.devices.map((one) => one.node) });
       dialog.close();
       tell(done);
     } catch (problem) {
       fail(problem);
+      const before = found.devices.length;
       await look().catch(fail); // others may leave now, or a part of it was done
+      refused = !stolen && problem.status === 409 && found.devices.length === before; // so it was for files that may be lost
+      if (refused) doing.textContent = `${go}, even if files are lost`;
     }
     changed();
   }
@@ -93,10 +113,11 @@ async function open({ id, title, go, lines, end, stolen = false, invitees }, tel
 }
 
 // What whoever has the computer can still do, and what helps against that.
-function advise(name, leads, { told, secret }) {
+function advise(name, leads, { told, secret, loss }) {
   const old = secret?.outdated.map((one) => one.name) ?? [];
   const dialog = openDialog("It is shut out",
     h("p", {}, `“${name}” can no longer connect to anybody here.`, !told && ` ${ALONE}`),
+    ...lossLines(loss).map((line) => h("p", { class: "bad" }, line)),
     old.length > 0 && h("p", {}, `Update capsa on the computers of ${list(old)}, then type `, h("code", {}, "capsa rotate --finish"), " here. Until then, they are less well protected."),
     h("h3", {}, "Whoever has it may still"),
     h("ul", { class: "effects" },

@@ -32,22 +32,29 @@ class Past(Struct, frozen=True):
 
 
 class Subject(Struct, frozen=True):
-    """An owner or a device by its whole id; `with_invitees`: and everybody who came through that owner."""
+    """An owner or a device by its whole id; `with_invitees`: and everybody who came through that owner.
+
+    With `now`, the answer comes at once, without the `loss`.
+    """
 
     id: _Id
     with_invitees: bool = False
+    now: bool = False
 
 
 class Revoking(Struct, frozen=True):
     """As in the preview, with the ids of the `devices` that it named: if others would leave, nothing is done.
 
-    `stolen` also changes the network's secret.
+    `stolen` also changes the network's secret. Unless `stolen` or `now`, last copies are fetched first, and nothing is
+    done if more than `lose` files and versions may be lost nevertheless.
     """
 
     id: _Id
     devices: tuple[_Id, ...]
     with_invitees: bool = False
     stolen: bool = False
+    now: bool = False
+    lose: Annotated[int, Meta(ge=0)] | None = None
 
 
 class Until(Struct, frozen=True):
@@ -77,7 +84,7 @@ async def get_members(call: Call, query: Past) -> Members:
 @routes.add("POST", _PREVIEW)
 async def preview_revocation(call: Call, body: Subject) -> Revocation:
     """Tell what a revocation does."""
-    return await call.client.revoke(body.id, with_invitees=body.with_invitees, preview=True)
+    return await call.client.revoke(body.id, with_invitees=body.with_invitees, preview=True, now=body.now)
 
 
 @routes.add("POST", "/api/v1/revocations")
@@ -87,7 +94,12 @@ async def revoke(call: Call, body: Revoking) -> Revocation:
     Carries out what a preview showed.
     """
     return await call.client.revoke(
-        body.id, with_invitees=body.with_invitees, stolen=body.stolen, shown=frozenset(body.devices)
+        body.id,
+        with_invitees=body.with_invitees,
+        stolen=body.stolen,
+        shown=frozenset(body.devices),
+        now=body.now,
+        lose=body.lose,
     )
 
 

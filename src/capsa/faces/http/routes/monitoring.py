@@ -65,7 +65,7 @@ def write_metrics(figures: Figures) -> str:
     add("stored_bytes", "Bytes of the blocks stored on this computer.", ({}, figures.bytes))
     add("damaged_blocks", "Blocks on this computer that are damaged, and not yet mended.", ({}, figures.damaged))
     add("capacity_bytes", "Bytes that this node stores for others at most.", ({}, figures.capacity))
-    add("capacity_used_bytes", "Bytes that this node stores for others.", ({}, figures.used))
+    add("capacity_used_bytes", "Bytes of it in use: others' blocks, claims and unfinished puts.", ({}, figures.used))
     add("missing_copies", "Copies of files stored here that are still to be made.", ({}, figures.missing_copies))
     add("missing_copies_bytes", "Bytes still to be sent for missing copies.", ({}, figures.missing_bytes))
     states = [node.state for node in figures.nodes]

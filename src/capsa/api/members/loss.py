@@ -1,0 +1,138 @@
+"""Foresee what becomes of files when nodes go for good, and fetch the last copies first.
+
+`what-if`, `revoke`, `leave --now`, `evict` and `bin empty` all tell what is found here.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import replace
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_peers
+from capsa.api.results import LastCopies, Loss, peer_of
+from capsa.client.batches import abatched
+from capsa.client.bin.listing import BinState, list_binned
+from capsa.client.catalog.contents import Contents
+from capsa.client.copies.counts import BATCH_MAX
+from capsa.client.copies.forecast import Remains, forecast, prove_remains
+from capsa.client.link import HomeLink
+from capsa.client.snapshots.lookup import versions_shown
+from capsa.core.catalog.entries import Dot, VersionEntry
+from capsa.core.control.claims import BinHolders
+from capsa.core.control.copies import FindLastCopies, LastCopiesFound, Rescue, Rescued
+from capsa.core.ids import NodeId, format_id
+from capsa.errors import CapsaError, UnknownKindError
+
+_NAMED_MAX: Final = 8
+
+
+class LossCount:
+    """Adds up what would be left of versions. Unless `all_answer`, a silent node may have what no other proves."""
+
+    def __init__(self, *, all_answer: bool) -> None:
+        self._all_answer = all_answer
+        self._counts = Counter[str]()
+        self._names: dict[bool, dict[str, None]] = {False: {}, True: {}}
+        """Some keys without a copy, by whether they can still be read."""
+
+    def add(self, left: Remains, kind: str = "lost") -> None:
+        """Count one version; `kind` is the field of `Loss` for it if it has no copy, by default that of a file."""
+        copies, counts = left.copies, self._counts
+        if kind == "lost":
+            counts["files"] += 1
+            counts["one_copy"] += copies.present == copies.durable == 1
+            counts["fewer"] += copies.present > 0 and copies.under_replicated
+        if not copies.present:
+            counts[kind if not copies.durable and (left.certain or self._all_answer) else "unknown"] += 1
+            counts["fetchable"] += left.readable
+            counts["fetchable_size"] += copies.version.size if left.readable else 0
+            if len(names := self._names[left.readable]) < _NAMED_MAX:
+                names[copies.version.key] = None
+
+    def result(self) -> Loss:
+        """Return the sums, without nodes."""
+        names = tuple(self._names[False] | self._names[True])[:_NAMED_MAX]
+        return replace(Loss((), 0, 0, 0, 0, 0), names=names, **self._counts)
+
+
+async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss:
+    """Return what would be left without some nodes: of all that any computer of this owner stored, and of others'."""
+    link, home = connection.link, connection.home.node
+    peers, contents = await ask_peers(link), await connection.contents()
+    count = LossCount(all_answer=all(peer.state == "alive" or peer.node in nodes for peer in peers))
+    async for batch in abatched(_kept_versions(link, contents), BATCH_MAX):
+        found = await forecast(link, [version for version, _ in batch], home=home, without=nodes)
+        for (_, kind), left in zip(batch, found, strict=True):
+            count.add(left, kind)
+    others, whole = await find_last_copies(link, nodes)
+    going = tuple(peer_of(peer, connection.clock.now()) for peer in peers if peer.node in nodes)
+    return replace(count.result(), nodes=going, others=others, others_counted=whole, unlisted=len(contents.gaps))
+
+
+async def try_to_foresee(
+    connection: HomeConnection, nodes: Collection[NodeId], seconds: float | None = None
+) -> Loss | None:
+    """As `foresee`; None if that fails or takes longer. A damaged catalog must not keep a computer in the network."""
+    with suppress(CapsaError, TimeoutError):
+        async with asyncio.timeout(seconds):
+            return await foresee(connection, nodes)
+    return None
+
+
+async def foresee_emptying(connection: HomeConnection) -> Loss:
+    """Return what would be left of this owner's removed versions in this computer's bin, once that is emptied."""
+    link, home = connection.link, connection.home.node
+    count = LossCount(all_answer=all(peer.state == "alive" for peer in await ask_peers(link)))
+    binned = list_binned(link, await connection.contents(), now=connection.clock.now())
+    versions = (one.removed.version async for one in binned if one.blocks.here and one.state is BinState.WHOLE)
+    async for batch in abatched(versions, BATCH_MAX):
+        for left in await prove_remains(link, batch, home=home, question=BinHolders):
+            count.add(left)
+    return count.result()
+
+
+async def _kept_versions(link: HomeLink, contents: Contents) -> AsyncIterator[tuple[VersionEntry, str]]:
+    """Yield each version that the catalog or a snapshot shows, with the field of `Loss` that counts it."""
+    removed: dict[str, set[Dot]] = {}
+    async for view in contents.scan_all():
+        for place, version in enumerate(view.versions):
+            yield version, "older" if place else "lost"
+        if dots := {one.dot for one in view.removed if all(one.root != kept.root for kept in view.versions)}:
+            removed[view.key] = dots
+    async for version in versions_shown(link, contents, removed):
+        if version.dot in removed.get(version.key, ()):
+            removed[version.key].remove(version.dot)
+            yield version, "in_snapshots"
+
+
+async def find_last_copies(
+    link: HomeLink, nodes: Collection[NodeId], owners: Sequence[bytes] = ()
+) -> tuple[tuple[LastCopies, ...], bool]:
+    """Return what only these nodes have of some other owners, by default of all; and whether all was counted."""
+    try:
+        reply = await link.ask(FindLastCopies(tuple(sorted(nodes)), tuple(owners)), LastCopiesFound)
+    except UnknownKindError:
+        return (), False
+    lines = (LastCopies(format_id(one.owner), one.name, one.size_bytes) for one in reply.owners)
+    return tuple(sorted(lines, key=lambda line: (-line.size, line.name))), reply.whole
+
+
+async def rescue(link: HomeLink, nodes: Collection[NodeId], progress: Callable[[int], None]) -> tuple[int, str]:
+    """Fetch this owner's blocks that only these nodes have; return their bytes, and why some may be missing."""
+    going, size, hindrance = tuple(sorted(nodes)), 0, ""
+    for node in going:
+        reply = Rescued(0, more=True)
+        try:
+            while reply.more:
+                reply = await link.ask(Rescue(going, node, reply.after), Rescued)
+                progress(reply.size)
+                size += reply.size
+        except CapsaError as error:
+            hindrance = f"{error.message} {error.hint}".strip()
+    return size, hindrance

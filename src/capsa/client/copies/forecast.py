@@ -1,0 +1,107 @@
+"""Find out what would be left of versions without some nodes: by the home's records, else by proof of every block."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from typing import TypeAlias
+
+from msgspec import Struct, field
+
+from capsa.client.batches import map_concurrently
+from capsa.client.copies.counts import VersionCopies, ask_copies, count_proven
+from capsa.client.files.blocks import block_ids
+from capsa.client.link import HomeLink
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.control.status import Holders, HoldersReply
+from capsa.core.ids import BlockId, NodeId
+from capsa.core.messages import LIST_MAX, Message
+from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+
+Question: TypeAlias = Callable[[tuple[BlockId, ...]], Message]
+"""Make a request about some blocks whose reply is a `HoldersReply`."""
+
+
+class Remains(Struct, frozen=True):
+    """The `copies` that would be left of a version. If the count is `certain`, no silent node has further ones.
+
+    While it is `readable`, each block is on a node that answers, maybe on one that is to go.
+    """
+
+    copies: VersionCopies
+    readable: bool = True
+    certain: bool = False
+
+
+class _Proof(Struct):
+    """The copies of a version's worst block so far: on all nodes that answer, and on those that stay."""
+
+    version: VersionEntry
+    now: int = LIST_MAX
+    left: int = LIST_MAX
+    holders: set[bytes] = field(default_factory=set)
+
+
+async def forecast(
+    link: HomeLink, versions: Sequence[VersionEntry], *, home: NodeId, without: Collection[NodeId]
+) -> list[Remains]:
+    """Return what would be left of each version, in order.
+
+    Records are believed where they leave a copy that answers. They know nothing of other computers' files, nor of
+    blocks that other claims keep.
+    """
+    records = await ask_copies(link, versions, home=home, prove=False, without=without)
+    doubtful = [one.version for one in records if not one.present]
+    proofs = iter(await prove_remains(link, doubtful, home=home, without=without))
+    found = []
+    for record in records:
+        proof = Remains(record) if record.present else next(proofs)
+        if record.wanted and not proof.copies.present:  # the records tell which nodes that are off have it
+            proof = Remains(record, proof.readable, certain=record.version.dot.device == home)
+        found.append(proof)
+    return found
+
+
+async def prove_remains(
+    link: HomeLink,
+    versions: Sequence[VersionEntry],
+    *,
+    home: NodeId,
+    without: Collection[NodeId] = (),
+    question: Question = Holders,
+) -> list[Remains]:
+    """Ask the members for all blocks of versions, those of many small ones together; return the results in order."""
+    proofs, waiting = [_Proof(version) for version in versions], list[tuple[_Proof, BlockId]]()
+
+    async def ask() -> None:
+        some, waiting[:] = waiting[:], []
+        if some:
+            reply = await link.ask(question(tuple(block for _, block in some)), HoldersReply)
+            held = {line.node: set(line.indexes) for line in reply.nodes}
+            for index, (proof, _) in enumerate(some):
+                holders = {node for node, indexes in held.items() if index in indexes}
+                proof.now, proof.left = min(proof.now, len(holders)), min(proof.left, len(holders.difference(without)))
+                proof.holders |= holders
+
+    async def add(proof: _Proof, block: BlockId) -> None:
+        waiting.append((proof, block))
+        if len(waiting) == LIST_MAX:
+            await ask()
+
+    async def walk(proof: _Proof) -> None:
+        try:
+            async for block in block_ids(link, proof.version.cap):
+                await add(proof, block)
+        except LostConnectionError:  # the home's node is gone, not the file
+            raise
+        except (IntegrityError, NotFoundError, UnreachableError):
+            proof.now = proof.left = 0
+
+    for proof in proofs:  # first the roots: to fetch one that no node has would wait for every silent node
+        await add(proof, BlockId(proof.version.root))
+    await ask()
+    await map_concurrently(walk, [proof for proof in proofs if proof.now and proof.version.blocks > 1])
+    await ask()
+    return [
+        Remains(count_proven(one.version, one.left, own=one.version.dot.device in {home, *one.holders}), one.now > 0)
+        for one in proofs
+    ]

@@ -1,0 +1,47 @@
+"""Tell in sentences what would be lost: before what cannot be undone, and for `what-if`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from textwrap import fill
+from typing import Final
+
+from msgspec.structs import asdict
+
+from capsa.api.results import Loss
+from capsa.core.text.quantities import count_of, show_size
+from capsa.faces.cli.output import Json, safe_line, show_name
+
+_WIDTH: Final = 79
+_OWNERS_MAX: Final = 8
+
+
+def warnings_of(loss: Loss | None, *, what: str = "file") -> list[str]:
+    """Return what has no copy left, or may have none, of the owner's and of others'; nothing if all is safe."""
+    if loss is None:
+        return []
+    lost = [
+        loss.lost and f"{count_of(loss.lost, what)} of yours",
+        loss.older and count_of(loss.older, "older version"),
+        loss.in_snapshots and f"{count_of(loss.in_snapshots, 'file')} that only snapshots show",
+    ]
+    others = (f"{show_size(one.size)} of {show_name(one.name, one.owner)}'s" for one in loss.others[:_OWNERS_MAX])
+    sentences = [
+        any(lost) and f"No copy left: {', '.join(each for each in lost if each)}.",
+        loss.unknown and f"Not known: {count_of(loss.unknown, what)} whose other copies are on nodes that are offline.",
+        loss.names and f"Among them: {', '.join(map(safe_line, loss.names))}.",
+        loss.unlisted and f"Not known: the newest files of {count_of(loss.unlisted, 'computer')} of yours.",
+        loss.others and f"Of other members' files, no other computer that answers has {', '.join(others)}.",
+    ]
+    return [each for each in sentences if each]
+
+
+def paragraphs(sentences: Iterable[str]) -> str:
+    """Return sentences, each beginning a line, and broken between words."""
+    return "\n".join(fill(each, _WIDTH, break_long_words=False, break_on_hyphens=False) for each in sentences)
+
+
+def loss_as_json(loss: Loss) -> Json:
+    """Return a loss as `--json` shows it."""
+    nodes = [{"node": one.node, "owner": one.owner, "name": one.name, "zone": one.zone} for one in loss.nodes]
+    return asdict(loss) | {"nodes": nodes, "safe": loss.safe}
