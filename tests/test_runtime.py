@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from capsa.errors import NotFoundError
-from capsa.runtime import concurrently, flat_task_group
+from capsa.runtime import concurrently, flat_task_group, shielded
 
 
 async def after(turns, outcome):
@@ -32,3 +32,18 @@ async def test_a_flat_group_raises_capsas_own_error_first():
         async with flat_task_group() as group:
             group.create_task(after(0, ValueError()))
             group.create_task(after(0, NotFoundError("It is not here.")))
+
+
+async def test_a_shielded_job_gives_its_outcome():
+    assert await shielded(asyncio.create_task(after(1, "done"))) == "done"
+    with pytest.raises(NotFoundError):
+        await shielded(asyncio.create_task(after(1, NotFoundError("Gone."))))
+
+
+async def test_a_shielded_job_outlives_its_waiter_and_its_error_is_not_logged(caplog):
+    job = asyncio.create_task(after(3, NotFoundError("Gone.")))
+    shielded(job).cancel()
+    await asyncio.wait([job])
+    await after(2, None)
+    assert isinstance(job.exception(), NotFoundError)
+    assert not caplog.records

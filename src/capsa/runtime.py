@@ -77,6 +77,31 @@ class TaskOwner:
                 self._tasks = None  # a group that is ending accepts no more tasks
 
 
+def shielded(job: asyncio.Future[R]) -> asyncio.Future[R]:
+    """Return a future with the outcome of `job`, which goes on if that future is cancelled.
+
+    `asyncio.shield` of Python 3.14 reports an error that comes after that to the loop, though the job's owner has it.
+    """
+    if job.done():
+        return job
+    waiter: asyncio.Future[R] = job.get_loop().create_future()
+
+    def pass_on(_: object) -> None:
+        if job.cancelled():
+            waiter.cancel()
+        elif (error := job.exception()) is not None and not waiter.done():
+            waiter.set_exception(error)
+        elif not waiter.done():
+            waiter.set_result(job.result())
+
+    def let_go(_: object) -> None:
+        job.remove_done_callback(pass_on)
+
+    job.add_done_callback(pass_on)
+    waiter.add_done_callback(let_go)
+    return waiter
+
+
 async def wait_uncancelled(job: asyncio.Future[Any]) -> None:
     """Wait until `job` is done, however often we are cancelled; then raise the cancellation, if any.
 

@@ -40,7 +40,7 @@ from capsa.net.secret_choice import SecretChooser
 from capsa.net.secure import SecureChannel
 from capsa.net.session import Handler, Session
 from capsa.net.transports.table import cost_of
-from capsa.runtime import Entropy
+from capsa.runtime import Entropy, shielded
 
 HANDSHAKE_TIMEOUT_SECONDS: Final = 10.0
 """From accepting a connection to the peer's hello."""
@@ -219,7 +219,7 @@ class Pool(Server):
                 raise LostConnectionError("This node is stopping.")
             dial = self._dials[node] = asyncio.get_running_loop().create_future()
             self._tasks.create_task(self._race(node, tuple(addresses), dial))
-        return await asyncio.shield(dial)
+        return await shielded(dial)
 
     async def redial(self, node: NodeId, addresses: Sequence[str], former: Sequence[str] = ()) -> Session:
         """Open a session as `dial`, by what answers first; it replaces one. `former` ones are tried last."""

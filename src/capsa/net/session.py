@@ -31,6 +31,7 @@ from capsa.net.rpc import (
     Gates,
     Reply,
 )
+from capsa.runtime import shielded
 
 LIFETIME_SECONDS: Final = 24 * 3600.0
 """After this a session is replaced by one with new keys."""
@@ -184,11 +185,11 @@ class Session:
 
     async def opened(self) -> Peer:
         """Wait for the end of the handshake; raises what ended it. Set a deadline."""
-        return await asyncio.shield(self._opened)
+        return await shielded(self._opened)
 
     async def wait_closed(self) -> None:
         """Wait for the end."""
-        await asyncio.shield(self._ended)
+        await shielded(self._ended)
 
     async def call(
         self,

@@ -20,7 +20,7 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId
 from capsa.core.store.segments import RecordKind
 from capsa.errors import CapsaError, DiskError, NoSpaceError
-from capsa.runtime import Clock, Entropy, Lane, Workers, wait_uncancelled
+from capsa.runtime import Clock, Entropy, Lane, Workers, shielded, wait_uncancelled
 from capsa.stores.base import COLLECTED_MAX, Scrubbed, StoreStats
 from capsa.stores.commit import AbandonBlocks, Committer, DropBlocks, KeepSigned, PutBlocks, Request, still_claimed
 from capsa.stores.compaction import CARE_RATE, Compaction
@@ -224,7 +224,7 @@ class SegmentStore:
         self._queue.append(waiting)
         self._arrived.set()
         try:
-            await asyncio.shield(waiting.done)
+            await shielded(waiting.done)
         except asyncio.CancelledError:
             if waiting in self._queue:
                 self._queue.remove(waiting)

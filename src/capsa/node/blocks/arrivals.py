@@ -10,7 +10,7 @@ from capsa.errors import LostConnectionError, leading
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import NodeContext
-from capsa.runtime import TaskOwner
+from capsa.runtime import TaskOwner, shielded
 from capsa.stores.base import BlockStore
 
 
@@ -50,7 +50,7 @@ class Arrivals(TaskOwner):
         here = self._storage.records if record else self._storage.puts
         self._tasks.create_task(self._carry(done, here, claim, copies, blocks, new))
         await self.wait(block for block, _ in blocks)
-        await asyncio.shield(done)
+        await shielded(done)
 
     async def _carry(
         self,
