@@ -126,6 +126,29 @@ def test_old_and_new_nodes_keep_and_bring_back_each_others_files(tmp_path: Path,
 
 
 @pytest.mark.full
+def test_an_heir_makes_the_missing_copy_of_what_an_old_computer_stored_on_old_nodes(tmp_path: Path, old: Capsa) -> None:
+    with mixed_network(tmp_path, old, old) as network:
+        file, phrase = make_file(tmp_path / "film.mkv", 1), tmp_path / "phrase.txt"
+        phrase.write_text(network.phrase)
+        network.put("ann", file, make_file(tmp_path / "cut.mkv", 2))
+        network.ask("ann", "rm", "cut.mkv")
+        lost = network.ask("ann", "status")["node"]
+        network.stop("ann")
+        network.capsas["laptop"] = TODAY
+        network.ask("laptop", "recover", network.ask("ben", "card")["card"], "--phrase-file", phrase)
+        network.nodes["laptop"] = TODAY.up(tmp_path / "laptop", "--capacity", "0")
+        network.ask("laptop", "revoke", lost, "--yes")
+        assert network.ask("laptop", "wait", "--timeout", "2min") == {"short": 0}
+        copies = network.ask("laptop", "info", "film.mkv")["copies"]
+        assert (copies["durable"], copies["wanted"]) == (3, 3)
+        assert network.ask("laptop", "verify")["missing"] == 0
+        for name in ("ben", "cleo"):
+            network.stop(name)
+        assert same(network, "laptop", "film.mkv", file)
+        assert network.ask("laptop", "status")["store"]["size"] < 1.5 * _SIZE  # the removed file did not come back
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("founder", ["old", "new"])
 def test_an_owner_recovers_with_the_other_version_and_uses_both(tmp_path: Path, old: Capsa, founder: str) -> None:
     one, other = (old, TODAY) if founder == "old" else (TODAY, old)

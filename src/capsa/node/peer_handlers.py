@@ -222,7 +222,7 @@ class PeerHandlers(Component):
         held = set(await self._store.claimed(blocks))
         if others := [block for block in blocks if block not in held]:
             held.update(await self._storage.segments.retained(others))
-        return {block for block in held if not self._rebalancer.is_leaving(block)}
+        return {block for block in held - self._offloader.in_doubt if not self._rebalancer.is_leaving(block)}
 
     async def _prove(self, block: BlockId, nonce: bytes) -> bytes:
         """Return a proof; empty if the block turns out to be lost, so that the request's other blocks still count."""

@@ -39,6 +39,8 @@ class Storage:
         """Refuses other owners' blocks beyond the capacity, too."""
         self.released = asyncio.Event()
         """Set when the store keeps a release: there may be something to collect."""
+        self.offloading = asyncio.Lock()
+        """Held while offloaded blocks are deleted, and while a claim begins to count the copy in this store."""
 
     @classmethod
     @asynccontextmanager

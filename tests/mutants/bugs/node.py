@@ -76,10 +76,10 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/copies/replicator.py",
             """
-        return digest not in self._replicating and bool(takers - self._asked.get(digest, set()))
+        return is_due and digest not in self._replicating
 """,
             """
-        return digest in self._replicating and bool(takers - self._asked.get(digest, set()))
+        return is_due and digest in self._replicating
 """,
         ),
     ),

@@ -96,6 +96,8 @@ class Scene:
                 others=lambda: self.others,
                 roster=SimpleNamespace(is_member=lambda owner: owner in self.members),
                 chain=SimpleNamespace(foreign=self.foreign),
+                is_inherited=lambda part: False,
+                is_own=lambda part: part.home == self.stage.config.node,
             ),
             links=SimpleNamespace(session=self.session, within_reach=self.there, reachable=lambda: set(self.there())),
         )
@@ -103,6 +105,7 @@ class Scene:
             placement=SimpleNamespace(should_hold=lambda node, block, copies, home: block in self.picks),
             fetcher=SimpleNamespace(fetch_into=partial(Fetcher.fetch_into, SimpleNamespace(fetch_remote=self.fetch))),
             rebalancer=SimpleNamespace(evicted=()),
+            inheritance=None,
             claim_recovery=SimpleNamespace(
                 taking=lambda _: nullcontext(enter_result=()), review=lambda: asyncio.sleep(0)
             ),

@@ -55,7 +55,7 @@ class FileProof(Struct, frozen=True):
 
 
 async def describe(connection: HomeConnection, key: str) -> File:
-    """Return one file with its copies; only those of another device's file are proven now."""
+    """Return one file with its copies; they are proven now only if the node has no records of them."""
     version = await find_version(connection, spellings(key))
     [copies] = await find_copies(connection.link, [version], home=connection.home.node)
     return file_of(version, copies)
@@ -80,7 +80,7 @@ async def prove_file(connection: HomeConnection, key: Spellings, version: str | 
         for line in recorded.away
         if line.node not in holdings.holders
     )
-    copies = recorded if own else count_holdings(found, holdings, home=home)
+    copies = recorded if own or recorded.counted else await count_holdings(link, found, holdings, home=home)
     return FileProof(copies, holdings.blocks, holdings.least, proven, silent)
 
 

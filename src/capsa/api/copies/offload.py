@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from capsa.api.catalog.lookup import refuse_caps
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, OffloadedFile
+from capsa.client.copies.counts import wait_for_inheritance
 from capsa.client.copies.offload import FileOffloader, Offloaded
 from capsa.core.files.names import nothing_under, spellings
 from capsa.core.files.restore_paths import Selection
@@ -28,6 +29,7 @@ async def offload(
     for key in keys:
         Selection.check_named(key)
     refuse_caps(*keys)
+    await wait_for_inheritance(connection.link)
     contents = await connection.contents()
     offloader = FileOffloader(
         connection.link, contents, home=connection.home.node, undo=undo, dry_run=dry_run, progress=progress

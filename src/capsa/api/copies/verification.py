@@ -12,8 +12,10 @@ from capsa.api.catalog.lookup import refuse_caps
 from capsa.api.results import Verification
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies import verification
+from capsa.client.copies.counts import wait_for_inheritance
 from capsa.client.copies.verification import CopyVerifier
 from capsa.client.link import HomeLink
+from capsa.client.unnamed_claims import disregard_unnamed
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.copies import Repairs, RepairsReply
@@ -86,6 +88,9 @@ async def verify_copies(
     link, contents = connection.link, await connection.contents()
     refuse_caps(key)
     views = await _select(contents, key)
+    if repair:
+        await wait_for_inheritance(link)
+        await disregard_unnamed(link, contents)
     catalog = None if as_key(key) else contents  # without it, nothing is found after the loss of this home
     report = await _verify(
         CopyVerifier(link, deep=deep, repair=repair, progress=progress, shape=shape), views(), catalog, on_version

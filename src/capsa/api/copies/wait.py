@@ -9,6 +9,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status, ask_unfinished, looks
 from capsa.client.copies.counts import VersionCopies, each_copies
 from capsa.client.copies.verification import find_copies
+from capsa.client.unnamed_claims import disregard_unnamed
 from capsa.core.files.names import Spellings
 
 
@@ -20,7 +21,7 @@ async def wait_for_copies(
     on_file: Callable[[VersionCopies], None] = lambda copies: None,
     on_wait: Callable[[int, int], None] | None = None,
 ) -> int:
-    """Wait until these files, or all that this home stored, have their copies; return how many lack some.
+    """Wait until these files, or all that this home stored or inherited, have their copies; return how many lack some.
 
     `on_file` is called for each of the `keys` once it has them, or the time is up. `on_wait` is called once, if any are
     missing, with the most copies that are wanted and the number of nodes that are online.
@@ -29,7 +30,7 @@ async def wait_for_copies(
     if keys:
         contents = await connection.contents()
         waiting = [(await find_view(contents, key)).versions[0] for key in keys]
-    short = 0
+    short, may_disregard = 0, not keys and connection.opened is not None
     async for last in looks(timeout):
         found = await find_copies(link, waiting, home=home)
         for copies in found:
@@ -37,11 +38,15 @@ async def wait_for_copies(
                 on_file(copies)
         lacking = [copies for copies in found if copies.under_replicated]
         waiting = [copies.version for copies in lacking]
-        short = len(waiting) if keys else (await ask_status(link)).underreplicated
+        work = await ask_unfinished(link)  # first: if nothing is being inherited, the count is complete
+        if may_disregard and not work.inheriting and any(not line.durable for line in work.short):
+            await disregard_unnamed(link, await connection.contents())
+            may_disregard = False
+        short = len(waiting) if keys else max(int(work.inheriting), (await ask_status(link)).underreplicated)
         if not short:
             break
-        if on_wait is not None:
-            wanted = [one.wanted for one in lacking] or [line.wanted for line in (await ask_unfinished(link)).short]
+        if on_wait is not None and not work.inheriting:
+            wanted = [one.wanted for one in lacking] or [line.wanted for line in work.short]
             on_wait(max(wanted, default=0), (await ask_status(link)).alive + 1)
             on_wait = None
     return short

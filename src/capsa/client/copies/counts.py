@@ -1,9 +1,14 @@
-"""Count the copies of versions: this home's by its node's records, other devices' by proofs from the members."""
+"""Count the copies of versions: by the records of the home's node, or else by proofs from the members.
+
+The node has records of what this computer stored, and of what it inherited from those that the owner revoked.
+"""
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Collection, Sequence
+from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct, field
@@ -12,20 +17,23 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.control.catalog import DeviceReport, TellDevice
 from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout
-from capsa.core.control.status import AwayLine, Holders, HoldersReply
+from capsa.core.control.status import AwayLine, Holders, HoldersReply, Unfinished, UnfinishedReply
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.errors import UnknownKindError
 
 BATCH_MAX: Final = 1024
 """Claims or blocks in one request."""
+_LOOK_SECONDS: Final = 0.2
 
 
 class VersionCopies(Struct, frozen=True):
     """The copies of a version's worst block; both counts include the home's own.
 
     `offline` of the durable ones are on nodes that do not answer, which are among those of `away`. If it is
-    `offloaded`, all copies are on other nodes.
+    `offloaded`, all copies are on other nodes. If it is `counted`, the node has records of all its blocks.
     """
 
     version: VersionEntry
@@ -34,6 +42,7 @@ class VersionCopies(Struct, frozen=True):
     offline: int = 0
     away: tuple[AwayLine, ...] = ()
     offloaded: bool = False
+    counted: bool = False
 
     @property
     def under_replicated(self) -> bool:
@@ -46,6 +55,21 @@ class VersionCopies(Struct, frozen=True):
         return self.durable - self.offline
 
 
+async def is_own(link: HomeLink, device: NodeId, *, home: NodeId) -> bool:
+    """Whether this `home` is to keep a copy of what a device stored: it is that device, or the owner revoked that."""
+    with suppress(UnknownKindError):  # a node of an older capsa still runs
+        return device == home or (await link.ask(TellDevice(device), DeviceReport)).revoked
+    return False
+
+
+async def wait_for_inheritance(link: HomeLink) -> None:
+    """Wait until the node has asked the members that answer for the claims of revoked computers."""
+    while True:
+        if not (await link.ask(Unfinished(), UnfinishedReply)).inheriting:
+            return
+        await asyncio.sleep(_LOOK_SECONDS)
+
+
 async def ask_copies(
     link: HomeLink,
     versions: Sequence[VersionEntry],
@@ -56,8 +80,8 @@ async def ask_copies(
 ) -> list[VersionCopies]:
     """Return the copies of these versions, in order, not counting those on the nodes in `without`.
 
-    For versions that this `home` put, the node knows the holders' receipts. For others, the members `prove` the first
-    block: to prove all blocks every day would keep their disks busy. Without `prove`, they count as 0 of 0.
+    For versions that this `home` put or inherited, the node knows the holders. For others, the members `prove` the
+    first block: to prove all blocks every day would keep their disks busy. Without `prove`, they count as 0 of 0.
     """
     found: dict[ClaimId, VersionCopies] = {}
     for batch in batched(versions, BATCH_MAX):
@@ -65,10 +89,12 @@ async def ask_copies(
         reply = await link.ask(CopiesWithout(claims, tuple(without)) if without else Copies(claims), CopiesReply)
         offline = reply.offline or (0,) * len(batch)  # a node that was started by an older capsa does not say
         elsewhere = {claims[place] for place in reply.offloaded if place < len(claims)}
+        # A computer that was lost may not have sent all parts of a claim.
+        partial = {one.claim for one, blocks in zip(batch, reply.blocks, strict=False) if blocks < one.blocks}
         for version, durable, wanted, silent in zip(batch, reply.durable, reply.wanted, offline, strict=True):
-            if wanted:
+            if wanted and version.claim not in partial:
                 away, offloaded = reply.away if silent else (), version.claim in elsewhere
-                found[version.claim] = VersionCopies(version, durable, wanted, silent, away, offloaded)
+                found[version.claim] = VersionCopies(version, durable, wanted, silent, away, offloaded, counted=True)
     unknown: defaultdict[NodeId, list[VersionEntry]] = defaultdict(list)
     for version in versions:
         if version.claim not in found and not prove:
@@ -76,18 +102,19 @@ async def ask_copies(
         elif version.claim not in found:
             unknown[version.dot.device].append(version)
     for device, some in unknown.items():
+        own = await is_own(link, device, home=home)
         for batch in batched(some, BATCH_MAX):
             roots = Holdings()
             counts = await roots.ask(link, [version.root for version in batch], without=without)
             for version, proven in zip(batch, counts, strict=True):
-                found[version.claim] = count_proven(version, proven, own=device == home or device in roots.holders)
+                found[version.claim] = count_proven(version, proven, own=own or device in roots.holders)
     return [found[version.claim] for version in versions]
 
 
 def count_proven(version: VersionEntry, proven: int, *, own: bool) -> VersionCopies:
-    """Count proven copies. That of the device that added the version is wanted if it is this home, or answers.
+    """Count proven copies. That of the device that added the version is wanted if that `is_own`, or answers.
 
-    Another device may be lost for good. Nodes that do not answer do not count: they may never have had a copy.
+    Another device may be switched off. Nodes that do not answer do not count: they may never have had a copy.
     """
     wanted = Redundancy(version.copies).wanted if own else version.copies
     return VersionCopies(version, min(proven, wanted), wanted)

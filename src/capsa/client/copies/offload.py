@@ -11,12 +11,13 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from capsa.client.catalog.contents import Contents
-from capsa.client.copies.counts import BATCH_MAX, ask_copies
+from capsa.client.copies.counts import BATCH_MAX, ask_copies, is_own
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.claims import ClaimsOfBatch, SnapshotClaims
+from capsa.core.control.status import Status, StatusReply
 from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX, Offload, OffloadReply, OffloadStep
 from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
@@ -27,12 +28,13 @@ from capsa.errors import CapsaError, NotFoundError, UnknownKindError, Unreachabl
 _TOGETHER: Final = 256
 _SIZE_TOGETHER: Final = 1024 * 1024 * 1024
 """Files, and their bytes, that are offloaded together: small ones share requests, and a failure costs little."""
+_ORDINALS: Final = ("second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth")
 
 
 class Offloaded(Struct, frozen=True):
     """The outcome for one key: the bytes of its versions that were offloaded, or fetched back; `error` if that failed.
 
-    `stays` says why a file is left as it is: it is `small`, or another `device` stored it.
+    `stays` says why a file is left as it is: it is `small`, or another `device` stored it and keeps it.
     """
 
     key: str
@@ -70,7 +72,7 @@ class _Short(Struct):
 
 
 class FileOffloader:
-    """Offloads files that this home stored."""
+    """Offloads files that this home stored or inherited."""
 
     def __init__(
         self,
@@ -91,6 +93,7 @@ class FileOffloader:
         self._dry_run = dry_run
         self._progress = progress
         self._small = small
+        self._own: dict[NodeId, bool] = {}
 
     def offload(self, keys: Sequence[str]) -> AsyncIterator[Offloaded]:
         """Offload all versions of each key; yield the outcomes. A key that fails does not stop the rest."""
@@ -123,13 +126,24 @@ class FileOffloader:
         """Return what is to be done for a key, or the outcome if nothing is."""
         if not view.versions:
             return Offloaded(view.key, error=await self._nothing(view.key))
+        for device in {version.dot.device for version in view.versions} - self._own.keys():
+            self._own[device] = await is_own(self._link, device, home=self._home)
         large = [version for version in view.versions if version.size > self._small]
-        own = tuple(version for version in large if version.dot.device == self._home)
+        own = tuple(version for version in large if self._own[version.dot.device])
+        if self._undo:  # small files are not here either, if they are inherited
+            small = (one for one in view.versions if one.size <= self._small and one.dot.device != self._home)
+            own += tuple(version for version in small if self._own[version.dot.device])
         if not own:
             return Offloaded(view.key, stays="device" if large else "small")
         return _File(view.key, own)
 
     async def _finish(self, batch: Sequence[_File | Offloaded]) -> list[Offloaded]:
+        inherited = [v for one in batch if isinstance(one, _File) for v in one.versions if v.dot.device != self._home]
+        found = await ask_copies(self._link, inherited, home=self._home, prove=False)
+        unknown = {copies.version.key for copies in found if not copies.counted}
+        batch = [
+            Offloaded(one.key, error=_unknown("it stays as it is")) if one.key in unknown else one for one in batch
+        ]
         files = [one for one in batch if isinstance(one, _File)]
         done = iter(await self._carry_out(await self._with_snapshots(files)) if files else ())
         return [next(done) if isinstance(one, _File) else one for one in batch]
@@ -170,13 +184,13 @@ class FileOffloader:
         await self._take(OffloadStep.RETURN, sorted(refused - before))  # of which nothing was deleted yet
         left = await self._take(OffloadStep.FREE, [claim for claim in claims if claim not in refused])
         offloaded = await self._find_offloaded(versions)
-        outcomes = []
+        outcomes, status = [], await self._link.ask(Status(), StatusReply)
         for file in files:
             if file.claims <= offloaded and left.claims.isdisjoint(file.all_claims):
                 outcomes.append(self._done(file, before))
             else:
                 kept = not file.claims <= offloaded
-                outcomes.append(Offloaded(file.key, error=_too_few((short if kept else left).reply, kept=kept)))
+                outcomes.append(Offloaded(file.key, error=_too_few((short if kept else left).reply, status, kept=kept)))
         return outcomes
 
     def _done(self, file: _File, before: set[ClaimId]) -> Offloaded:
@@ -206,12 +220,20 @@ class FileOffloader:
         return short
 
 
-def _too_few(reply: OffloadReply, *, kept: bool) -> UnreachableError:
+def _unknown(what: str) -> UnreachableError:
+    return UnreachableError(f"Its copies are not known, so {what}.", "Run 'capsa repair', then try again.")
+
+
+def _too_few(reply: OffloadReply, status: StatusReply, *, kept: bool) -> UnreachableError:
     what = "nothing was deleted here" if kept else "some of it is still here"
     if not reply.wanted:
-        return UnreachableError(f"Its copies are not known, so {what}.", "Run 'capsa repair', then try again.")
+        return _unknown(what)
     hint = "Switch on more of the other nodes, invite members, or have them free some space."
-    if reply.away:
+    if (lacking := reply.wanted - status.alive - status.suspect - status.gone) > 0:
+        is_next = lacking == 1 and reply.wanted <= len(_ORDINALS)
+        members = f"a {_ORDINALS[reply.wanted - 1]} member" if is_next else count_of(lacking, "more member")
+        hint = f"You need {members}, or fewer copies."
+    elif reply.away:
         hint = f"Try again when they are online: {', '.join(line.name for line in reply.away)}."
     nodes = count_of(reply.wanted, "other node")
     return UnreachableError(f"It must be on {nodes}, and is on {reply.durable}: {what}.", hint)

@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from capsa.client.batches import abatched, map_concurrently
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.copies.counts import BATCH_MAX, Holdings, VersionCopies, ask_copies, count_proven
+from capsa.client.copies.counts import BATCH_MAX, Holdings, VersionCopies, ask_copies, count_proven, is_own
 from capsa.client.files.blocks import block_ids
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
@@ -37,10 +37,12 @@ async def find_holdings(link: HomeLink, cap: Cap, *, shape: Shape = DEFAULT_SHAP
     return holdings
 
 
-def count_holdings(version: VersionEntry, holdings: Holdings, *, home: NodeId) -> VersionCopies:
+async def count_holdings(link: HomeLink, version: VersionEntry, holdings: Holdings, *, home: NodeId) -> VersionCopies:
     """Return the copies of a version, given what `find_holdings` found."""
     device = version.dot.device
-    return count_proven(version, holdings.least, own=device == home or holdings.holders[device] > 0)
+    return count_proven(
+        version, holdings.least, own=holdings.holders[device] > 0 or await is_own(link, device, home=home)
+    )
 
 
 async def prove_each(
@@ -56,7 +58,7 @@ async def prove_each(
         try:
             if version.dot.device == home and (await holdings(here_only=True)).least:
                 return None
-            return count_holdings(version, await holdings(), home=home)
+            return await count_holdings(link, version, await holdings(), home=home)
         except LostConnectionError:  # the home's node is gone, not the file
             raise
         except (IntegrityError, NotFoundError, UnreachableError):
@@ -66,10 +68,11 @@ async def prove_each(
 
 
 async def find_copies(link: HomeLink, versions: Sequence[VersionEntry], *, home: NodeId) -> list[VersionCopies]:
-    """Return the copies of versions, in order: this home's by its node's records, other devices' by proof."""
-    own = [version for version in versions if version.dot.device == home]
-    others = [version for version in versions if version.dot.device != home]
-    found = [*await ask_copies(link, own, home=home), *await prove_each(link, others, home=home)]
+    """Return the copies of versions, in order: by the node's records; other devices' without any by proof."""
+    found = await ask_copies(link, versions, home=home, prove=False)
+    unknown = [copies.version for copies in found if not copies.counted]
+    found += await ask_copies(link, [version for version in unknown if version.dot.device == home], home=home)
+    found += await prove_each(link, [version for version in unknown if version.dot.device != home], home=home)
     by_dot = {copies.version.dot: copies for copies in found}
     return [by_dot[version.dot] for version in versions]
 
@@ -123,10 +126,11 @@ class CopyVerifier:
     async def verify(self, versions: AsyncIterator[VersionEntry]) -> AsyncIterator[VerifiedVersion]:
         """Yield the findings for each version, in order.
 
-        The node has records of the versions that this home stored; the trees of the others are walked.
+        The node has records of the versions that this home stored or inherited; the trees of the others are walked.
         """
         async for batch in abatched(versions, BATCH_MAX):
             known = await self._verify_claims([version.claim for version in batch])
+            known = {at: found for at, found in known.items() if sum(one.blocks for one in found) >= batch[at].blocks}
             unknown = [version for place, version in enumerate(batch) if place not in known]
             walked = iter(await map_concurrently(self._walk, unknown))
             for place, version in enumerate(batch):

@@ -5,7 +5,7 @@ The snapshot before it, of the same folder and by the same device, gives it all 
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from typing import Final
 
@@ -383,7 +383,7 @@ class Claimer:
 
     async def _shares(self, requests: Sequence[ClaimRequest], failed: set[ClaimId]) -> AsyncIterator[_Share]:
         """Yield the blocks of all versions, of each at most `PART_BLOCKS_MAX` at once."""
-        listed: set[int] = set()
+        listed = Counter[int]()
         part = first = 0
         while True:
             asked = TellBlocks(tuple(request.version.claim for request in requests), part, first)
@@ -393,7 +393,7 @@ class Claimer:
                 ids = tuple(BlockId(block) for block in reply.ids[at : at + count])
                 yield _Share(requests[place], ids, reply.sizes[at : at + count], place in reply.offloaded)
                 at += count
-            listed.update(reply.claims)
+                listed[place] += count
             failed |= {requests[place].claim for place in reply.damaged}
             part, first = reply.part, reply.first
             if not part:
@@ -405,6 +405,8 @@ class Claimer:
                         yield share
                 except (IntegrityError, NotFoundError, UnreachableError):
                     failed.add(request.claim)
+            elif listed[place] < request.version.blocks:  # of an inherited claim, not all parts were found
+                failed.add(request.claim)
 
     async def _walk(self, request: ClaimRequest) -> AsyncIterator[_Share]:
         """Yield the blocks of a version of another device. Its pages are kept here, too."""

@@ -352,10 +352,11 @@ class CopiesWithout(Message, frozen=True, array_like=True):
 
 
 class CopiesReply(Message, frozen=True, array_like=True):
-    """Durable and wanted copies of each claim, the home's included; 0 are wanted of claims that this home did not make.
+    """Durable and wanted copies of each claim, the home's included; 0 are wanted of claims that are not counted here.
 
     `offline` counts the durable ones on nodes that do not answer; `away` names these nodes. Those at the places in
-    `offloaded` have all their copies on other nodes.
+    `offloaded` have all their copies on other nodes. A home that inherits claims tells how many `blocks` of each it
+    counts: it may not have found all their parts.
     """
 
     code = 112
@@ -364,6 +365,7 @@ class CopiesReply(Message, frozen=True, array_like=True):
     offline: Counts = ()
     away: Away = ()
     offloaded: Indexes = ()
+    blocks: Counts = ()
 
 
 class Retire(Message, frozen=True, array_like=True):
@@ -513,6 +515,8 @@ _REPLIES: Replies = {
     copies.Evict: copies.Evicted,
     copies.FindLastCopies: copies.LastCopiesFound,
     copies.Rescue: copies.Rescued,
+    copies.ListStranded: copies.Stranded,
+    copies.Disregard: Done,
     members.PublishStatements: members.StatementsPublished,
     members.ListStatements: members.StatementList,
     status.Status: status.StatusReply,

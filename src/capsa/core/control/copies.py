@@ -14,7 +14,7 @@ DEEP_MAX: Final = 16
 
 
 class Verify(Message, frozen=True, array_like=True):
-    """Have the holders prove that they have the blocks of these claims, which this home made.
+    """Have the holders prove that they have the blocks of these claims, which this home made or inherited.
 
     A reply, `Verified`, is about some of the blocks, from `index` in the claim part number `part` on. With `deep`, each
     copy is read as a whole. With `repair`, missing copies are made at once, after the reply if that takes long.
@@ -46,7 +46,7 @@ class Finding(Struct, frozen=True, array_like=True):
 
 
 class Verified(Message, frozen=True, array_like=True):
-    """The findings, and the part to go on with, 0 at the end. Claims that this home did not make are left out.
+    """The findings, and the part to go on with, 0 at the end. Claims that are not counted here are left out.
 
     `size` is that of the blocks in bytes, where it is known. `away` are nodes that do not answer and should have some
     of the blocks, `sampled` those that are too old to read whole blocks, and proved a sample of each.
@@ -147,3 +147,25 @@ class Rescued(Message, frozen=True, array_like=True):
     size: Count
     more: bool
     after: Annotated[bytes, Meta(max_length=32)] = b""
+
+
+class ListStranded(Message, frozen=True, array_like=True):
+    """Ask for inherited claims with a block that no node has: those of the next claim part behind a digest."""
+
+    code = 244
+    after: Annotated[bytes, Meta(max_length=32)] = b""
+
+
+class Stranded(Message, frozen=True, array_like=True):
+    """The digest of a `part`, empty if there is no further one, and such claims of it."""
+
+    code = 245
+    part: Annotated[bytes, Meta(max_length=32)] = b""
+    claims: Claims16 = ()
+
+
+class Disregard(Message, frozen=True, array_like=True):
+    """Stop counting the copies of these claims, without releasing them. The reply is `Done`."""
+
+    code = 246
+    claims: Claims16

@@ -265,11 +265,17 @@ class ShortLine(msgspec.Struct, frozen=True, array_like=True):
 
 
 class UnfinishedReply(Message, frozen=True, array_like=True):
-    """`short`: claims by their copies, those that lack most first. `refilling`: lost data is being fetched."""
+    """`short`: claims by their copies, those that lack most first. `refilling`: lost data is being fetched.
+
+    `inheriting`: the members that answer are being asked for the claims of computers that the owner revoked; until
+    then `short` is incomplete. `unasked` are the members that may have more of them.
+    """
 
     code = 163
     short: Annotated[tuple[ShortLine, ...], Meta(max_length=64)]
     refilling: bool
+    inheriting: bool = False
+    unasked: Away = ()
 
 
 class Balance(Message, frozen=True, array_like=True):

@@ -69,6 +69,7 @@ class ClaimHandlers(Component):
         self._segments = self._storage.segments
         self._copies = self._state.copies
         self._offloaded = self._state.offloaded
+        self._members = peers.members
         self._liveness = peers.liveness
         self._gossiper = peers.gossiper
         self._replicator = replication.replicator
@@ -131,13 +132,15 @@ class ClaimHandlers(Component):
     async def _snapshot_claims(self, session: Session, message: SnapshotClaims, payload: memoryview) -> Answer:
         places = {root: place for place, root in enumerate(message.roots)}
         batches = await self._on_disk(self._offloaded.batches)
-        ranges = await self._on_disk(self._copies.ranges, message.claims, 0, 0, 1) if batches else ()
+        may_have_some = batches or self._members.revoked_devices()
+        ranges = await self._on_disk(self._copies.ranges, message.claims, 0, 0, 1) if may_have_some else ()
         found: dict[ClaimId, int] = {}
         for one in ranges:
             for digest in await self._segments.parts_sharing(one.digest, [BlockId(root) for root in message.roots]):
-                part = await self._storage.readable_part(digest)
-                for item in part.items if part is not None and part.home == self._config.node else ():
-                    if item.claim[:BATCH_SIZE] in batches:
+                if (part := await self._storage.readable_part(digest)) is None or not self._members.is_own(part):
+                    continue
+                for item in part.items:  # which of the inherited claims are those of snapshots is not known
+                    if item.claim[:BATCH_SIZE] in batches or self._members.is_inherited(part):
                         found.update((item.claim, places[block]) for block in item.ids if block in places)
         page = list(found.items())[:LIST_MAX]
         return ClaimsOfBatch(tuple(claim for claim, _ in page), tuple(place for _, place in page)), ()

@@ -30,6 +30,7 @@ class PutHandlers(Component):
         self._store = self._storage.store
         self._pins = self._storage.segments.pins
         self._claims = self._state.claims
+        self._members = peers.members
         self._liveness = peers.liveness
         self._gossiper = peers.gossiper
         self._uplink = replication.sender.uplink
@@ -131,12 +132,14 @@ class PutHandlers(Component):
         lost = emptied or self._pins.failure is not None or self._config.node in without  # the home's own copies
         offloaded = await self._on_disk(self._state.offloaded.whole, claims)
         own = [lost and claim not in offloaded for claim in claims]
+        inherits = self._members.revoked_devices()
         return c.CopiesReply(
             tuple(max(0, one.durable - gone) for one, gone in zip(found, own, strict=True)),
             tuple(one.wanted for one in found),
             tuple(one.offline for one in found),
             tuple(self._liveness.away(offline)),
             tuple(index for index, claim in enumerate(claims) if claim in offloaded),
+            tuple(await self._on_disk(self._state.copies.block_counts, claims)) if inherits else (),
         ), ()
 
     async def _end_claims(self, session: Session, message: c.EndClaims, payload: memoryview) -> Answer:

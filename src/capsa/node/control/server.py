@@ -104,6 +104,7 @@ class CommandHandlers(Component):
             **maintenance.collector.handlers,
             **replication.rebalancer.handlers,
             **replication.offloader.handlers,
+            **replication.inheritance_search.handlers,
         }
 
     async def handle(self, session: Session, message: Message, payload: memoryview) -> Answer:

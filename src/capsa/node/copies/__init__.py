@@ -8,7 +8,8 @@ use these two, and only say which claim parts are due, and why:
 - `rebalancer`: others' that are to leave this node. `offload`: this home's own that are to. Only these two delete.
 
 `inventories` compares sums to find honest losses, `releases` tells holders of ended claims, and `claim_recovery`
-counts the parts that a home from a backup gets back.
+counts the parts that a home from a backup gets back. The parts of the owner's revoked computers are this home's own,
+too: `inheritance_search` finds them, and `inheritance` counts them.
 
 May use, of the packages beside it: `blocks`, `peers`, `state`.
 """

@@ -17,10 +17,11 @@ from typing import Final
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus, bits_of, indexes_of
-from capsa.core.ids import NodeId
+from capsa.core.ids import ClaimId, NodeId
 from capsa.errors import CapsaError
 from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
+from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.inventories import InventoryComparer, list_parts
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import SPARE, Survey
@@ -46,7 +47,13 @@ class Auditor(Component):
     """Keeps the record of this home's copies true."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, placement: Placement, survey: Survey, replicator: Replicator
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        placement: Placement,
+        survey: Survey,
+        replicator: Replicator,
+        inheritance: Inheritance,
     ) -> None:
         super().__init__(context)
         self._copies = self._state.copies
@@ -55,6 +62,7 @@ class Auditor(Component):
         self._placement = placement
         self._survey = survey
         self._replicator = replicator
+        self._inheritance = inheritance
         self._comparer = InventoryComparer(context, peers)
         self._begun = False
         self._gone = set[tuple[NodeId, HolderStatus]]()
@@ -216,8 +224,10 @@ class Auditor(Component):
         """
         known = await self._on_disk(self._copies.parts_of, node)
         sample = self._sample(known)
-        missing = await self._prove(node, sample) or await self._try_one(node, sample)
-        if not missing:
+        lost, missing = await self._prove(node, sample)
+        if not lost:
+            lost = missing = await self._try_one(node, sample)
+        if not lost:
             await self._prove(node, [part for part in known if not part.confirmed])
             if known:
                 await self._peers.reputations.audited(node, self._peers.links, missing=0)
@@ -232,8 +242,8 @@ class Auditor(Component):
                 _log.warning("node %s lost %d claims of this home, and their blocks", node.hex()[:8], len(gone))
                 await self._in_batches(tuple(gone), partial(self._copies.lose, node, gone, asking))
         missing += sum(part.held.bit_count() for part in known if part.digest not in listed and part.confirmed)
-        missing += await self._prove(node, [part for part in known if part.digest in listed])
-        await self._peers.reputations.audited(node, self._peers.links, missing=missing)
+        _, more = await self._prove(node, [part for part in known if part.digest in listed])
+        await self._peers.reputations.audited(node, self._peers.links, missing=missing + more)
         return ()
 
     async def _compare(self, node: NodeId, parts: Sequence[PartHeld]) -> None:
@@ -265,9 +275,12 @@ class Auditor(Component):
     def _draw(self, number: int) -> int:
         return int.from_bytes(self._entropy.take(8), "big") % number
 
-    async def _prove(self, node: NodeId, parts: Sequence[PartHeld]) -> int:
-        """Have a node prove that it holds these blocks, and note what it lacks; how many of them it had confirmed."""
-        missing = 0
+    async def _prove(self, node: NodeId, parts: Sequence[PartHeld]) -> tuple[int, int]:
+        """Have a node prove that it holds these blocks, and note what it lacks.
+
+        Returns how many of those it had confirmed, and for how many of these it is to blame.
+        """
+        lost = missing = 0
         for known in parts:
             if (part := await self._storage.readable_part(known.digest)) is None:
                 continue
@@ -276,12 +289,27 @@ class Auditor(Component):
             here = set(ids) - set(await self._storage.store.missing(ids))
             with self._copies.asking() as asking:
                 held = bits_of(asked[place] for place in await self._survey.held_by(node, ids, here))
+                if held != known.held and self._peers.members.is_inherited(part):
+                    await self._inheritance.recount(part)
                 if held != known.held or not known.confirmed:
                     await self._note(part.digest, node, HeldBlocks(known.held, held, asking))
             if held != known.held and known.confirmed:
                 released = set(await self._storage.segments.released_in(part.digest))
-                missing += sum(part.blocks[index][2].claim not in released for index in indexes_of(known.held & ~held))
-        return missing
+                claims = [part.blocks[index][2].claim for index in indexes_of(known.held & ~held)]
+                blamed = await self._blamed(part, set(claims) - released)
+                lost += sum(claim not in released for claim in claims)
+                missing += sum(claim in blamed for claim in claims)
+        return lost, missing
+
+    async def _blamed(self, part: ClaimPart, claims: set[ClaimId]) -> set[ClaimId]:
+        """Return those claims for which a holder that lacks blocks has failed.
+
+        It may hand inherited ones to other nodes without a word. Of those that are not here, `_try_one` finds lies.
+        """
+        if not self._peers.members.is_inherited(part):
+            return claims
+        short = claims.intersection(await self._on_disk(self._copies.under_replicated_claims, part.digest))
+        return short - await self._on_disk(self._state.offloaded.of_part, part.digest)
 
     async def _try_one(self, node: NodeId, parts: Sequence[PartHeld]) -> int:
         """Have a node send one of these blocks that is not here: no proof of it can be checked. 1 if it lacks it."""

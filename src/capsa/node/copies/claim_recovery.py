@@ -37,7 +37,7 @@ class ClaimRecovery(Component):
         if part.home != self._config.node or not self._peers.members.chain.foreign:
             yield frozenset()
             return
-        released = await self._learn_releases(part)
+        released = await self._releases.learn_all(part)
         claims = {item.claim for item in part.items} - released
         unknown = await self._on_disk(self._state.copies.unknown, [part.digest])
         if claims and unknown:
@@ -52,11 +52,7 @@ class ClaimRecovery(Component):
         """Stop counting the claims that another copy of this home released, of the parts that are counted here."""
         for digest in await self._on_disk(self._state.copies.known_parts):
             with suppress(IntegrityError, NotFoundError):  # the refill takes it from others, and asks then
-                await self._learn_releases(await self._storage.load_part(digest))
-
-    async def _learn_releases(self, part: ClaimPart) -> set[ClaimId]:
-        everything = set(range(len(part.blocks)))
-        return await self._releases.learn(part, dict.fromkeys(self._peers.links.within_reach(), everything))
+                await self._releases.learn_all(await self._storage.load_part(digest))
 
     async def _find_offloaded(self, part: ClaimPart, claims: Set[ClaimId]) -> dict[ClaimId, Sequence[int]]:
         """Return the claims whose missing blocks have the home's copy on another node, with the sizes of these blocks.

@@ -145,7 +145,7 @@ class CopySender(Component):
             session = await self._links.session(node)
             if not (lacking := await ask(session, indexes)):
                 return None
-            if part.home == self._config.node and node in self._blocks.refusing(pages=part.is_of_pages):
+            if (as_home or part.home == self._config.node) and node in self._blocks.refusing(pages=part.is_of_pages):
                 raise NoSpaceError("This node had no room for blocks of this home.")
             size = await self._transfer(session, delivery, lacking, unread, fetch=as_home)
             if any(part.ids[index] not in unread for index in await ask(session, lacking)):

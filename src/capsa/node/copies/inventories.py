@@ -9,17 +9,17 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Mapping, Sequence
 from itertools import pairwise
 from typing import Final, TypeAlias
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.inventories import GroupSums, changed_groups, group_of, pack_sums, root_of, sum_of, unpack_sums
-from capsa.core.ids import NodeId, OwnerId
+from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.members.features import SUMS
-from capsa.core.messages import LIST_MAX, SUMMED_MAX, GetPartSums, GetSums, Inventory, Parts, PartSums, Sums
-from capsa.errors import ProtocolError
+from capsa.core.messages import LIST_MAX, SUMMED_MAX, GetPart, GetPartSums, GetSums, Inventory, Parts, PartSums, Sums
+from capsa.errors import IntegrityError, NotFoundError, ProtocolError
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
@@ -35,6 +35,8 @@ _PART_COST: Final = 10
 """Blocks that take as long as a claim part takes besides its own."""
 SEEN_MAX: Final = 4096
 """Owners on nodes whose sums are remembered, with 2 KiB each. The others are compared in full each time."""
+_DAMAGED_MAX: Final = 64
+"""Claims that a node may list and not have; with more of them it is not worth asking on."""
 
 Expected: TypeAlias = Callable[[ClaimPart], Awaitable[Iterable[int] | None]]
 """Tell which blocks of a part, by index, a node should hold; None if that does not matter here."""
@@ -55,6 +57,30 @@ async def list_parts(session: Session, *, timeout: float, after: bytes = b"") ->
         if len(reply.body.digests) < LIST_MAX:
             return
         after = reply.body.digests[-1]
+
+
+async def fetch_parts(
+    session: Session, network: NetworkId, *, without: Container[bytes], timeout: float
+) -> AsyncIterator[ClaimPart]:
+    """Yield all claim parts that a node has, but those with the digests in `without`; raises as `list_parts`.
+
+    A few that it cannot send are skipped: others may have them.
+    """
+    damaged = 0
+    async for digest in list_parts(session, timeout=timeout):
+        if digest in without:
+            continue
+        try:
+            part = ClaimPart.parse((await session.call(GetPart(digest), timeout=timeout)).payload, network)
+        except (IntegrityError, NotFoundError) as error:
+            damaged += 1
+            if damaged > _DAMAGED_MAX:
+                raise
+            _log.debug("a node could not send a claim: %s", error.message)
+            continue
+        if part.digest != digest:
+            raise ProtocolError("A node sent another claim part than it was asked for.")
+        yield part
 
 
 class InventorySums(Component):

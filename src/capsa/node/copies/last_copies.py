@@ -120,6 +120,6 @@ class LastCopies(Component):
             self._refusals.add(node)
         if delivery.size:
             _log.debug("%d bytes were copied: other nodes that have them are away", delivery.size)
-        if delivery.holders and part.home == self._config.node:
+        if delivery.holders and self._peers.members.is_own(part):
             await self._survey.record(part.digest, delivery.answers())
         return not delivery.failed

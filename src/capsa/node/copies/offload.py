@@ -67,9 +67,11 @@ class Offloader(Component):
         failure = "offloaded files lack copies, and cannot be fetched back"
         # By the end of the first pause, other nodes have been met.
         self._worker = PeriodicWorker(self._review, pause=self._timing.mend, log=_log, failure=failure)
-        self._turn = asyncio.Lock()
+        self._turn = context.storage.offloading
         self._relied_on: bytes = b""
         """The part whose blocks other nodes are proving: none of them may delete any now."""
+        self.in_doubt = frozenset[BlockId]()
+        """Blocks that may be about to be deleted here: another computer of the owner must not rely on them now."""
         self.handlers: Handlers = {Offload: self._offload}
 
     async def run(self) -> None:
@@ -187,13 +189,13 @@ class Offloader(Component):
         if not wanted:
             return 0, {}
         places = {block: index for index, block in enumerate(part.ids) if block in wanted}
-        self._relied_on = part.digest
+        self._relied_on, self.in_doubt = part.digest, frozenset(wanted)
         try:
             proven = await self._prove(part, list(places.values()))
             free = [block for block, index in places.items() if wanted[block].may_drop(proven[index])]
             await self._segments.give_up(free, self._config.owner, sorted(keeping))
         finally:
-            self._relied_on = b""
+            self._relied_on, self.in_doubt = b"", frozenset()
         short = {index: proven[index] for block, index in places.items() if not wanted[block].may_drop(proven[index])}
         return sum(sizes[block] for block in free), short
 

@@ -174,7 +174,7 @@ class OrphanRepair(Component):
     async def _expected_on(self, node: NodeId, part: ClaimPart) -> list[int] | None:
         """Return which blocks of a part, by index, a node should hold; None unless the part's home is gone."""
         layout = self._survey.layout(part)
-        if part.home == self._config.node or layout.home not in LONG_ABSENT:
+        if self._peers.members.is_own(part) or layout.home not in LONG_ABSENT:
             return None
         return [index async for index in in_turns(range(len(part.ids))) if node in layout.picks(index)]
 
@@ -190,7 +190,8 @@ class OrphanRepair(Component):
             return None
         here = retained = await self._survey.retained_here(part)
         layout = self._survey.layout(part, retained=bool(retained))
-        if part.home != me and (layout.home in LONG_ABSENT or self._peers.features.lacks(part.home, GROWTH)):
+        is_orphan = layout.home in LONG_ABSENT or self._peers.features.lacks(part.home, GROWTH)
+        if is_orphan and not self._peers.members.is_own(part):
             here = [*await self._survey.claimed_here(part), *retained]
         elif not retained:
             return None  # the home repairs what it stored, until that is released

@@ -218,13 +218,14 @@ class Rebalancer(Component):
         """Survey the blocks that stay on this node until it has left the network.
 
         They are retained after a release, or other claims keep them, too, or they are of another device of this owner.
-        Those that this home claims are not looked at: it counts their copies.
+        Those that this home claims are not looked at: it counts their copies. Inherited ones are: two heirs that leave
+        together would count on each other.
         """
         is_home = part.home == self._config.node
         retained = await self._survey.retained_here(part)
         here = sorted({*retained, *(() if is_home else await self._survey.claimed_here(part))})
         layout = self._survey.layout(part, retained=bool(retained), without_me=True)
-        at_home = is_home or layout.home is HolderStatus.PRESENT
+        at_home = self._peers.members.is_own(part) or layout.home is HolderStatus.PRESENT
         member = self._peers.members.roster.is_member(part.owner)  # else no node takes more copies
         wanted = {index: Redundancy(part.blocks[index][2].copies if member else 0, at_home) for index in here}
         return await self._prove(part, layout, here, wanted)

@@ -114,6 +114,11 @@ class PendingReleases(Component):
                     _log.debug("node %s did not say which claims were released: %s", node.hex()[:8], error.message)
         return ended
 
+    async def learn_all(self, part: ClaimPart) -> set[ClaimId]:
+        """Ask all nodes within reach for releases of all claims of a part, as `learn` does."""
+        everything = frozenset(range(len(part.blocks)))
+        return await self.learn(part, dict.fromkeys(self._peers.links.within_reach(), everything))
+
     async def _ask(self, node: NodeId, owner: OwnerId, claims: Set[ClaimId], ended: set[ClaimId]) -> None:
         """Add those of the claims to `ended` that a node has releases for, and keep these."""
         while left := claims - ended:

@@ -18,12 +18,14 @@ from capsa.core.ids import ClaimId, NodeId
 from capsa.errors import (
     IntegrityError,
     NotFoundError,
+    ProtocolError,
 )
 from capsa.node.blocks.arrivals import Arrivals
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.sender import BlockSender, Refusals
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopyProgress, CopySender, Delivery
+from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.survey import Survey
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
@@ -44,16 +46,19 @@ class Replicator(Component):
         arrivals: Arrivals,
         survey: Survey,
         sender: CopySender,
+        inheritance: Inheritance,
     ) -> None:
         super().__init__(context)
         self._copies = self._state.copies
         self._offloaded = self._state.offloaded
+        self._members = peers.members
         self._liveness = peers.liveness
         self._placement = placement
         self._blocks = blocks
         self._arrivals = arrivals
         self._survey = survey
         self._sender = sender
+        self._inheritance = inheritance
         self._worker = PeriodicWorker(
             self._complete, pause=self._timing.replicate, log=_log, failure="copying to other nodes postponed"
         )
@@ -70,6 +75,8 @@ class Replicator(Component):
         """By part: the receipts that are being collected, and not recorded yet."""
         self._hurried: dict[bytes, int] = {}
         """By part: how often `hurry` was called for it, until it was attended to since."""
+        self._revisited = set[bytes]()
+        """The parts that are worth one more attempt, whichever nodes are there."""
         self.progress = CopyProgress()
         """Of missing copies, not of puts."""
         self._counted = False
@@ -86,6 +93,11 @@ class Replicator(Component):
             self._gave_up.forget(digest)
         if at_once:
             self.wake()
+
+    def revisit(self, parts: Iterable[bytes]) -> None:
+        """Try these parts once more if they are under-replicated, even if no other node takes blocks."""
+        self._revisited.update(parts)
+        self.wake()
 
     def replace(self, node: NodeId, digest: bytes) -> None:
         """Try a part again if it is under-replicated, without a node that gave up blocks of it."""
@@ -104,6 +116,7 @@ class Replicator(Component):
         parts = tuple(parts)
         for digest in parts:
             self._hurried[digest] = self._hurried.get(digest, 0) + 1
+        self._revisited.update(parts)
         self.check(parts)
 
     @property
@@ -144,6 +157,8 @@ class Replicator(Component):
         self._replicating.add(part.digest)
         try:
             self._asked[part.digest] = set()
+            if self._members.is_inherited(part):
+                await self._inheritance.recount(part)
             held = await self._on_disk(self._copies.held, part.digest)
             await self._replicate(part, claims, held, offloaded=claims)
         finally:
@@ -176,6 +191,9 @@ class Replicator(Component):
         finally:
             self._deliveries.pop(digest, None)
         copies = await self._survey.record(digest, delivery.answers())
+        for node, error in delivery.errors.items() if self._members.is_inherited(part) else ():
+            if isinstance(error, ProtocolError):  # it may know that the claim was released, and be too old to say so
+                self._gave_up.add(node, digest)
         still_there = self._blocks.takers(pages=pages)
         if digest in self._asked:  # else copies were lost meanwhile: all nodes are asked again
             self._asked[digest] = (there & asked & still_there) - delivery.failed
@@ -201,6 +219,9 @@ class Replicator(Component):
         }
         gave = self._gave.get(part.digest, set())
         having = await self._survey.find(part, {claim for claim in offloaded if claim in claims})
+        # Other heirs get offloaded blocks last, and only by a command: two would pass them back and forth.
+        owner_of, by_command = self._members.roster.owner_of, part.digest in self._replicating
+        heirs = {node for node in statuses if owner_of(node) == part.owner} if self._members.is_inherited(part) else ()
 
         def needs() -> Iterator[tuple[int, Need]]:
             preferring, pages = self._placement.preferring(part.home), part.is_of_pages
@@ -209,6 +230,8 @@ class Replicator(Component):
                 block, there = part.ids[index], holders[index]
                 if index in having:
                     preferred = holders_first(preferring(block, having[index] | there | gave), having[index] | there)
+                    last = [node for node in preferred if node in heirs and node not in having[index]]
+                    preferred = [node for node in preferred if node not in last] + (last if by_command else [])
                 else:  # an offloaded block that no node has cannot be sent
                     preferred = preferring(block, there | gave) if redundancy.at_home else []
                     preferred = room_first(preferred, preferring(block, full), refusing - there) if pages else preferred
@@ -283,9 +306,11 @@ class Replicator(Component):
     def _can_gain(self, digest: bytes) -> bool:
         """Whether another attempt may make more copies of a part: a node is there that was not at the last one."""
         takers = self._blocks.takers(pages=digest in self._of_pages) - self._gave_up.nodes(digest)
-        return digest not in self._replicating and bool(takers - self._asked.get(digest, set()))
+        is_due = digest in self._revisited or bool(takers - self._asked.get(digest, set()))
+        return is_due and digest not in self._replicating
 
     async def _complete_part(self, digest: bytes) -> None:
+        self._revisited.discard(digest)
         try:
             part = await self._storage.load_part(digest)
         except NotFoundError:
@@ -294,10 +319,29 @@ class Replicator(Component):
             _log.warning("missing copies of a claim part cannot be made: %s", error.message)
             return
         self._asked[digest] = set()  # first: `check` removes it when more is lost meanwhile
+        if self._members.is_inherited(part):
+            await self._complete_inherited(part)
+            return
+        await self._inheritance.count_here(digest)  # a snapshot may show files that were inherited since
         claims = await self._on_disk(self._copies.under_replicated_claims, digest)
         if await self._on_disk(self._copies.unknown, [digest]):  # it was lost when copies were counted
             released = {item.claim for item in part.items} - set(claims)
             await self._on_disk(self._copies.expect, part, self._liveness.holders(), released)
-        held = await self._on_disk(self._copies.held, digest)
-        offloaded = await self._on_disk(self._offloaded.of_part, digest)
-        await self._replicate(part, set(claims), held, offloaded)
+        await self._send_missing(part, set(claims))
+
+    async def _complete_inherited(self, part: ClaimPart) -> None:
+        """Make the missing copy here, which takes no upload; but on other nodes if all that is missing is much.
+
+        It is if it would take over half of the free space. Then only what no other node takes is fetched.
+        """
+        claims = await self._inheritance.recount(part)
+        if 2 * (self.progress.left + self.progress.sent) <= self._storage.store.free:
+            size = await self._inheritance.bring_home(part, claims)
+            self.progress.left = max(0, self.progress.left - size)
+        short = await self._on_disk(self._copies.under_replicated_claims, part.digest)
+        await self._send_missing(part, claims.intersection(short))
+        await self._inheritance.bring_home(part, claims)
+
+    async def _send_missing(self, part: ClaimPart, claims: Collection[ClaimId]) -> None:
+        held = await self._on_disk(self._copies.held, part.digest)
+        await self._replicate(part, claims, held, await self._on_disk(self._offloaded.of_part, part.digest))

@@ -14,6 +14,8 @@ from capsa.node.context import NodeContext
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.claim_recovery import ClaimRecovery
 from capsa.node.copies.copy_sender import CopySender
+from capsa.node.copies.inheritance import Inheritance
+from capsa.node.copies.inheritance_search import InheritanceSearch
 from capsa.node.copies.inventories import InventorySums
 from capsa.node.copies.last_copies import LastCopies
 from capsa.node.copies.offload import Offloader
@@ -36,11 +38,14 @@ class ReplicationStack:
         self.arrivals = Arrivals(context, sender, transfers)
         self.survey = survey = Survey(context, peers, placement, fetcher)
         copy_sender = CopySender(context, peers.links, placement, fetcher, sender, transfers)
-        self.replicator = Replicator(context, peers, placement, sender, self.arrivals, survey, copy_sender)
-        self.sums = InventorySums(context)
-        self.auditor = Auditor(context, peers, placement, survey, self.replicator)
-        self.offloader = Offloader(context, peers, placement, survey, fetcher, self.replicator, self.auditor)
         self.releases = PendingReleases(context, peers, sender)
+        self.inheritance = inheritance = Inheritance(context, peers, survey, fetcher, self.releases)
+        self.replicator = Replicator(context, peers, placement, sender, self.arrivals, survey, copy_sender, inheritance)
+        self.inheritance_search = InheritanceSearch(context, peers, inheritance, self.replicator)
+        peers.members.on_change = self.inheritance_search.wake
+        self.sums = InventorySums(context)
+        self.auditor = Auditor(context, peers, placement, survey, self.replicator, inheritance)
+        self.offloader = Offloader(context, peers, placement, survey, fetcher, self.replicator, self.auditor)
         self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
         self.rebalancer = Rebalancer(context, peers, survey, copy_sender)
         self.last_copies = LastCopies(context, peers, placement, survey, copy_sender)
@@ -54,12 +59,14 @@ class ReplicationStack:
         self.auditor.met(session.peer.node)
         self.replicator.wake()
         self.releases.wake()
+        self.inheritance_search.wake()
 
     async def open(self) -> None:
-        """Recall for whom this node stores nothing, and which lost nodes were made up for."""
+        """Recall for whom this node stores nothing, which lost nodes were made up for, and which were asked."""
         await self.rebalancer.open()
         self._listeners.is_leaving = lambda: self.rebalancer.departure is not None
         await self.orphans.open()
+        await self.inheritance_search.open()
 
     async def run(self) -> None:
         """Complete copies and hand on releases until cancelled."""
@@ -68,6 +75,7 @@ class ReplicationStack:
             group.create_task(self.replicator.run())
             group.create_task(self.auditor.run())
             group.create_task(self.releases.run())
+            group.create_task(self.inheritance_search.run())
             if self._serving:
                 group.create_task(self.sums.run())
                 group.create_task(self.orphans.run())

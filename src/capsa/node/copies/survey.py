@@ -52,11 +52,18 @@ class Layout:
     """Where the blocks of a part belong now, as a holder computes it: it has no receipts to go by."""
 
     def __init__(
-        self, part: ClaimPart, statuses: Mapping[NodeId, HolderStatus], me: NodeId, preferring: Preference
+        self,
+        part: ClaimPart,
+        statuses: Mapping[NodeId, HolderStatus],
+        me: NodeId,
+        preferring: Preference,
+        heirs: Container[NodeId] = (),
     ) -> None:
+        """`heirs` are the computers that inherit the part: they may hold its blocks wherever these belong."""
         self.home = statuses.get(part.home, HolderStatus.LOST)
         self.present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT}
         self.statuses = {**statuses, me: HolderStatus.PRESENT}
+        self._heirs = [node for node in sorted(self.present) if node in heirs]
         self._part = part
         self._preferring = preferring
         self._orders: dict[int, list[NodeId]] = {}
@@ -77,7 +84,8 @@ class Layout:
 
     def likely_holders(self, index: int, wanted: int) -> list[NodeId]:
         """Return the nodes to ask for a block that so many should hold."""
-        return [node for node in self.order(index)[: wanted + SPARE] if node in self.present]
+        likely = [node for node in self.order(index)[: wanted + SPARE] if node in self.present]
+        return [*likely, *(node for node in self._heirs if node not in likely)]
 
     def need(self, index: int, wanted: int, holders: set[NodeId]) -> Need:
         """Return what `plan` has to know of a block."""
@@ -103,7 +111,10 @@ class Survey(Component):
             if status is HolderStatus.LOST
             or (retained and status is HolderStatus.PRESENT and self._peers.features.lacks(node, RETENTION))
         }
-        return Layout(part, statuses, me, self._placement.preferring(part.home, avoid | {me} if without_me else avoid))
+        owner_of = self._peers.members.roster.owner_of
+        heirs = () if owner_of(part.home) else {node for node in statuses if owner_of(node) == part.owner}
+        preferring = self._placement.preferring(part.home, avoid | {me} if without_me else avoid)
+        return Layout(part, statuses, me, preferring, heirs)
 
     async def record(self, digest: bytes, answers: Mapping[NodeId, HeldBlocks]) -> dict[ClaimId, CopyStatus]:
         """Keep what nodes confirmed of one of this home's parts; return the copies of its claims."""
@@ -194,7 +205,7 @@ class Survey(Component):
             return {}
         others = self._peers.links.reachable() & set(self._peers.members.others())
         own = {node for node in others if self._peers.members.roster.owner_of(node) == self._config.owner}
-        preferring = self._placement.preferring(self._config.node)
+        preferring = self._placement.preferring(part.home)
         first = {
             block: {*[node for node in preferring(block, others) if node in others][: copies + SPARE], *own}
             for block, copies in wanted.items()

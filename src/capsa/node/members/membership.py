@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from blake3 import blake3
@@ -16,7 +16,7 @@ from msgspec import Struct
 from capsa.core.catalog.chains import leaves
 from capsa.core.catalog.folds import Fold, Folds
 from capsa.core.catalog.heads import Chain, Floors, Head, forked, keep, newest
-from capsa.core.claims import ReleaseNote
+from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.copies.placement import Candidate, Orders
 from capsa.core.encoding import encode
 from capsa.core.gossip.sync import Gossip, Learned
@@ -73,6 +73,9 @@ class Members(Component):
         self._folds = Folds()
         self.changes = 0
         """Counts up whenever statements came or went."""
+        self.on_change: Callable[[], None] = lambda: None
+        """Called then."""
+        self._revoked: frozenset[NodeId] | None = None
         self.chain = ChainKeeper(context)
         self.floods = FloodGuard(config.owner, self.name_of)
         self._warned: set[InviteConflict | Chain] = set()
@@ -188,6 +191,20 @@ class Members(Component):
     def revoked(self) -> list[NodeId]:
         """Return the devices that signed heads for our owner, and are not theirs any more."""
         return [head.device for head in self.own_heads() if self.roster.owner_of(head.device) != self._config.owner]
+
+    def revoked_devices(self) -> frozenset[NodeId]:
+        """Return the computers whose files this one inherits: all that its owner revoked, unless it is one of them."""
+        if self._revoked is None:
+            self._revoked = self.roster.revoked_devices(self._config.owner) if self.admitted else frozenset()
+        return self._revoked
+
+    def is_inherited(self, part: ClaimPart) -> bool:
+        """Whether one of the `revoked_devices` stored a claim part."""
+        return part.owner == self._config.owner and part.home in self.revoked_devices()
+
+    def is_own(self, part: ClaimPart) -> bool:
+        """Whether this home counts and repairs the copies of a claim part: it stored the part, or inherits it."""
+        return part.home == self._config.node or self.is_inherited(part)
 
     def own_newest(self) -> list[tuple[Head, Head | None]]:
         """Return each own device's newest head, and the one that it names as complete, if that is known."""
@@ -339,6 +356,8 @@ class Members(Component):
             self._listed = self._orders = None
         if learned.statements or learned.gone:
             self.changes += 1
+            self._revoked = None
+            self.on_change()
         # Only our own owner signs what its devices have seen: no other member can raise these, or make them many.
         self._floors = self._floors.raised(head for head in learned.heads if head.owner == self._config.owner)
         for name in learned.gone:

@@ -55,6 +55,10 @@ _HELD: Final = """
 SELECT part, node, held FROM receipts WHERE part IN
     (SELECT part FROM carray(?1) AS asked CROSS JOIN claims ON claim = asked.value)
 """
+_ALONE: Final = """
+SELECT claim FROM short WHERE durable<=1 UNION SELECT claim FROM claims WHERE copies=0
+    EXCEPT SELECT claim FROM offloaded UNION SELECT claim FROM short WHERE durable=0
+"""
 _HELD_BY: Final = """
 SELECT DISTINCT digest FROM carray(?1) AS asked CROSS JOIN receipts ON node = asked.value JOIN parts ON number = part
 """
@@ -263,6 +267,12 @@ class CopyRecords:
             offline.update(node for node in away if there[node] & reach)
         return [found.get(ClaimId(claim)) for claim in claims], offline
 
+    def block_counts(self, claims: Sequence[bytes]) -> list[int]:
+        """Return how many blocks of each claim are counted here."""
+        sql = "SELECT claim, sum(blocks) FROM claims WHERE claim IN carray(?1) GROUP BY claim"
+        counts = {claim: int(str(blocks)) for claim, blocks in self.database.among(sql, claims)}
+        return [counts.get(claim, 0) for claim in claims]
+
     def ranges(self, claims: Sequence[bytes], part: int, index: int, limit: int) -> list[PartRange]:
         """Return up to `limit` ranges of these claims in order, from one with blocks at or behind this place."""
         rows = self.database.among(_RANGES, claims, part, index, limit)
@@ -296,14 +306,21 @@ class CopyRecords:
         """Return the under-replicated claims of a part."""
         return [ClaimId(claim) for claim in self.database.blobs("SELECT claim FROM short WHERE part=?", part)]
 
+    def parts_without_copies(self, after: bytes) -> list[bytes]:
+        """Return, in order, the parts behind one that have claims with a block on no node whose copies count."""
+        return self.database.blobs("SELECT DISTINCT part FROM short WHERE part>? AND durable=0 ORDER BY part", after)
+
+    def without_copies(self, part: bytes) -> list[bytes]:
+        """Return these claims of a part."""
+        return self.database.blobs("SELECT claim FROM short WHERE part=? AND durable=0", part)
+
     def under_replicated_count(self) -> int:
         """Return how many claims are under-replicated."""
         return int(str(self.database.rows("SELECT count(DISTINCT claim) FROM short")[0][0]))
 
     def alone_count(self, present: Container[NodeId]) -> int:
         """Return how many claims have blocks that none of the nodes that are `present` has, as far as is known."""
-        alone = "SELECT claim FROM short WHERE durable<=1 UNION SELECT claim FROM claims WHERE copies=0"
-        found = set(self.database.blobs(alone))
+        found = set(self.database.blobs(_ALONE))
         absent = [node for node in self.holders() if node not in present]
         for digest in {part.digest for node in absent for part in self.parts_of(node)}:
             number, there = self._number(digest), 0

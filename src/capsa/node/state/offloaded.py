@@ -1,7 +1,8 @@
 """Record in `state.db` which claims are offloaded: other nodes have all their copies, and this home needs none.
 
 That is noted for each part of a claim, once as many other nodes have proven its blocks, and before any is deleted here.
-*Adopted* claims are offloaded from the start: another device stored their blocks, and none ever belongs here.
+*Adopted* claims are offloaded from the start: another device stored their blocks, and none belongs here, unless
+they are inherited and lack copies (`capsa.node.copies.inheritance`).
 """
 
 from __future__ import annotations

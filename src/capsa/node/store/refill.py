@@ -17,18 +17,9 @@ from contextlib import suppress
 
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.messages import GetPart
-from capsa.errors import (
-    CapsaError,
-    IntegrityError,
-    NoSpaceError,
-    NotFoundError,
-    ProtocolError,
-    UnreachableError,
-)
-from capsa.net.session import Session
+from capsa.errors import CapsaError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.node.context import Component, NodeContext
-from capsa.node.copies.inventories import list_parts
+from capsa.node.copies.inventories import fetch_parts
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
@@ -51,8 +42,6 @@ _TRIES_MAX = 40
 """After which a member that is there, and cannot be asked for all it has, is left out for now: nothing is collected
 while a refill is under way, and one member that lies, or whose disk fails, must not keep others from that for good."""
 _AT_ONCE = 4
-_DAMAGED_MAX = 64
-"""Claims that a node may list and not have; with more of them it is not worth asking on."""
 
 
 class Refiller(Component):
@@ -70,6 +59,7 @@ class Refiller(Component):
         self._evicted = replication.rebalancer.evicted
         self._limits = limits
         self._claim_recovery = replication.claim_recovery
+        self._inheritance = replication.inheritance
         failure = "refilling was interrupted, and will continue"
         self._worker = PeriodicWorker(self._refill_if_due, pause=self._timing.mend, log=_log, failure=failure)
         self._opened = False
@@ -107,9 +97,9 @@ class Refiller(Component):
         await self._on_disk(self._state.set_value, _LOOKED_OVER, recovered)
 
     async def _wanted(self, part: ClaimPart) -> list[tuple[BlockId, ClaimId]]:
-        """Return the blocks of a part that belong here: this home's own unless offloaded, or this node's picks."""
+        """Return the blocks of a part that belong here: those counted here unless offloaded, or this node's picks."""
         node = self._config.node
-        if part.home == node:
+        if part.home == node or not await self._on_disk(self._state.copies.unknown, [part.digest]):
             offloaded = await self._on_disk(self._state.offloaded.of_part, part.digest)
             adopted = await self._on_disk(self._state.offloaded.adopted, part.digest)
             return [
@@ -205,37 +195,26 @@ class Refiller(Component):
         A part that lacks blocks which only an absent node may have is left for another time; the rest is taken.
         """
         whole = True
-        damaged = 0
         try:
             session = await self._links.session(node)
             known, lost = set(await self._store.parts()), set(await self._store.lost_parts())
-            async for digest in list_parts(session, timeout=self._timing.ask):
-                if digest in known:
-                    continue
-                try:
-                    whole &= await self._take_part(session, digest, lost=digest in lost)
-                except (IntegrityError, NotFoundError) as error:  # others may have it, and this node has others
-                    damaged += 1
-                    if damaged > _DAMAGED_MAX:
-                        raise
-                    _log.debug("node %s could not send a claim: %s", node.hex()[:8], error.message)
+            async for part in fetch_parts(session, self._config.network, without=known, timeout=self._timing.ask):
+                whole &= await self._take_part(part, lost=part.digest in lost)
             return whole
         except CapsaError as error:
             _log.debug("node %s could not be asked for its claims: %s", node.hex()[:8], error.message)
             return False
 
-    async def _take_part(self, session: Session, digest: bytes, *, lost: bool) -> bool:
-        """Fetch a part, and those of its blocks that belong here; return False if some cannot be fetched for now.
+    async def _take_part(self, part: ClaimPart, *, lost: bool) -> bool:
+        """Store a part, and those of its blocks that belong here; return False if some cannot be fetched for now.
 
         One that was `lost` is taken whatever it covers; so is one that claims what is here and seems unclaimed.
         """
-        reply = await session.call(GetPart(digest), timeout=self._timing.ask)
-        part = ClaimPart.parse(reply.payload, self._config.network)
-        if part.digest != digest:
-            raise ProtocolError("A node sent another claim part than it was asked for.")
         if part.owner in self._evicted or not self._members.roster.is_member(part.owner):
             return True  # its owner was revoked: others may still have what it claimed, and this node need not take it
-        store = self._store if part.home == self._config.node else self._storage.guests
+        if self._members.is_inherited(part) and await self._inheritance.take(part):
+            return True
+        store = self._store if self._members.is_own(part) else self._storage.guests
         try:
             async with self._claim_recovery.taking(part) as ended:
                 return await self._keep(part, store, ended, lost=lost)
@@ -250,7 +229,7 @@ class Refiller(Component):
         wanted = [(block, claim) for block, claim in await self._wanted(part) if claim not in ended]
         if lost:
             await store.claim(part)
-        if not wanted and part.home != self._config.node and not await self._has_unclaimed(part.ids):
+        if not wanted and not self._members.is_own(part) and not await self._has_unclaimed(part.ids):
             return True
         missing = set(await self._store.missing([block for block, _ in wanted]))
         if not missing or store not in self._crowded:
@@ -282,7 +261,7 @@ class Refiller(Component):
         """Claim a part that is not fetched for want of space, if blocks of it are here: they would be deleted."""
         if await self._has_unclaimed(part.ids):
             await store.claim(part)
-            if part.home == self._config.node:  # whose own copies count: the rest is fetched as damaged blocks are
+            if self._members.is_own(part):  # whose own copies count: the rest is fetched as damaged blocks are
                 wanted = [block for block, _ in await self._wanted(part)]
                 await self._store.quarantine(await self._store.missing(wanted))
 

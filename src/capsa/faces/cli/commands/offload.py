@@ -19,7 +19,7 @@ from capsa.faces.cli.reports import Report
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Frees this computer's disk of files that it stored. First, one more node gets a copy, so that as many are left; "
+    "Frees this computer's disk of stored files. First, one more node gets a copy, so that as many are left; "
     "when the others have proven all copies, the one here is deleted. The files stay in 'capsa ls', and reading them "
     "fetches them from the others, without keeping them here. With too few other nodes, nothing is deleted. Files of "
     "up to 128 KiB stay. The originals in your own folders are not touched: delete them yourself."

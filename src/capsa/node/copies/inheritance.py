@@ -1,0 +1,114 @@
+"""Count the claim parts of computers that the owner revoked like this home's own, and fetch those that lack copies.
+
+Nothing is signed, so this takes no keys, and each of the owner's computers does it by itself. A claim whose blocks are
+not all here is *adopted* (`capsa.node.state.offloaded`): it wants one more copy on other nodes, as the holders make it
+for a lost home (`capsa.node.copies.orphans`). They go on copying and moving such blocks, and tell no heir of it.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Set
+from typing import Final
+
+from capsa.core.claims import ClaimItem, ClaimPart
+from capsa.core.copies.holder_status import bits_of, indexes_of
+from capsa.core.ids import ClaimId
+from capsa.errors import NoSpaceError, NotFoundError, UnreachableError
+from capsa.node.blocks.fetcher import Fetcher
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.releases import PendingReleases
+from capsa.node.copies.survey import Survey
+from capsa.node.peers.stack import PeerStack
+from capsa.node.state.copies import HeldBlocks
+
+_FETCHED_AT_ONCE: Final = 8
+
+
+class Inheritance(Component):
+    """Keeps the records of inherited parts. `capsa.node.copies.inheritance_search` finds these."""
+
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, survey: Survey, fetcher: Fetcher, releases: PendingReleases
+    ) -> None:
+        super().__init__(context)
+        self._store = context.storage.store
+        self._copies = self._state.copies
+        self._offloaded = self._state.offloaded
+        self._liveness = peers.liveness
+        self._survey = survey
+        self._fetcher = fetcher
+        self._releases = releases
+
+    async def take(self, part: ClaimPart) -> bool:
+        """Store an inherited part, and count its copies from now on; return False if they are counted already."""
+        async with self._storage.offloading:
+            if not await self._on_disk(self._copies.unknown, [part.digest]):
+                return False
+            await self._store.claim(part)  # from now on nothing of it is deleted here
+            missing = set(await self._store.missing(part.ids))
+            elsewhere = {item.claim for item in part.items if not missing.isdisjoint(item.ids)}
+            await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders())
+        await self.recount(part)
+        return True
+
+    async def recount(self, part: ClaimPart) -> set[ClaimId]:
+        """Ask the members for releases and copies of a part; return the claims whose blocks can all be had now.
+
+        A block in a holder's bin cannot: capsa 0.1.0 does not tell of releases, and removed files must not come back.
+        """
+        released = await self._releases.learn_all(part) | {*await self._storage.segments.released_in(part.digest)}
+        await self._on_disk(self._state.claims.end, sorted(released))
+        claims = {item.claim for item in part.items} - released
+        here = set(part.ids) - set(await self._store.missing(part.ids))
+        with self._copies.asking() as asking:
+            asked, present = defaultdict(set, await self._survey.find(part, claims)), self._liveness.present()
+            for node, bits in (await self._on_disk(self._copies.held, part.digest)).items():
+                for index in indexes_of(bits) if node in present else ():
+                    asked[index].add(node)
+            found = await self._survey.prove(part.ids, asked, here=here)
+            answers = {
+                node: HeldBlocks(
+                    bits_of(found.lacking[node]), bits_of(i for i in asked if node in found.holders[i]), asking
+                )
+                for node in set().union(*asked.values())
+            }
+            await self._survey.record(part.digest, answers)
+        nowhere = (
+            item for index, (block, _, item) in enumerate(part.blocks) if not found.holders[index] and block not in here
+        )
+        return claims - {item.claim for item in nowhere}
+
+    async def bring_home(self, part: ClaimPart, claims: Set[ClaimId]) -> int:
+        """Fetch those of these claims that are adopted and lack copies, while the disk has room to spare for them.
+
+        Returns the bytes that were to be fetched.
+        """
+        due = claims & await self._wanted_here(part.digest)
+        missing, spare = set(await self._store.missing(part.ids)), await self._store.room_to_spare()
+        chosen, size = list[ClaimItem](), 0
+        for item in (item for item in part.items if item.claim in due):
+            more = sum(length for block, length in zip(item.ids, item.sizes, strict=True) if block in missing)
+            if size + more <= spare:
+                chosen.append(item)
+                size += more
+        blocks = [(block, item.claim) for item in chosen for block in item.ids if block in missing]
+        skipping = (NoSpaceError, NotFoundError, UnreachableError)
+        await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=skipping)
+        # Snapshots, also those that this home made meanwhile, claim the same blocks.
+        ids = [block for item in chosen for block in item.ids]
+        for digest in (part.digest, *await self._storage.segments.parts_sharing(part.digest, ids)) if ids else ():
+            await self.count_here(digest)
+        return size
+
+    async def _wanted_here(self, digest: bytes) -> set[ClaimId]:
+        adopted = await self._on_disk(self._offloaded.adopted, digest)
+        return adopted.intersection(await self._on_disk(self._copies.under_replicated_claims, digest))
+
+    async def count_here(self, digest: bytes) -> None:
+        """Count this home's copy of a part's adopted claims that lack copies, if all their blocks are here."""
+        if (wanted := await self._wanted_here(digest)) and (part := await self._storage.readable_part(digest)):
+            async with self._storage.offloading:
+                missing = set(await self._store.missing(part.ids))
+                whole = [item.claim for item in part.items if item.claim in wanted and missing.isdisjoint(item.ids)]
+                await self._on_disk(self._offloaded.remove, digest, whole, self._liveness.holders())

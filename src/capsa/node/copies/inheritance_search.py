@@ -1,0 +1,164 @@
+"""Find the claim parts of computers that the owner revoked: ask each member once after each revocation."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections import Counter
+from collections.abc import AsyncIterator
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.claims import ClaimPart
+from capsa.core.control.commands import Done
+from capsa.core.control.copies import Disregard, ListStranded, Stranded
+from capsa.core.copies.holder_status import HolderStatus
+from capsa.core.ids import NodeId
+from capsa.errors import CapsaError
+from capsa.net.rpc import Answer
+from capsa.net.session import Handlers, Session
+from capsa.node.blocks.sender import Refusals
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.inheritance import Inheritance
+from capsa.node.copies.inventories import fetch_parts
+from capsa.node.copies.replicator import Replicator
+from capsa.node.peers.stack import PeerStack
+from capsa.node.periodic import PeriodicWorker
+from capsa.runtime import loop_time
+
+_log = logging.getLogger(__name__)
+_PROGRESS: Final = "inherited"
+_PROGRESS_SIZE_MAX: Final = 4 * 1024 * 1024
+_MEMBER_SECONDS: Final = 3600.0
+"""How long one member is asked before the others have their turn: one that lies can list parts without end."""
+
+
+class _Progress(Struct, frozen=True, array_like=True):
+    """The `revoked` computers whose parts are sought, and the nodes, this one included, that are still to be asked."""
+
+    revoked: frozenset[bytes] = frozenset()
+    unasked: frozenset[bytes] = frozenset()
+
+
+class InheritanceSearch(Component):
+    """Asks the members that answer at once, and the others when they are back."""
+
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, inheritance: Inheritance, replicator: Replicator
+    ) -> None:
+        super().__init__(context)
+        self._copies = self._state.copies
+        self._peers = peers
+        self._members = peers.members
+        self._inheritance = inheritance
+        self._replicator = replicator
+        failure = "counting the files of revoked computers postponed"
+        self._worker = PeriodicWorker(self._look, pause=None, log=_log, failure=failure)
+        self._progress = _Progress()
+        self._asking = False
+        self._failures = Counter[NodeId]()
+        self._failed = Refusals(self._timing.replicate)
+        self._revisited_at = -math.inf
+        self.handlers: Handlers = {ListStranded: self._list_stranded, Disregard: self._disregard}
+
+    @property
+    def under_way(self) -> bool:
+        """Whether members that answer are still to be asked."""
+        return self._asking or self._is_outdated()
+
+    @property
+    def unasked(self) -> list[NodeId]:
+        """Return the members that may have parts which are not counted here."""
+        return [node for node in self._members.others() if node in self._progress.unasked]
+
+    def wake(self) -> None:
+        """Look at once for revocations, and for members that can be asked."""
+        self._worker.wake()
+
+    async def open(self) -> None:
+        """Recall which members were asked."""
+        self._progress = await self._load_value(_PROGRESS, _Progress, size_max=_PROGRESS_SIZE_MAX) or _Progress()
+
+    async def run(self) -> None:
+        """Ask members until cancelled."""
+        await self._worker.run(at_once=True)
+
+    def _is_outdated(self) -> bool:
+        """Whether all must be asked anew: after a revocation, or if an unasked member left, and handed on its parts."""
+        revoked, nodes = self._members.revoked_devices(), {self._config.node, *self._members.others()}
+        return bool(revoked) and (revoked != self._progress.revoked or not self._progress.unasked <= nodes)
+
+    async def _look(self) -> None:
+        if not self._members.revoked_devices():
+            return
+        self._worker.pause = self._timing.replicate  # should this fail
+        await self._peers.gossiper.catch_up()
+        if self._is_outdated():
+            await self._peers.gossiper.ask_all()  # a new home may not know all members yet
+            nodes = frozenset((self._config.node, *self._members.others()))
+            self._progress = _Progress(self._members.revoked_devices(), nodes)
+        there = (self._config.node, *self._peers.links.within_reach())
+        if due := [node for node in there if node in self._progress.unasked and node not in self._failed.nodes()]:
+            await self._ask_each(due)
+        if due or loop_time() - self._revisited_at >= self._timing.confirm:
+            await self._revisit()
+        if self._progress.unasked.isdisjoint(there):
+            self._worker.pause = self._timing.confirm
+
+    async def _ask_each(self, nodes: list[NodeId]) -> None:
+        """Take the inherited parts of these nodes. One that fails is asked again after ever longer pauses."""
+        self._asking = True
+        try:
+            seen = set(await self._on_disk(self._copies.known_parts))
+            for node in nodes:
+                try:
+                    async with asyncio.timeout(_MEMBER_SECONDS):
+                        await self._ask(node, seen)
+                except (CapsaError, TimeoutError) as error:
+                    _log.debug("node %s could not be asked for its claims: %r", node.hex()[:8], error)
+                    self._failures[node] += 1
+                    self._failed.add(node, times=self._failures[node] ** 2)
+                else:
+                    self._progress = _Progress(self._progress.revoked, self._progress.unasked - {node})
+                    await self._save_value(_PROGRESS, self._progress)
+        finally:
+            self._asking = False
+
+    async def _ask(self, node: NodeId, seen: set[bytes]) -> None:
+        parts: AsyncIterator[ClaimPart]
+        if node == self._config.node:
+            here = [digest for digest in await self._storage.store.parts(self._config.owner) if digest not in seen]
+            parts = (part for digest in here if (part := await self._storage.readable_part(digest)) is not None)
+        else:
+            session = await self._peers.links.session(node)
+            parts = fetch_parts(session, self._config.network, without=seen, timeout=self._timing.ask)
+        async for part in parts:
+            if self._members.is_inherited(part):
+                await self._inheritance.take(part)
+            seen.add(part.digest)
+
+    async def _revisit(self) -> None:
+        """Have the inherited parts that lack copies looked at: holders may have made some, or the disk got room."""
+        self._revisited_at = loop_time()
+        short = await self._on_disk(self._copies.under_replicated_parts)
+        self._replicator.revisit([digest for digest in short if await self._is_inherited(digest)])
+
+    async def _is_inherited(self, digest: bytes) -> bool:
+        return (part := await self._storage.readable_part(digest)) is not None and self._members.is_inherited(part)
+
+    # --- for commands
+
+    async def _list_stranded(self, session: Session, message: ListStranded, payload: memoryview) -> Answer:
+        """Name none while a member that may come back is unasked: it may have the blocks, or a later catalog."""
+        statuses = self._peers.liveness.holders()
+        if not self.under_way and all(statuses.get(node) is HolderStatus.LOST for node in self.unasked):
+            for digest in await self._on_disk(self._copies.parts_without_copies, message.after):
+                if await self._is_inherited(digest):
+                    return Stranded(digest, tuple(await self._on_disk(self._copies.without_copies, digest))), ()
+        return Stranded(), ()
+
+    async def _disregard(self, session: Session, message: Disregard, payload: memoryview) -> Answer:
+        await self._on_disk(self._copies.end, message.claims)
+        return Done(), ()

@@ -1,0 +1,475 @@
+"""The files of a revoked computer: the owner's others count, repair and offload them as their own."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.api.copies.verification import verify_copies
+from capsa.client.copies.counts import ask_copies, wait_for_inheritance
+from capsa.client.copies.offload import FileOffloader
+from capsa.client.files.blocks import blocks_of
+from capsa.client.members import publish, read_roster
+from capsa.client.puts.jobs import PutOptions
+from capsa.core.claims import ClaimItem
+from capsa.core.control import status as q
+from capsa.core.control.copies import Evict, Evicted
+from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
+from capsa.core.members.statements import revoke
+from capsa.stores.segments import SegmentStore
+from capsa.testing.world.inspection import holdings, lose_store
+from capsa.testing.world.lying.lies import Lie
+from capsa.testing.world.lying.node import lying
+from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle
+from capsa.testing.world.sources import START
+from capsa.testing.world.world import simulate
+from tests.scenarios.test_devices import settle_again
+from tests.scenarios.test_gaps import snapshots_of
+from tests.scenarios.test_offloading import Witness
+from tests.scenarios.test_removal import claim_of, remove, view_of
+
+QUICK = replace(TIMING, repair_after=120.0, confirm=15.0, collect=15.0, mend=10.0, confirm_returned=10.0)
+SETTLED = 40.0
+"""Seconds in which audits, orphan repair and offloading have had several turns."""
+FILM = 20_000
+
+
+class Estate:
+    """Ann's first computer has stored a film and a note at her friends'; a laptop of hers is to inherit them."""
+
+    def __init__(self, world, friends, *, copies=1):
+        self.world, self.friends = world, friends.split()
+        self.circle = Circle(world, ["ann", *self.friends], copies=copies)
+        self.files = {"film": world.chance.randbytes(FILM), "note": b"note"}
+        for name in self.circle.members:
+            self.circle.change(name, timing=QUICK)
+
+    async def begin(self):
+        await self.circle.gather()
+        await self.circle.put("ann", self.files)
+        return self
+
+    async def add(self, name="laptop", **settings):
+        await settle_again(self.circle, name, of="ann", via=self.friends[0], timing=QUICK, **settings)
+        await self.circle.met(*self.running)
+
+    @property
+    def running(self):
+        return [name for name in self.circle.members if self.circle.host(name).running]
+
+    async def revoke(self, name="ann", *, at="laptop"):
+        await self.circle.cut_power(name)
+        subject, key = self.circle.members[name].device.node, self.circle.members[at].keys.signing
+        roster = await self.circle.run(at, lambda client: read_roster(client.link, self.circle.network))
+        statement = revoke(key, roster.network, subject=subject, created=int(START), keeps=roster.works_of(subject))
+        await self.circle.run(at, lambda client: publish(client.link, [statement]))
+        await self.circle.run(at, lambda client: wait_for_inheritance(client.link))
+
+    async def start(self, *names):
+        self.circle.start(*names)
+        await self.circle.met(*self.running)
+
+    async def ask(self, message, reply, at="laptop"):
+        return await self.circle.run(at, lambda client: client.link.ask(message, reply))
+
+    async def status(self, at="laptop"):
+        return await self.ask(q.Status(), q.StatusReply, at)
+
+    async def copies(self, key="film", at="laptop"):
+        versions, home = (await view_of(self.circle, at, key)).versions, self.circle.members[at].device.node
+        [found] = await self.circle.run(at, lambda client: ask_copies(client.link, versions, home=home))
+        return found
+
+    async def counts(self, key="film", at="laptop"):
+        found = await self.copies(key, at)
+        return found.durable, found.wanted, "elsewhere" if found.offloaded else "here" if found.counted else "unknown"
+
+    async def offload(self, key="film", at="laptop", *, undo=False):
+        async def work(client):
+            contents, home = await client.files.catalog.contents(), self.circle.members[at].device.node
+            offloader = FileOffloader(client.link, contents, home=home, undo=undo, small=PAGE_SIZE)
+            return [one async for one in offloader.offload([key])]
+
+        [outcome] = await self.circle.run(at, work)
+        return outcome
+
+    async def verify(self, at="laptop", **how):
+        return await self.circle.run(at, lambda client: verify_copies(client.files.recorder, shape=SHAPE, **how))
+
+    async def taken(self, sender=None):
+        """The bytes of blocks that all running nodes were sent, by one node or by any."""
+        node = sender and self.circle.members[sender].device.node
+        replies = [await self.ask(q.Transfers(), q.TransfersReply, name) for name in self.running]
+        return sum(line.taken_size for reply in replies for line in reply.nodes if node in (None, line.node))
+
+    async def is_quiet(self):
+        """Whether no block is sent for a while, and no node is accused of losing some."""
+        before = await self.taken()
+        await asyncio.sleep(SETTLED)
+        return await self.taken() == before and not any([(await self.status(name)).missed for name in self.running])
+
+    async def on_disks(self, claim):
+        """Stop all nodes; return on how many disks the blocks of a claim are, as the set of these numbers."""
+        counts = Counter()
+        for name in self.running:
+            await self.circle.host(name).stop()
+            counts.update(block for one, block in await holdings(self.circle, name) if one == claim)
+        return set(counts.values())
+
+
+def scenario(friends, *, copies=1, seed=0):
+    def run(story):
+        async def main(world):
+            await story(await Estate(world, friends, copies=copies).begin())
+
+        simulate(main, seed)
+
+    return run
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize("capacity", [0, pytest.param(10**9, marks=pytest.mark.full)])
+def test_an_heir_makes_the_missing_copy_on_its_own_disk_and_uploads_nothing(capacity):
+    @scenario("ben")
+    async def _(estate):
+        await estate.add(capacity=capacity)
+        await estate.revoke()
+        await estate.circle.completed("laptop", within=10)
+        assert [await estate.counts(key) for key in estate.files] == [(2, 2, "here")] * 2
+        report = await estate.verify()
+        assert (report.files, report.missing, report.wanted) == (2, 0, 2)
+        stored = await estate.circle.put("laptop", estate.files)
+        assert [(one.unchanged, one.durable, one.wanted) for one in stored.values()] == [(True, 2, 2)] * 2
+        [ben] = (await estate.ask(q.Balance(), q.BalanceReply)).owners
+        assert ben.kept_by > FILM
+        assert await estate.taken("laptop") == 0
+
+        await estate.circle.host("ben").stop()
+        await estate.circle.host("laptop").restart()
+        assert await estate.circle.get_key("laptop", "film") == estate.files["film"]
+        assert not (await estate.ask(q.Unfinished(), q.UnfinishedReply)).unasked
+
+
+@pytest.mark.gate
+def test_what_holders_have_made_up_for_stays_with_them_until_it_is_asked_for():
+    @scenario("ben cat")
+    async def _(estate):
+        await estate.circle.cut_power("ann")
+        await asyncio.sleep(QUICK.repair_after + 30)
+        await estate.add(capacity=0)
+        await estate.revoke()
+        assert [await estate.counts(key) for key in estate.files] == [(2, 2, "elsewhere")] * 2
+        assert (await estate.status()).size_bytes < FILM / 4
+        for key in estate.files:
+            assert (await estate.offload(key, undo=True)).size == len(estate.files[key])
+            assert await estate.counts(key) == (2, 2, "here")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("heirs", [{"laptop": 0}, {"laptop": 10**9}, {"laptop": 10**9, "server": 10**9}], ids=str)
+def test_heirs_and_holders_come_to_rest_with_all_copies(heirs, seed):
+    @scenario("ben cat dan", seed=seed)
+    async def _(estate):
+        for name, capacity in heirs.items():
+            await estate.add(name, capacity=capacity)
+        await estate.revoke()
+        await asyncio.sleep(SETTLED)
+        assert await estate.is_quiet()
+        for name in heirs:
+            assert (await estate.offload(at=name)).error is None
+        await asyncio.sleep(SETTLED)
+        assert await estate.is_quiet()
+        assert [(await estate.status(name)).underreplicated for name in heirs] == [0] * len(heirs)
+        assert min(await estate.on_disks(await claim_of(estate.circle, "laptop", "film"))) == 2
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("copies", [0, 1])
+def test_two_heirs_that_offload_at_once_lose_nothing(copies, seed, monkeypatch):
+    Witness(monkeypatch, copies + 1)
+
+    @scenario("ben", copies=1, seed=seed)
+    async def _(estate):
+        circle, heirs = estate.circle, ("laptop", "server")
+        film = estate.world.chance.randbytes(FILM)
+        await circle.put("ann", {"rare": film}, PutOptions(copies=copies))
+        if not copies:
+            assert (await estate.offload("rare", "ann")).error is None
+        for name in heirs:
+            await estate.add(name)
+        await estate.revoke()
+        await asyncio.sleep(10)
+        for name in heirs:
+            assert (await estate.offload("rare", name, undo=True)).error is None
+        await asyncio.sleep(SETTLED)
+        await asyncio.gather(*(estate.offload("rare", name) for name in heirs))
+        await asyncio.sleep(SETTLED)
+        assert await estate.is_quiet()
+        assert await circle.get_key("laptop", "rare") == film
+
+
+@pytest.mark.full
+def test_two_heirs_that_leave_at_once_do_not_count_on_each_other():
+    @scenario("ben")
+    async def _(estate):
+        heirs = ("laptop", "server")
+        for name in heirs:
+            await estate.add(name)
+        await estate.revoke()
+        await asyncio.sleep(10)
+        for name in heirs:
+            assert (await estate.offload(at=name, undo=True)).error is None
+        await estate.circle.cut_power("ben")
+        await asyncio.sleep(SETTLED)
+        await asyncio.gather(*(estate.ask(Leave(LeaveStep.BEGIN), LeaveReply, name) for name in heirs))
+        await asyncio.sleep(SETTLED)
+        verdicts = [judge_readiness(await estate.ask(Leave(LeaveStep.ASK), LeaveReply, name)) for name in heirs]
+        assert verdicts != [Readiness.READY] * 2
+
+
+@pytest.mark.full
+def test_a_holder_that_evicts_the_owner_is_not_accused_or_sent_it_again():
+    @scenario("ben cat dan")
+    async def _(estate):
+        await estate.add(capacity=0)
+        await estate.revoke()
+        await asyncio.sleep(SETTLED)
+        assert (await estate.offload(undo=True)).error is None
+        evicted = await estate.ask(Evict((estate.circle.members["ann"].keys.owner,)), Evicted, "ben")
+        assert evicted.owners[0].size_bytes
+        await asyncio.sleep(SETTLED)
+        assert await estate.is_quiet()
+        assert not (await estate.ask(Evict(()), Evicted, "ben")).owners[0].size_bytes
+        assert (await estate.verify()).missing == 0
+
+
+@pytest.mark.gate
+def test_a_member_that_was_off_is_named_and_asked_when_it_is_back():
+    @scenario("ben cat")
+    async def _(estate):
+        await estate.circle.host("cat").stop()
+        await estate.circle.put("ann", {"late": b"late" * 1000})
+        await estate.start("cat")
+        await estate.add(capacity=0)
+        late = await view_of(estate.circle, "laptop", "late")
+        await estate.circle.host("ben").stop()
+        await estate.revoke()
+        await estate.circle.host("laptop").restart()
+        await asyncio.sleep(5)
+        work = await estate.ask(q.Unfinished(), q.UnfinishedReply)
+        assert (work.inheriting, [line.name for line in work.unasked]) == (False, ["ben"])
+        home = estate.circle.members["laptop"].device.node
+        [found] = await estate.circle.run("laptop", lambda client: ask_copies(client.link, late.versions, home=home))
+        assert (found.durable, found.wanted, found.counted) == (0, 2, False)
+        assert "not known" in (await estate.offload("late", undo=True)).error.message
+
+        await estate.start("ben")
+        await asyncio.sleep(10)
+        assert not (await estate.ask(q.Unfinished(), q.UnfinishedReply)).unasked
+        assert [(await estate.counts(key))[:2] for key in ("film", "late")] == [(2, 2)] * 2
+        assert (await estate.copies("late")).counted
+
+
+@pytest.mark.full
+def test_an_heir_is_inherited_from_in_turn():
+    @scenario("ben")
+    async def _(estate):
+        await estate.add(capacity=0)
+        await estate.revoke()
+        await estate.circle.put("laptop", {"letter": b"letter" * 1000})
+        await estate.add("server", capacity=0)
+        await estate.revoke("laptop", at="server")
+        await estate.circle.completed("server", within=10)
+        assert [await estate.counts(key, "server") for key in ("film", "letter")] == [(2, 2, "here")] * 2
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("when", ["before", "after"])
+def test_a_release_that_an_heir_missed_brings_nothing_back(when):
+    @scenario("ben")
+    async def _(estate):
+        claim = await claim_of(estate.circle, "ann", "film")
+        if when == "after":
+            await estate.add(capacity=0)
+            await estate.add("server", capacity=0)
+            await estate.revoke()
+            await estate.circle.completed("laptop", within=10)
+            await estate.circle.host("laptop").stop()
+            await estate.circle.run("server", lambda client: remove(client, "film"))
+            await asyncio.sleep(1)
+            await estate.circle.cut_power("server")
+            await estate.start("laptop")
+        else:
+            await estate.circle.run("ann", lambda client: remove(client, "film"))
+            await estate.add(capacity=0)
+            await estate.revoke()
+        await asyncio.sleep(SETTLED)
+        assert await estate.is_quiet()
+        assert (await estate.status()).underreplicated == 0
+        assert await estate.on_disks(claim) == set()
+
+
+@pytest.mark.full
+def test_what_fits_nowhere_is_short_and_the_disk_keeps_room_for_new_files():
+    @scenario("ben")
+    async def _(estate):
+        circle, large = estate.circle, estate.world.chance.randbytes(400_000)
+        await circle.put("ann", {"large": large})
+        await estate.add(capacity=0)
+        disk = circle.host("laptop").disk
+        free, total = disk.space()
+        disk.capacity = (total - free + 300_000) * 10 // 9
+        await estate.revoke()
+        await asyncio.sleep(SETTLED)
+        assert (await estate.counts("film"), await estate.counts("large")) == ((2, 2, "here"), (1, 2, "elsewhere"))
+        assert (await estate.status()).underreplicated == 1
+        assert (await estate.verify(repair=True)).left
+        assert (await circle.put("laptop", {"letter": b"letter"}))["letter"].error is None
+
+        disk.capacity = total
+        await circle.completed("laptop", within=SETTLED)
+
+
+@pytest.mark.full
+def test_an_heir_that_lost_its_store_fetches_its_copies_again():
+    @scenario("ben")
+    async def _(estate):
+        await estate.add(capacity=0)
+        await estate.revoke()
+        await estate.circle.completed("laptop", within=10)
+        await estate.circle.host("laptop").stop()
+        lose_store(estate.circle.host("laptop"))
+        await estate.start("laptop")
+        await asyncio.sleep(SETTLED)
+        assert await estate.on_disks(await claim_of(estate.circle, "laptop", "film")) == {2}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("steps", range(5, 200, 15))
+def test_an_heir_that_dies_on_the_way_goes_on(steps):
+    @scenario("ben")
+    async def _(estate):
+        await estate.add(capacity=0)
+        await estate.add("server", capacity=0)
+        estate.circle.host("laptop").fail_power_after(steps)
+        await estate.revoke(at="server")
+        await asyncio.sleep(10)
+        await estate.circle.cut_power("laptop")
+        await estate.circle.host("server").stop()
+        await estate.start("laptop")
+        await asyncio.sleep(10)
+        assert (await estate.copies()).counted
+        assert (await estate.status()).underreplicated == 0
+        assert (await estate.verify()).missing == 0
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("lie", [Lie.FALSE_HAVE, Lie.GARBAGE, Lie.WRONG_BLOCK, Lie.FORGOTTEN_CLAIMS, Lie.OVERSIZED])
+def test_a_member_that_lies_keeps_no_file_from_its_copies(lie):
+    @scenario("ben")
+    async def _(estate):
+        circle = estate.circle
+        await estate.add(capacity=0)
+        circle.add(lying(circle.newcomer("mal", circle.invite(), via="ben"), {lie}, estate.world.chance))
+        circle.change("mal", timing=QUICK)
+        circle.start("mal")
+        await asyncio.sleep(10)
+        await estate.revoke()
+        await asyncio.sleep(2 * SETTLED)
+        assert (await estate.counts())[:2] == (2, 2)
+        assert min(await estate.on_disks(await claim_of(circle, "laptop", "film"))) >= 2
+
+
+@pytest.mark.gate
+def test_a_lost_file_stays_short_and_a_put_that_never_ended_does_not():
+    @scenario("ben")
+    async def _(estate):
+        circle = estate.circle
+
+        async def claim_again(client):
+            """Leave what a put does that is not recorded: a claim, here on the film's blocks, that no file has."""
+            version = (await (await client.files.catalog.contents()).look_up("film")).current
+            infos = [info async for info in blocks_of(version.cap, client.link.fetch, SHAPE)]
+            ids, sizes = zip(*((info.block, info.size) for info in infos), strict=True)
+            await client.files.recorder.signer.commit(0, [ClaimItem(bytes(16), 1, 0, ids, sizes)])
+            return version.claim, infos[1].block
+
+        claim, block = await circle.run("ann", claim_again)
+        await circle.cut_power("ann")
+        await circle.host("ben").stop()
+
+        async def lose_block(host):
+            store = SegmentStore(host.disk, workers=host.workers, clock=host.clock, entropy=host.entropy)
+            await store.open()
+            await store.give_up([block], circle.members["ann"].keys.owner, [claim, bytes(16)])
+            await store.close()
+
+        circle.host("ben").start(lose_block)
+        await circle.host("ben").ended()
+        await estate.start("ben")
+        await estate.add(capacity=0)
+        await estate.revoke()
+        await asyncio.sleep(10)
+        assert (await estate.status()).underreplicated == 2
+        assert (await estate.verify(repair=True)).lost == 1
+        assert (await estate.status()).underreplicated == 1
+        assert await estate.counts() == (0, 2, "elsewhere")
+        await circle.run("laptop", lambda client: remove(client, "film"))
+        await circle.completed("laptop", within=10)
+        assert await estate.on_disks(bytes(16)) == {1}  # not released
+
+
+@pytest.mark.full
+def test_snapshots_are_inherited_and_offloaded_with_their_files():
+    @scenario("ben cat")
+    async def _(estate):
+        await estate.circle.run("ann", lambda client: snapshots_of(client).make())
+        await estate.circle.host("cat").stop()
+        await estate.add(capacity=0)
+        await estate.revoke()
+        await estate.start("cat")
+        await asyncio.sleep(SETTLED)
+        assert (await estate.offload(undo=True)).error is None
+        before = (await estate.status()).size_bytes
+        assert (await estate.offload()).error is None
+        assert before - (await estate.status()).size_bytes > FILM * 0.9
+        assert (await estate.status()).underreplicated == 0
+
+
+@pytest.mark.full
+def test_a_snapshot_that_is_made_before_its_files_have_come_gets_its_copies_with_them():
+    @scenario("ben")
+    async def _(estate):
+        await estate.add(capacity=0)
+        await estate.circle.run("laptop", lambda client: snapshots_of(client).make())
+        await estate.revoke()
+        await estate.circle.completed("laptop", within=10)
+
+
+@pytest.mark.gate
+def test_a_version_of_which_not_all_parts_were_found_is_not_counted():
+    @scenario("ben")
+    async def _(estate):
+        await estate.add(capacity=0)
+        await estate.revoke()
+        version, home = (await estate.copies()).version, estate.circle.members["laptop"].device.node
+        versions = [version, replace(version, blocks=version.blocks + 1)]
+        for one, counted in zip(versions, (True, False), strict=True):
+            [found] = await estate.circle.run(
+                "laptop", lambda client, one=one: ask_copies(client.link, [one], home=home)
+            )
+            assert found.counted is counted
+
+
+@pytest.mark.gate
+def test_offload_with_too_few_members_says_how_many_are_needed():
+    @scenario("ben cat dan", copies=3)
+    async def _(estate):
+        assert (await estate.offload(at="ann")).error.hint == "You need a fifth member, or fewer copies."
+        await estate.circle.put("ann", {"rare": estate.files["film"][::-1]}, PutOptions(copies=5))
+        assert (await estate.offload("rare", "ann")).error.hint == "You need 3 more members, or fewer copies."
