@@ -70,6 +70,24 @@ def test_a_person_is_removed_and_a_computer_shut_out(site: Site, open_page: Any)
     assert [one["state"] for one in past[0]["devices"]] == ["alive", "revoked"]
 
 
+def test_last_copies_are_named_before_a_person_is_removed(site: Site, open_page: Any, tmp_path: Path) -> None:
+    run_well(site.home, "revoke", "laptop", "--yes")
+    run_well(site.home, "put", "-", "--as", "<b>film", "--copies", "0", stdin=b"x" * 300_000)
+    run_well(site.home, "offload", "<b>film")
+    page = open_page("#/network/")
+    page.get_by_role("button", name="Remove from the network …: Ben").click()
+    asked = page.get_by_role("dialog", name="Remove Ben from the network?")
+    expect(asked).to_contain_text("Among them: <b>film.")
+    expect(asked).to_contain_text("will be fetched to this computer first")
+    check_accessible(page)
+    run_well(tmp_path / "ben", "stop")
+    asked.get_by_role("button", name="Remove Ben").click()
+    expect(asked).to_contain_text("Nothing was revoked", timeout=60_000)
+    expect(asked).to_contain_text("will be lost for good", timeout=60_000)
+    asked.get_by_role("button", name="Remove Ben, even if files are lost").click()
+    expect(page.get_by_text("Ben is removed. No copy left: 1 file of yours.")).to_be_visible(timeout=60_000)
+
+
 def test_a_computer_is_away(site: Site, open_page: Any) -> None:
     page = open_page("#/network/")
     people = page.get_by_role("region", name="People")

@@ -40,6 +40,11 @@ class _Proof(Struct):
     left: int = LIST_MAX
     holders: set[bytes] = field(default_factory=set)
 
+    def remains(self, home: NodeId) -> Remains:
+        """Return the result. All copies count: of a lost computer's file, even none may be wanted."""
+        wanted = count_proven(self.version, self.left, own=self.version.dot.device in {home, *self.holders}).wanted
+        return Remains(VersionCopies(self.version, self.left, wanted), readable=self.now > 0)
+
 
 async def forecast(
     link: HomeLink, versions: Sequence[VersionEntry], *, home: NodeId, without: Collection[NodeId]
@@ -101,7 +106,4 @@ async def prove_remains(
     await ask()
     await map_concurrently(walk, [proof for proof in proofs if proof.now and proof.version.blocks > 1])
     await ask()
-    return [
-        Remains(count_proven(one.version, one.left, own=one.version.dot.device in {home, *one.holders}), one.now > 0)
-        for one in proofs
-    ]
+    return [proof.remains(home) for proof in proofs]

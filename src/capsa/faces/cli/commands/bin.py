@@ -208,7 +208,7 @@ async def _empty(options: Namespace, screen: Screen) -> None:
 
 def _losses(emptied: EmptiedBin) -> list[str]:
     if emptied.loss is None:
-        return ["Your removed files were not checked for other copies: the keys are locked, or it took too long."]
+        return ["Your removed files could not be checked for other copies. If the keys are locked: 'capsa unlock'."]
     return warnings_of(emptied.loss, what="removed file")
 
 

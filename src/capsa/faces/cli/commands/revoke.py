@@ -123,9 +123,9 @@ def explain(found: Revocation, *, now: bool = False) -> str:
     """Return what a revocation does, and what cannot be undone, in sentences for people."""
     sentences, loss = _of_device(found) if found.device else _of_owner(found), found.loss
     sentences += warnings_of(loss)
-    if loss is None:
+    if loss is None and found.devices:
         sentences.append(f"Your files {'are not' if now else 'could not be'} checked first: last copies may be lost.")
-    elif loss.safe:
+    if loss and loss.safe:
         sentences.append("All your files have a copy elsewhere.")
     if loss and loss.fetchable:
         size = show_size(loss.fetchable_size)
