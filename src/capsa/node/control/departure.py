@@ -50,7 +50,6 @@ class DepartureHandlers(Component):
                 self.check_stays()
                 await self._rebalancer.depart(undo=True)
                 await self._peers.listeners.tell()
-                self._peers.links.renew(self._peers.members.roster.members)
             case LeaveStep.END if not self.left:
                 if self._rebalancer.departure is None:
                     await self._rebalancer.depart()
