@@ -154,7 +154,7 @@ def _check_first_release(there: Nights) -> None:
         assert not ran.returncode, ran
         return [json.loads(line) for line in ran.stdout.splitlines()]
 
-    ask("recover", "--kit", str(kit))
+    ask("recover", run_well(there.home("ann"), "card").last["card"], "--kit", str(kit))  # it reads no numbered lines
     there.up("old", first.environment)
     until_alive(there.home("ann"), 3)
     listed = {line["key"] for line in ask("ls")}

@@ -136,7 +136,7 @@ def lose_the_laptop(walker: Walker, folder: Path) -> Path:
     """All that is left of it is what was printed; returns a copy of what was on it, to compare."""
     ann, kept = walker.machines["ann"].folder, folder / "kept"
     walker.machines["paper"] = Machine(folder / "paper")
-    [card] = re.findall(r"capsa-card:\w+", (ann / "kit.html").read_text())
+    [card] = re.findall(r"capsa-card:[^<]+", re.sub("</?b>", "", (ann / "kit.html").read_text()))
     (folder / "paper" / "kit.txt").write_text(f"{the_phrase(walker)}\n{card}\n")
     walker.lose("ann")
     ann.rename(kept)

@@ -170,6 +170,7 @@ class Client:
     traffic = _each_of(AsyncClient.traffic)
     events = _each_of(AsyncClient.events)
     rotate = _waits_for(AsyncClient.rotate)
+    card = _waits_for(AsyncClient.card)
     invite = _waits_for(AsyncClient.invite)
 
     keys = _waits_for(AsyncClient.keys)

@@ -37,6 +37,7 @@ from capsa.api.results import (
 )
 from capsa.client.catalog.gaps import GapLog
 from capsa.core.keystore.kit import Kit
+from capsa.core.members.cards import format_card
 from capsa.core.text.quantities import parse_duration
 from capsa.errors import LockedError, UsageError
 
@@ -190,6 +191,10 @@ class OpenHome:
     async def rotate(self, *, finish: bool = False) -> Rotation:
         """Give the network a new secret; or `finish` that, which shuts out nodes that cannot take it."""
         return await rotate(await self._unlocked(), finish=finish)
+
+    async def card(self) -> str:
+        """Return the network's contact card: with the recovery words, it leads a new computer to the owner's files."""
+        return format_card(await network.make_contact_card(self._open))
 
     async def invite(self, *, expires: str = "48h") -> Invitation:
         """Make an invite for one person, which is good for that long."""

@@ -86,6 +86,7 @@ class Label(StrEnum):
     NETWORK_SECRET = "capsa/1 network secret"
     RECORD_HEADER = "capsa/1 segment record header"
     TEXT_CHECKSUM = "capsa/1 text checksum"
+    LINE_CHECK = "capsa/1 line check"
     # The key under which the network's nodes announce themselves in a local network (HKDF info, from its secret).
     LAN = "capsa/1 lan"
     # The key by which a device is dialled over QUIC (HKDF info, from the device's seed).

@@ -146,6 +146,20 @@ class Admitted(Message, frozen=True, array_like=True):
     statements: Blobs
 
 
+class FindName(Message, frozen=True, array_like=True):
+    """A joiner asks, before it uses its invite, whether a member has this name."""
+
+    code = 58
+    name: Text
+
+
+class NameFound(Message, frozen=True, array_like=True):
+    """Whether a member has the name."""
+
+    code = 59
+    taken: bool
+
+
 class Duplicate(Message, frozen=True, array_like=True):
     """Tell a process that another one with its device key, and this boot id, is connected and answers.
 
@@ -424,6 +438,7 @@ _REPLIES: Replies = {
     Ping: Pong,
     Sync: Sync,
     Admit: Admitted,
+    FindName: NameFound,
     Duplicate: Present,
     DialBack: DialledBack,
     Put: PutDone,

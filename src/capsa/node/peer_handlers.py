@@ -9,6 +9,7 @@ from capsa.core.batches import pack, unpack
 from capsa.core.claims import ClaimPart, ReleaseNote, make_receipt
 from capsa.core.copies.proofs import SAMPLE_SIZE, proof, sample_offset
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId, OwnerId
+from capsa.core.members.admission import is_among
 from capsa.core.members.secrets import GetSecrets, TakeSecret
 from capsa.core.messages import (
     LIST_MAX,
@@ -21,6 +22,7 @@ from capsa.core.messages import (
     DialBack,
     Duplicate,
     Find,
+    FindName,
     Found,
     Get,
     GetKeptSize,
@@ -39,6 +41,7 @@ from capsa.core.messages import (
     Inventory,
     Message,
     Missed,
+    NameFound,
     Parts,
     PassedOn,
     PassOn,
@@ -101,6 +104,7 @@ class PeerHandlers(Component):
             Ping: self._ping,
             Sync: self._sync,
             Admit: self._admit,
+            FindName: self._find_name,
             Duplicate: self._duplicate,
             Put: self._put,
             PassOn: self._pass_on,
@@ -135,7 +139,7 @@ class PeerHandlers(Component):
         handler = self._handlers.get(type(message))
         if handler is None:
             raise UnknownKindError("This node does not serve that kind of message.")
-        if not session.peer.admitted and handler != self._admit:
+        if not session.peer.admitted and not isinstance(message, Admit | FindName):
             raise NotMemberError("This session is for admission only.", "Ask to be admitted first.")
         if not isinstance(message, Ping | ProbePing):
             work = Work.RELEASES if isinstance(message, Release) else Work.REQUESTS
@@ -156,6 +160,10 @@ class PeerHandlers(Component):
         admitted, news = await self._admissions.admit(session.peer, message)
         self._gossiper.pass_on(news, None)  # before another member admits somebody else on the same invite
         return admitted, ()
+
+    async def _find_name(self, session: Session, message: FindName, payload: memoryview) -> Answer:
+        roster = self._members.roster
+        return NameFound(is_among(message.name, map(roster.name_of, roster.members))), ()
 
     async def _duplicate(self, session: Session, message: Duplicate, payload: memoryview) -> Answer:
         return self._duplicates.answer(message), ()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import textwrap
 from collections.abc import Callable
+from dataclasses import replace
 
 import pytest
 
@@ -83,6 +84,76 @@ def test_a_text_fits_a_page_of_eighty_columns() -> None:
 def test_a_mistyped_word_is_told_by_its_place() -> None:
     with pytest.raises(UsageError, match="Word 7 "):
         read_phrase(TEXT.replace(WORDS[6], "xyzzy"))
+
+
+def _typed(lines: list[tuple[int, str, str]]) -> str:
+    return "".join(f"{number} {groups} {check}\n" for number, groups, check in lines)
+
+
+@pytest.mark.parametrize(
+    "typed",
+    [
+        _typed(KIT.lines),
+        "capsa-card:\r\n" + _typed(KIT.lines).replace("\n", "\r\n\r\n").upper(),
+        _typed(KIT.lines).replace("o", "0").replace("l", "1"),
+        "".join(f"{number}. {groups.replace(' ', '')}{check}\n" for number, groups, check in KIT.lines),
+        "".join(f"{groups} {check}\n" for _, groups, check in KIT.lines),
+        "capsa-card: " + " ".join(groups for _, groups, _ in KIT.lines),
+    ],
+    ids=["no heading", "on Windows", "digits for letters", "no spaces", "no numbers", "no numbers and no checks"],
+)
+def test_the_lines_are_read_as_people_type_them(typed: str) -> None:
+    assert parse_card(typed) == KIT.card
+
+
+@pytest.mark.parametrize("length", range(26))
+def test_the_last_line_may_have_any_length(length: int) -> None:
+    member = Contact(bytes(32), bytes(32), (f"tcp://{'a' * length}.example:4747",))
+    kit = replace(KIT, card=make_card(KIT.card.founding_statement, KIT.card.secret, (member,)))
+    assert parse_card(format_kit(kit, CODE)) == kit.card
+
+
+@pytest.mark.parametrize("number", [1, 2, 10, len(KIT.lines)])
+@pytest.mark.parametrize(
+    "slip",
+    [lambda groups: "ab"[groups[0] == "a"] + groups[1:], lambda groups: groups[1:], "x{}".format],
+    ids=["another character", "one too few", "one too many"],
+)
+def test_a_mistyped_card_is_told_by_its_line(number: int, slip: Callable[[str], str]) -> None:
+    groups = KIT.lines[number - 1][1]
+    for text in (TEXT, kit_page(KIT, "")):
+        with pytest.raises(UsageError, match=f"^Line {number} of the contact card"):
+            parse_card(text.replace(f"  {groups}  ", f"  {slip(groups)}  "))
+
+
+def test_lines_that_are_left_out_or_swapped_are_told() -> None:
+    first, second, third, *rest = KIT.lines
+    for lines in ([first, third, *rest], [first, third, second, *rest], [first, (2, *third[1:]), *rest]):
+        with pytest.raises(UsageError, match=r"^Line 2 "):
+            parse_card(_typed(lines))
+    with pytest.raises(UsageError, match="goes on after line 3"):
+        parse_card(_typed([first, second, third]))
+
+
+def test_the_steps_come_first_and_begin_with_the_browser() -> None:
+    for text in (TEXT, kit_page(KIT, "")):
+        places = [text.index(part) for part in ("capsa web", "I lost my computer", "recover --kit", "capsa-card:")]
+        assert places == sorted(places)
+
+
+def test_a_long_card_fits_the_sheet_and_leads_to_other_owners() -> None:
+    own = Contact(bytes(32), KEYS.owner, ("tcp://192.0.2.99:4747",))
+    kit = replace(KIT, card=make_card(KIT.card.founding_statement, KIT.card.secret, (own, *card(15).members)))
+    assert len(kit.lines) <= 28
+    assert parse_card(format_kit(kit, CODE)) == kit.printed
+    assert kit.printed.members == kit.card.members[1:6]
+
+
+def test_a_member_with_very_many_addresses_keeps_the_first() -> None:
+    addresses = tuple(f"tcp://{'far.' * 20}example:{port}" for port in range(1, 17))
+    whole = make_card(KIT.card.founding_statement, KIT.card.secret, (Contact(bytes(32), bytes(32), addresses),))
+    [member] = replace(KIT, card=whole).printed.members
+    assert member.addresses == addresses[:4]
 
 
 def test_a_shorter_card_has_the_first_members() -> None:

@@ -18,6 +18,7 @@ from capsa.core.members.cards import (
     parse_card,
     parse_invite,
 )
+from capsa.core.text.numbered_lines import number_lines
 from capsa.errors import UsageError
 from tests.core.cast import Cast, seed
 
@@ -32,6 +33,12 @@ def test_cards_are_frozen() -> None:
     assert card.founding.name == "Olga"
     assert card.founding.copies == 3
     assert [contact.addresses for contact in card.members] == [("tcp://192.0.2.7:4747",), ()]
+
+
+def test_printed_cards_are_frozen() -> None:
+    lines = number_lines(VECTORS["card"].partition(":")[2])
+    assert [f"{number} {groups} {check}" for number, groups, check in lines] == VECTORS["printed"]
+    assert parse_card("\n".join(VECTORS["printed"])) == parse_card(VECTORS["card"])
 
 
 def test_invites_are_frozen() -> None:

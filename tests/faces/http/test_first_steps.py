@@ -43,3 +43,29 @@ def test_an_invite_is_tried_and_joins_and_a_passphrase_need_not_be_typed_twice(t
         assert made == (201, {"admitted": True})
         assert ben.event()["event"] == "ready"
         assert ben.ask("PUT", "/api/v1/files/note", "hello")[1]["copies"]["durable"] == 2
+
+
+@pytest.mark.full
+def test_the_words_and_a_used_invite_bring_an_owner_back(tmp_path: Path) -> None:
+    capsa.create_home(tmp_path / "ann", name="Ann", copies=1)
+    with website(tmp_path / "ann") as ann, website(tmp_path / "new") as new:
+        ann.log_in()
+        new.log_in()
+        invite = ann.ask("POST", "/api/v1/invites", {})[1]["invite"]
+        ben = capsa.join(invite, tmp_path / "ben", name="Ben")
+        with capsa.Client(tmp_path / "ben") as client:
+            client.write("note", b"hello")
+        words = ben.phrase.split()
+
+        read = new.ask("POST", f"{STEPS}/words", {"text": ", ".join([*words[:6], "Runaway", *words[7:]]).title()})[1]
+        assert (read["unknown"], read["words"][6]) == ([7], "runaway")
+        assert new.ask("POST", f"{STEPS}/words", {"text": "\u00a0".join(words) + "."})[1]["problem"] == ""
+        assert new.ask("POST", f"{STEPS}/card", {"text": ann.ask("GET", "/api/v1/card")[1]["card"]})[1]["reached"]
+        stranger = capsa.create_home(tmp_path / "eve").phrase
+        assert new.ask("POST", f"{STEPS}/recovery", {"words": stranger, "card": invite})[0] == 409
+        assert not Home.exists(tmp_path / "new")
+
+        given = {"words": ben.phrase, "card": invite, "name": "new laptop", "passphrase": "correct horse"}
+        assert new.ask("POST", f"{STEPS}/recovery", given) == (201, {"admitted": True})
+        assert new.ask("GET", "/api/v1/files/note") == (200, b"hello")
+        assert new.ask("GET", "/api/v1/to-do")[1]["words_tried"]

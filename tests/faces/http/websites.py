@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -49,10 +50,13 @@ class Website:
 
 
 @contextmanager
-def website(home: Path, *options: str) -> Iterator[Website]:
-    """Run `capsa web` until the end of the block."""
+def website(home: Path, *options: str, **variables: str) -> Iterator[Website]:
+    """Run `capsa web`, with further `variables` in its environment, until the end of the block."""
     with subprocess.Popen(
-        command(home, "web", "--no-open", *options), stdout=subprocess.PIPE, start_new_session=True
+        command(home, "web", "--no-open", *options),
+        stdout=subprocess.PIPE,
+        env=os.environ | variables,
+        start_new_session=True,
     ) as process:
         try:
             assert process.stdout is not None

@@ -31,17 +31,28 @@ def read_phrase(text: str) -> bytes:
 
     Raises `UsageError` as `entropy_of`, and if there are several.
     """
+    return entropy_of(find_phrase(text))
+
+
+def find_phrase(text: str) -> tuple[str, ...]:
+    """Return the 24 words that a text most likely means, mistyped ones as they are; `UsageError` if there are none."""
     words, best = wordlist(), None
     for group in words.find(text):
         phrases = [phrase for phrase in group if words.is_phrase(phrase)]
         if len(phrases) > 1:
             raise UsageError("This text may have several sets of recovery words.", "Give only the 24 words, in order.")
         if phrases:
-            return entropy_of(phrases[0])
+            return phrases[0]
         best = best or next(iter(group), None)
     if best is None:
         raise _miscounted(words.count(text))
-    return entropy_of(best)
+    return best
+
+
+def unknown_places(words: Sequence[str]) -> tuple[int, ...]:
+    """Return the places, counted from 1, of those that are no recovery words."""
+    known = frozenset(Mnemonic(_LANGUAGE).wordlist)
+    return tuple(place for place, word in enumerate(words, 1) if word not in known)
 
 
 def entropy_of(words: Sequence[str]) -> bytes:
@@ -52,8 +63,7 @@ def entropy_of(words: Sequence[str]) -> bytes:
     if len(words) != PHRASE_WORDS:
         raise _miscounted(len(words))
     mnemonic = Mnemonic(_LANGUAGE)
-    known = frozenset(mnemonic.wordlist)
-    unknown = [str(place) for place, word in enumerate(words, 1) if word not in known]
+    unknown = [str(place) for place in unknown_places(words)]
     if unknown:
         places = f"Word {unknown[0]}" if len(unknown) == 1 else f"Words {', '.join(unknown[:-1])} and {unknown[-1]}"
         wrong = "is not a recovery word" if len(unknown) == 1 else "are not recovery words"

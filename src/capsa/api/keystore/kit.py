@@ -37,14 +37,11 @@ async def make_kit(connection: HomeConnection, unlocker: Unlocker, *, to_print: 
     """Return the kit of the home's owner, with the contact card as it is now; note the card of one `to_print`."""
     home = connection.home
     entropy, card = await unlocker.reveal(home, connection.link), await make_contact_card(connection)
-    if to_print:
-        with suppress(OSError):  # a kit matters most where the disk is failing
-            await connection.workers.run(Lane.DISK, write_file, home.root / _CARD_FILE, format_card(card).encode())
     name = home.name
     with suppress(UnknownKindError):  # the running node may be older than this program
         # A recovered computer's home has a name of its own.
         name = (await read_roster(connection.link, home.network)).name_of(home.owner) or name
-    return Kit(
+    kit = Kit(
         owner=home.owner,
         name=name,
         network=card.founding.name,
@@ -52,6 +49,11 @@ async def make_kit(connection: HomeConnection, unlocker: Unlocker, *, to_print: 
         words=tuple(phrase_of(entropy).split()),
         card=card,
     )
+    if to_print:
+        printed = format_card(kit.printed).encode()
+        with suppress(OSError):  # a kit matters most where the disk is failing
+            await connection.workers.run(Lane.DISK, write_file, home.root / _CARD_FILE, printed)
+    return kit
 
 
 async def try_printed_card(connection: HomeConnection) -> str:

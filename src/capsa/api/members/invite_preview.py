@@ -1,4 +1,4 @@
-"""Look at an invite before anything is made: whose network it leads to, and whether one of its members answers."""
+"""Look at an invite or a card before a home is made: whose network it is, who answers, and whether a name is taken."""
 
 from __future__ import annotations
 
@@ -14,16 +14,28 @@ from msgspec import Struct
 
 from capsa.api.home.create import read_invite
 from capsa.api.results import moment_if
+from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.core.keys import DeviceKey, OwnerKeys
+from capsa.core.members import statements
+from capsa.core.members.admission import is_among
+from capsa.core.members.cards import ContactCard, Invite, parse_card_or_invite
+from capsa.core.messages import FindName, Message, NameFound
 from capsa.core.peers.relays import is_relayed
-from capsa.errors import CapsaError, UnreachableError
+from capsa.errors import CapsaError, UnknownKindError, UnreachableError
 from capsa.net.base import Refuser
 from capsa.net.dialler import connect, race
+from capsa.net.pool import Pool
+from capsa.net.rpc import Answer
+from capsa.net.session import Session
 from capsa.net.tls import TlsFiles
 from capsa.net.transports.table import make_transports, parse_url
+from capsa.node.members.identity import GuestIdentity
 
 TRY_SECONDS: Final = 6.0
 """How long an address may take to answer."""
 _TRIED_MAX: Final = 12
+_NAME_SECONDS: Final = 4.0
+_SEED_SIZE: Final = 32
 
 
 class InviteFacts(Struct, frozen=True):
@@ -43,12 +55,63 @@ class InviteFacts(Struct, frozen=True):
 async def try_invite(text: str) -> InviteFacts:
     """Connect to the members that an invite names, and end that at once; `UsageError` or `RefusedError` if bad."""
     invite = read_invite(text)
-    founding = invite.card.founding
-    found = [address for member in invite.card.members for address in member.addresses if not is_relayed(address)]
-    addresses = list(dict.fromkeys(found))[:_TRIED_MAX]
+    return await _try(invite.card, invite.grant.expires)
+
+
+async def try_card(text: str) -> InviteFacts:
+    """Do as `try_invite`, for a card or the card in an invite, which may be used or expired."""
+    return await _try(parse_card_or_invite(text), 0)
+
+
+async def is_name_taken(invite: Invite, name: str) -> bool:
+    """Whether a member has this name, so that the joiner may be that member. The invite is not used up.
+
+    Where no member answers, or only nodes up to 0.2.0, the founder's name alone is known.
+    """
+    if is_among(name, [invite.card.founding.name]):
+        return True
+    addresses = _addresses(invite.card)
+    if not name or not addresses:
+        return False
+    pool = Pool(make_transports(TlsFiles()), _guest(invite), _serve_nothing, entropy=SystemEntropy())
+
+    async def ask(address: str, lock: asyncio.Lock) -> bool:
+        reply = await (await pool.dial(address)).call(FindName(name), timeout=_NAME_SECONDS)
+        return reply.body == NameFound(taken=True)
+
+    taken = False
+    async with asyncio.TaskGroup() as tasks:
+        running = tasks.create_task(pool.run())
+        with suppress(CapsaError, TimeoutError):
+            async with asyncio.timeout(_NAME_SECONDS):
+                taken = await race(addresses, ask)
+        running.cancel()
+    return taken
+
+
+async def _try(card: ContactCard, expires: int) -> InviteFacts:
+    founding, addresses = card.founding, _addresses(card)
     reached = await _any_answers(addresses)
     problem, hint = ("", "") if reached else explain_silence(founding.name or "the other person", addresses)
-    return InviteFacts(founding.name, moment_if(invite.grant.expires), founding.copies, reached, problem, hint)
+    return InviteFacts(founding.name, moment_if(expires), founding.copies, reached, problem, hint)
+
+
+def _addresses(card: ContactCard) -> list[str]:
+    found = [address for member in card.members for address in member.addresses if not is_relayed(address)]
+    return list(dict.fromkeys(found))[:_TRIED_MAX]
+
+
+def _guest(invite: Invite) -> GuestIdentity:
+    """Return a joiner with keys that are thrown away: it never asks to be admitted, so the invite stays unused."""
+    entropy, now, network = SystemEntropy(), int(SystemClock().now()), invite.network
+    owner, device = OwnerKeys.from_entropy(entropy.take(_SEED_SIZE)).signing, DeviceKey(entropy.take(_SEED_SIZE))
+    joined = statements.join(invite.one_time, owner, network, created=now)
+    certificate = statements.certify(owner, device, network, created=now)
+    return GuestIdentity(device, invite.card, (invite.grant_statement, joined, certificate))
+
+
+async def _serve_nothing(session: Session, message: Message, payload: memoryview) -> Answer:
+    raise UnknownKindError("This computer is no node yet.")
 
 
 def explain_silence(name: str, addresses: Sequence[str]) -> tuple[str, str]:

@@ -11,16 +11,21 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from msgspec.structs import replace
+
 from capsa.core.ids import OwnerId, format_id
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import ContactCard, format_card, make_card
+from capsa.core.text.armour import SCHEME_CARD
+from capsa.core.text.numbered_lines import LINE_LENGTH, number_lines
 
 WIDTH: Final = 80
 
 _COLUMNS: Final = 4
 _INDENT: Final = "    "
 _WORD_WIDTH: Final = 12
-_CARD_WIDTH: Final = 64
+_PRINTED_MAX: Final = len(SCHEME_CARD) + 1 + 28 * LINE_LENGTH
+"""Characters of the card: one sheet has room for 28 lines."""
 
 INTRODUCTION: Final = (
     "If the computer of {name} is lost, this page brings back all files stored with capsa, on a new computer. Anyone "
@@ -28,19 +33,26 @@ INTRODUCTION: Final = (
     "computer."
 )
 LOST: Final = (
-    ("Install capsa on the new computer, and type or copy the words and the card of this page into a file.", ""),
-    ("Get everything back:", "capsa recover --kit FILE"),
-    ("Or give the card on the command line, and type the 24 words when asked for them:", "capsa recover CARD"),
-    ("List your files, and fetch what you need:", "capsa ls"),
-    ("", "capsa get -r FOLDER -o WHERE"),
-    ("Delete the file with the words, and keep the new node running:", "capsa up"),
+    ("Install capsa on the new computer, and open its page:", "capsa web"),
+    (
+        'Choose "I lost my computer". Type the 24 words. Give the card: a photo of the QR code, or the numbered lines. '
+        "An invite or a card from any member does as well.",
+        "",
+    ),
+    ('Say which computer was lost, then choose "Bring my folders back".', ""),
 )
 """The steps after the loss of a computer: an explanation, and the command for it."""
+AT_A_TERMINAL: Final = (
+    ("capsa recover --kit FILE", "FILE has the words and the card; then delete it"),
+    ("capsa resume", "lists your backed-up folders, to restore them"),
+    ("capsa get -r . -o WHERE", "fetches all your files"),
+    ("capsa up", "keeps the new node running"),
+)
+"""The same without a browser: a command, and what to know about it."""
 AFTERWORD: Final = (
-    "The words never expire. The card has the addresses of members on the day above. If no member answers there, ask "
-    "any member for a new card ('capsa card'), and add it: 'capsa recover --kit FILE CARD'. Print a new kit every few "
-    "months. If the person who leads the network is gone, the member they named takes over: see 'capsa help "
-    "succession'."
+    "The words never expire, but addresses on the card do: print a new kit every few months. If no member answers, ask "
+    "any member for the card on their Network page ('capsa card'). If the person who leads the network is gone, see "
+    "'capsa help succession'."
 )
 
 
@@ -71,6 +83,23 @@ class Kit:
     def introduction(self) -> str:
         return INTRODUCTION.format(name=self.name or "this owner")
 
+    @property
+    def printed(self) -> ContactCard:
+        """Return the card as the sheet has it."""
+        return self.card_within(_PRINTED_MAX)
+
+    @property
+    def lines(self) -> list[tuple[int, str, str]]:
+        """Return the printed card behind its scheme: the number, the characters and the check of each line."""
+        return number_lines(format_card(self.printed).partition(":")[2])
+
+    def card_within(self, length_max: int) -> ContactCard:
+        """Return the card, shortened if need be. The owner's computers go first: they are lost when it is needed."""
+        if len(format_card(self.card)) <= length_max:
+            return self.card
+        members = sorted(self.card.members, key=lambda member: member.owner == self.owner)
+        return shorten_card(replace(self.card, members=tuple(members)), length_max)
+
 
 def format_kit(kit: Kit, code: str) -> str:
     """Return the kit as text of at most `WIDTH` columns; `code` is a picture of the card, of any height."""
@@ -78,12 +107,10 @@ def format_kit(kit: Kit, code: str) -> str:
         "CAPSA RECOVERY KIT\n" + "=" * 18,
         textwrap.fill(kit.introduction, WIDTH),
         "\n".join(f"{_INDENT}{noun:8} {' '.join(filter(None, fact))}" for noun, *fact in kit.facts),
-        "THE RECOVERY WORDS, 24 in all, to be read line by line\n\n" + _show_words(kit.words),
-        "THE CONTACT CARD, as text and as a QR code (with fewer addresses)\n\n"
-        + textwrap.indent("\n".join(textwrap.wrap(format_card(kit.card), _CARD_WIDTH)), _INDENT)
-        + f"\n{_INDENT}(end of the card)",
-        code.rstrip("\n"),
         "IF THE COMPUTER IS LOST\n\n" + _show_steps(),
+        "THE RECOVERY WORDS, 24 in all, to be read line by line\n\n" + _show_words(kit.words),
+        "THE CONTACT CARD, as lines to type and as a QR code\n\n" + _show_card(kit),
+        code.rstrip("\n"),
         textwrap.fill(AFTERWORD, WIDTH),
     ]
     return "\n\n".join(sections) + "\n"
@@ -92,13 +119,16 @@ def format_kit(kit: Kit, code: str) -> str:
 def shorten_card(card: ContactCard, length_max: int) -> ContactCard:
     """Return the card with as many of its first members as fit into a text of `length_max` characters.
 
-    Without members it is shortest, and may still be longer.
+    A member that does not fit whole keeps its first addresses. Without members a card may still be too long.
     """
-    for count in range(len(card.members), 0, -1):
-        shorter = make_card(card.founding_statement, card.secret, card.members[:count])
-        if len(format_card(shorter)) <= length_max:
-            return shorter
-    return make_card(card.founding_statement, card.secret, ())
+    shorter = make_card(card.founding_statement, card.secret, ())
+    for member in card.members:
+        for count in range(len(member.addresses), 0, -1):
+            longer = replace(shorter, members=(*shorter.members, replace(member, addresses=member.addresses[:count])))
+            if len(format_card(longer)) <= length_max:
+                shorter = longer
+                break
+    return shorter
 
 
 def _show_words(words: Sequence[str]) -> str:
@@ -107,11 +137,16 @@ def _show_words(words: Sequence[str]) -> str:
     return "\n".join(f"  {line}" for line in shown)
 
 
+def _show_card(kit: Kit) -> str:
+    lines = (f"{number:2}  {groups}  {check}" for number, groups, check in kit.lines)
+    return textwrap.indent("\n".join((f"{SCHEME_CARD}:", *lines)), _INDENT)
+
+
 def _show_steps() -> str:
-    lines: list[str] = []
-    for what, command in LOST:
-        if what:
-            lines += textwrap.wrap(what, WIDTH, initial_indent="  - ", subsequent_indent=_INDENT)
-        if command:
-            lines.append(f"{_INDENT}{_INDENT}{command}")
-    return "\n".join(lines)
+    steps = (
+        textwrap.fill(f"{what} {command}", WIDTH, initial_indent="  - ", subsequent_indent=_INDENT)
+        for what, command in LOST
+    )
+    width = max(len(command) for command, _ in AT_A_TERMINAL)
+    commands = (f"  {command:{width}}  {note}" for command, note in AT_A_TERMINAL)
+    return "\n".join((*steps, "", "Or at a terminal:", *commands))

@@ -6,7 +6,8 @@ certificate. The node then countersigns, and remembers that the invite is used.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import unicodedata
+from collections.abc import Iterable, Sequence
 from typing import Final, TypeVar
 
 from msgspec import Struct
@@ -85,6 +86,15 @@ def check_joiner(roster: Roster, statements: Sequence[Signed], now: int, *, admi
         )
     outcome.proof(node)  # raises if the new membership could not be proven to others
     return JoinRequest(owner, node, digest(join_statement), invite.subject, admitted=False)
+
+
+def is_among(name: str, names: Iterable[str]) -> bool:
+    """Whether people would take a name for one of these: capitals and spaces do not count, and no name is none."""
+
+    def plain(name: str) -> str:
+        return "".join(unicodedata.normalize("NFKC", name).casefold().split())
+
+    return bool(plain(name)) and plain(name) in map(plain, names)
 
 
 def _only(found: list[tuple[Signed, B]]) -> tuple[Signed, B]:

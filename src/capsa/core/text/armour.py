@@ -9,7 +9,7 @@ from __future__ import annotations
 import base64
 import re
 from collections.abc import Iterator
-from itertools import accumulate
+from itertools import accumulate, islice
 from typing import Final
 
 from blake3 import blake3
@@ -17,6 +17,7 @@ from blake3 import blake3
 from capsa.core.ids import to_base32
 from capsa.core.keys import Label, length_prefixed
 from capsa.core.text.markup import readings
+from capsa.core.text.numbered_lines import LINE_LENGTH, read_lines, spellings
 from capsa.errors import UsageError
 
 SCHEME_CAP: Final = "capsa-cap"
@@ -38,10 +39,10 @@ _PIECE: Final = re.compile(r"[a-z0-9]+", re.ASCII | re.IGNORECASE)
 _MEANT_LENGTH: Final = 16
 """With fewer letters behind it, a scheme within a text is only mentioned."""
 _DIGITS: Final = re.compile("[^a-z2-7]")
-_MISREAD: Final = (str.maketrans("018", "olb"), str.maketrans("018", "oib"))
-"""Digits that base32 does not have, and the letters that they are mistaken for (RFC 4648, section 3.4)."""
 _WORK_MAX: Final = 32 * 1024 * 1024
 """Bytes hashed to find the ends of the armoured texts in one text: enough for a long one in pieces."""
+_TYPED_MAX: Final = 4
+"""Mentions of the scheme behind which numbered lines are looked for."""
 
 
 def armour(scheme: str, data: bytes) -> str:
@@ -73,12 +74,14 @@ def find_armoured(scheme: str, text: str, *, size_max: int) -> tuple[bytes, ...]
     """Return the data of all whole armoured texts of this scheme in `text`, each once.
 
     Raises `UsageError` if there is none. Text around them is ignored, and so are capitals, signs and white space
-    within: people quote, wrap, retype and mail them. Ignores texts with more than `size_max` bytes of data. Takes
-    linear time.
+    within: people quote, wrap, retype and mail them. A card may be in numbered lines. Ignores texts with more than
+    `size_max` bytes of data. Takes linear time.
     """
     for reading in readings(text):
         if found := tuple(dict.fromkeys(_whole(scheme, reading, size_max))):
             return found
+    if scheme == SCHEME_CARD and (typed := _typed_card(text, size_max)) is not None:
+        return (typed,)
     noun = _NOUNS[scheme]
     if any(_places(scheme, text)):
         raise UsageError(f"This is {noun} with characters missing or mistyped.", "Copy all of it again.")
@@ -129,9 +132,33 @@ def _whole(scheme: str, text: str, size_max: int) -> Iterator[bytes]:
                 break
 
 
+def _typed_card(text: str, size_max: int) -> bytes | None:
+    """Return the data of a card in numbered lines, if there is one; `UsageError` names the line that is wrong."""
+    *_, shown = readings(text)
+    headed = [shown[begins:ends] for _, begins, ends in islice(_places(SCHEME_CARD, shown), _TYPED_MAX)]
+    error = None
+    for part in headed or [shown]:
+        typed = "".join(_pieces(part, _length(size_max)))
+        lines = read_lines(typed)
+        body = lines.text + lines.rest[:LINE_LENGTH]
+        for data in _beginnings(body, list(range(max(len(lines.text) - LINE_LENGTH, 0), len(body) + 1))):
+            if data[-CHECKSUM_SIZE:] == _checksum(SCHEME_CARD, data[:-CHECKSUM_SIZE]):
+                return data[:-CHECKSUM_SIZE]
+        if lines.right and not lines.rest:
+            error = UsageError(f"The contact card goes on after line {lines.right}.", "Type the other lines, too.")
+        elif lines.right or (headed and typed.startswith("1")):
+            error = UsageError(
+                f"Line {lines.right + 1} of the contact card is missing or mistyped.",
+                "Compare it with the paper, from its number to its last three characters.",
+            )
+    if error is not None:
+        raise error
+    return None
+
+
 def _beginnings(body: str, stops: list[int]) -> Iterator[bytes]:
     """Yield the data that the text up to each of these places encodes, if it is canonical base32."""
-    for letters in dict.fromkeys((body, *(body.translate(table) for table in _MISREAD))):
+    for letters in spellings(body):
         strange = _DIGITS.search(letters)
         known = letters[: strange.start() if strange else None]
         data = base64.b32decode(known.upper() + "A" * (-len(known) % 8))

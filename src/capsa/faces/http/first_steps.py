@@ -6,19 +6,24 @@ import asyncio
 import os
 import pwd
 import socket
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 from starlette.responses import Response
 
 from capsa.api import AsyncClient
-from capsa.api.home.create import create_home, join
-from capsa.api.members.invite_preview import InviteFacts, try_invite
+from capsa.api.home.create import create_home, join, read_invite, recover
+from capsa.api.home.recovery_phrase import entropy_of, find_phrase, unknown_places
+from capsa.api.keystore.kit import note_tried
+from capsa.api.members.invite_preview import InviteFacts, is_name_taken, try_card, try_invite
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.web.endpoint import new_code
-from capsa.errors import UsageError
+from capsa.core.members.statements import check_name
+from capsa.errors import NotFoundError, UsageError
 from capsa.faces.http.access import Access
 from capsa.faces.http.app import cookie_of, logins_of, make_site
 from capsa.faces.http.logins import Logins
@@ -33,16 +38,55 @@ _COPIES_USUAL: Final = 3
 
 
 class Beginning(Struct, frozen=True):
-    """Where the home will be, and how this computer calls its user."""
+    """Where the home will be, how this computer calls its user and itself, and whether the home is `made` already."""
 
     folder: str
     name: str
+    computer: str = ""
+    made: bool = False
 
 
 class Invited(Confidential, frozen=True):
     """An invite, with whatever text was copied along with it."""
 
     invite: str
+
+
+class Joining(Confidential, frozen=True):
+    """An invite, and the name under which it would be used."""
+
+    invite: str
+    name: str
+
+
+class Namesake(Struct, frozen=True):
+    """Whether a member has that name."""
+
+    taken: bool
+
+
+class Typed(Confidential, frozen=True):
+    """What a person has typed, pasted or scanned."""
+
+    text: str
+
+
+class ReadWords(Confidential, frozen=True):
+    """The 24 `words` as they were understood, the places of `unknown` ones, and what is wrong, if anything."""
+
+    words: tuple[str, ...]
+    unknown: tuple[int, ...]
+    problem: str = ""
+    hint: str = ""
+
+
+class OldOwner(Confidential, frozen=True):
+    """The recovery `words`, a `card` or an invite, and a `name` and a `passphrase` for this computer."""
+
+    words: str
+    card: str
+    name: str = ""
+    passphrase: str = ""
 
 
 class NewHome(Struct, frozen=True):
@@ -75,29 +119,70 @@ class FirstSteps:
         """Set when no more connections are taken here."""
         self.passphrase = ""
 
-    async def begin(self, call: Call) -> Beginning:
-        """Say what is known before anything is asked."""
-        return Beginning(str(self._root), _name_of_user())
+    async def begin(self, call: Call) -> Response:
+        """Say what is known before anything is asked; a page that was reloaded while a home is made waits for it."""
+        async with self._making:
+            known = Beginning(str(self._root), _name_of_user(), socket.gethostname().partition(".")[0])
+        return self._logged_in(call, as_json(replace(known, made=True))) if self.made.is_set() else as_json(known)
 
     async def look(self, call: Call, body: Invited) -> InviteFacts:
         """Look at an invite, and try to reach the other members. Nothing is stored."""
         return await try_invite(body.invite)
 
+    async def look_for_name(self, call: Call, body: Joining) -> Namesake:
+        """Ask the members whether one of them has a name. The invite is not used up."""
+        return Namesake(await is_name_taken(read_invite(body.invite), check_name(body.name.strip())))
+
+    async def look_at_card(self, call: Call, body: Typed) -> InviteFacts:
+        """Look at a card or at any invite, and try to reach the members."""
+        return await try_card(body.text)
+
+    async def read_words(self, call: Call, body: Typed) -> ReadWords:
+        """Find the recovery words in a text, and check them."""
+        words = await asyncio.to_thread(find_phrase, body.text)
+        try:
+            entropy_of(words)
+        except UsageError as error:
+            return ReadWords(words, unknown_places(words), error.message, error.hint)
+        return ReadWords(words, ())
+
     async def make(self, call: Call, body: NewHome) -> Response:
-        """Make the home: all of it, or nothing. The browser is logged in to its node, which answers here next."""
+        """Make the home of a new owner."""
         if not 1 <= body.homes <= HOMES_MAX:
             raise UsageError(f"A network cannot begin with {body.homes} homes.", f"Give 1 to {HOMES_MAX}.")
-        async with self._making:
+
+        def make() -> bool:
             name, passphrase = body.name.strip(), body.passphrase or None
             if body.invite:
-                home = await asyncio.to_thread(join, body.invite, self._root, name=name, passphrase=passphrase)
-            else:
-                copies = min(body.homes - 1, _COPIES_USUAL)
-                home = await asyncio.to_thread(create_home, self._root, name=name, passphrase=passphrase, copies=copies)
-            self.passphrase = body.passphrase
+                return join(body.invite, self._root, name=name, passphrase=passphrase).admitted
+            copies = min(body.homes - 1, _COPIES_USUAL)
+            return create_home(self._root, name=name, passphrase=passphrase, copies=copies).admitted
+
+        return await self._make(call, make, body.passphrase)
+
+    async def recover(self, call: Call, body: OldOwner) -> Response:
+        """Make a further home of an owner."""
+
+        def make() -> bool:
+            recover(body.words, body.card, self._root, name=body.name.strip(), passphrase=body.passphrase or None)
+            note_tried(self._root, SystemClock())
+            return True
+
+        return await self._make(call, make, body.passphrase)
+
+    async def _make(self, call: Call, make: Callable[[], bool], passphrase: str) -> Response:
+        """Make the home, all of it or nothing; `make` returns whether it is admitted."""
+        async with self._making:
+            if self.made.is_set():
+                raise NotFoundError("The home was made in another tab.", "Reload this page.")
+            admitted = await asyncio.to_thread(make)
+            self.passphrase = passphrase
             self.made.set()
             await self.left.wait()  # what the browser asks next is for the node
-        response = as_json(Made(home.admitted), 201)
+        return self._logged_in(call, as_json(Made(admitted), 201))
+
+    def _logged_in(self, call: Call, response: Response) -> Response:
+        """Log the browser in to the new home's node, which answers here next."""
         keep_logged_in(call, response, cookie_of(self._root), logins_of(self._root).make_cookie())
         return response
 
@@ -124,7 +209,11 @@ def _make_app(steps: FirstSteps, root: Path, code: str) -> Access:
     routes = Routes(login_routes)
     routes.add("GET", "/api/v1/first-steps")(steps.begin)
     routes.add("POST", "/api/v1/first-steps/invite")(steps.look)
+    routes.add("POST", "/api/v1/first-steps/name")(steps.look_for_name)
+    routes.add("POST", "/api/v1/first-steps/card")(steps.look_at_card)
+    routes.add("POST", "/api/v1/first-steps/words")(steps.read_words)
     routes.add("POST", "/api/v1/first-steps/home")(steps.make)
+    routes.add("POST", "/api/v1/first-steps/recovery")(steps.recover)
     return make_site(routes, AsyncClient(root), logins, _COOKIE, "first.html")
 
 

@@ -10,14 +10,15 @@ from msgspec import Meta
 
 from capsa.core.encoding import decode, encode
 from capsa.core.gossip.values import Statement, check_value
-from capsa.core.ids import NodeId, OwnerId
-from capsa.core.keys import verify
+from capsa.core.ids import NetworkId, NodeId, OwnerId
+from capsa.core.keys import DeviceKey, verify
 from capsa.core.members.admission import check_joiner
+from capsa.core.members.cards import ContactCard
 from capsa.core.members.roster import PROOF_STATEMENTS_MAX, Roster
 from capsa.core.members.statements import Certificate, Hash32, read_statement
 from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import IntegrityError, NotMemberError
-from capsa.net.identity import PROOF_SIZE_MAX, Peer, Role, Standing, session_message
+from capsa.net.identity import PROOF_SIZE_MAX, Peer, Role, SharedSecret, Standing, session_message
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.members.secrets import NetworkSecrets
@@ -29,6 +30,38 @@ class _Proof(msgspec.Struct, frozen=True, array_like=True):
     device: Hash32
     signature: Annotated[bytes, Meta(min_length=64, max_length=64)]
     statements: Annotated[tuple[bytes, ...], Meta(max_length=PROOF_STATEMENTS_MAX)]
+
+
+class GuestIdentity(SharedSecret):
+    """The `Authenticator` of a joiner that has no home yet, and only asks a question."""
+
+    def __init__(self, device: DeviceKey, card: ContactCard, credentials: Sequence[Signed]) -> None:
+        super().__init__(device, card.network, card.secret)
+        self._card = card
+        self._credentials = tuple(map(encode_signed, credentials))
+
+    def prove(self, role: Role, static_public: bytes) -> bytes:
+        signature = self._key.sign(session_message(self.network, role, static_public))
+        return encode(_Proof(self.node, signature, self._credentials))
+
+    def check(self, role: Role, static_public: bytes, payload: bytes) -> Peer:
+        """Return who the other side is; `NotMemberError` unless its own proof shows that it is a member's device."""
+        try:
+            proof = decode(_Proof, payload, size_max=PROOF_SIZE_MAX)
+            verify(proof.device, session_message(self.network, role, static_public), proof.signature)
+            statements = _statements(proof.statements, self._card.network)
+        except IntegrityError as error:
+            raise NotMemberError(f"The other side could not prove that it is a member: {error.message}") from None
+        owner = Roster.evaluate(self._card.network, statements).owner_of(NodeId(proof.device))
+        if owner is None:
+            raise NotMemberError("The other side is not a member of the network.")
+        return Peer(NodeId(proof.device), owner, admitted=True)
+
+
+def _statements(blobs: Sequence[bytes], network: NetworkId) -> list[Signed]:
+    """Return the statements of a proof, verified; a later version may say more."""
+    values = [check_value(blob, network) for blob in blobs]
+    return [value.signed for value in values if isinstance(value, Statement)]
 
 
 class Identity(Component):
@@ -89,8 +122,7 @@ class Identity(Component):
         owner = self._members.roster.owner_of(node)
         if owner is not None:
             return Peer(node, owner, admitted=True)
-        values = [check_value(blob, self._config.network) for blob in blobs]
-        statements = [value.signed for value in values if isinstance(value, Statement)]  # a later version may say more
+        statements = _statements(blobs, self._config.network)
         claimed = self._proven_alone(node, statements)
         if claimed is not None:
             roster = self._members.roster

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
+from contextlib import closing
 from typing import Final
 
 from capsa.api.home.create import join_network, read_invite
+from capsa.api.members.invite_preview import is_name_taken
+from capsa.api.runtime import ThreadWorkers
+from capsa.core.members.cards import Invite
 from capsa.core.members.statements import check_name
-from capsa.errors import NotFoundError, UsageError
+from capsa.errors import NotFoundError, RefusedError, UsageError
 from capsa.faces.cli.commands.init import free_place, show_new_home
 from capsa.faces.cli.inputs import STDIN, read_pasted
 from capsa.faces.cli.keys.passphrases import new_passphrase
-from capsa.faces.cli.keys.prompts import read_or_paste
+from capsa.faces.cli.keys.prompts import ask_whether, read_or_paste, somebody_is_there
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.runner import run
@@ -38,6 +42,7 @@ def main(options: Namespace, screen: Screen) -> None:
     root = free_place(options)
     invite = read_invite(_invite_text(options))
     name = check_name(options.name)  # before the passphrase is asked for
+    run(_check_is_new(invite, name, screen))
     home = run(join_network(root, invite, name=name, passphrase=new_passphrase(options, screen)))
     show_new_home(home, screen, admitted=home.admitted)
     if home.admitted:
@@ -45,6 +50,20 @@ def main(options: Namespace, screen: Screen) -> None:
     else:
         screen.note("No member answers now. Run 'capsa up': joining completes by itself when one answers.")
         screen.note("If the invite's addresses are out of date, add any member's: 'capsa up --peer tcp://HOST:PORT'.")
+
+
+async def _check_is_new(invite: Invite, name: str, screen: Screen) -> None:
+    """Ask whether the joiner is the member who has this name; without a terminal, only warn."""
+    if not await is_name_taken(invite, name):
+        return
+    screen.note(f"A member is called {name} already. Joining makes a new member, without that member's files.")
+    hint = "To get your files on this computer, give the invite to 'capsa recover', with your 24 words."
+    if not somebody_is_there():
+        screen.note(f"If that is you, choose another folder with --home. {hint}")
+        return
+    with closing(ThreadWorkers()) as workers:
+        if await ask_whether("Is that you? [y/N] ", workers, instead="Choose another name."):
+            raise RefusedError("You are a member already; the invite is still unused.", hint)
 
 
 def _invite_text(options: Namespace) -> str:

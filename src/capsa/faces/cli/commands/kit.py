@@ -22,7 +22,7 @@ from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.outlets import is_stdout
 from capsa.faces.cli.output import Screen, is_terminal
 from capsa.faces.cli.start import at_home
-from capsa.faces.kit_page import card_code, draw_kit
+from capsa.faces.kit_page import draw_kit, text_code
 
 _TEXT: Final = "text"
 _HTML: Final = "html"
@@ -88,4 +88,5 @@ def _show(made: Kit, form: str, screen: Screen) -> None:
 def _rendered(made: Kit, form: str) -> str:
     if form == _HTML:
         return draw_kit(made)
-    return format_kit(made, "\n".join(row.rstrip() for row in code_rows(card_code(made.card, _TEXT_CODE_MAX))))
+    code = text_code(format_card(made.card_within(_TEXT_CODE_MAX)))
+    return format_kit(made, "\n".join(row.rstrip() for row in code_rows(code)))

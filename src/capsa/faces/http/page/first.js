@@ -1,23 +1,21 @@
-// The first steps, where this computer has no home yet: begin a network or join one. What was typed outlasts the page.
+// The first steps, where this computer has no home yet: begin a network, join one, or come back to one.
 
 import { call } from "./api.js";
 import { button, h } from "./dom.js";
 import { icon } from "./icons.js";
-import { readFile, scan } from "./scanning.js";
+import { enter, form, nameField, remember, sentences, typed } from "./making.js";
+import { checkedField, connected, warning } from "./pasting.js";
 import { showProblem } from "./problems.js";
+import { another, lost, waysBack } from "./returning.js";
 
-const NAME_MAX = 64;
 const HOMES = { 2: "2", 3: "3", 4: "4", 5: "5+" };
-const LOOK_EVERY_MS = 500;
-const PAGES = { "": choose, "#/new": begin, "#/join": join };
-const typed = JSON.parse(localStorage.getItem("first-steps") ?? "{}");
-
-const remember = (change) => localStorage.setItem("first-steps", JSON.stringify(Object.assign(typed, change)));
+const PAGES = { "": choose, "#/new": begin, "#/join": join, "#/lost": lost, "#/another": another };
 
 async function show() {
   const main = document.getElementById("main");
   try {
     const known = await call("GET", "/first-steps");
+    if (known.made) return enter();
     typed.name ??= known.name;
     const page = (PAGES[location.hash] ?? choose)(known);
     main.replaceChildren(page);
@@ -40,7 +38,9 @@ function choose() {
     h("p", { class: "lead" }, "Your files lie on this computer and, encrypted, on theirs. If yours is lost, everything comes back. There is no company in between."),
     h("div", { class: "ways" },
       card("#/new", "home", "I am the first", "Begin, then invite a friend or your family."),
-      card("#/join", "people", "I was invited", "You have an invite from somebody: text, a file, or a code to scan.")),
+      card("#/join", "people", "I was invited", "You have an invite from somebody: text, a file, or a code to scan."),
+      card("#/lost", "again", "I lost my computer", "Bring everything back, with your 24 recovery words."),
+      card("#/another", "plus", "Another computer of mine", "Use your files here, too, with your 24 recovery words.")),
     h("p", { class: "quiet" }, "This takes about two minutes. Nothing is stored or sent before you say so."));
 }
 
@@ -55,8 +55,8 @@ function begin(known) {
     h("input", { type: "radio", name: "homes", value: count, checked: count === String(typed.homes ?? 2), onchange: () => { remember({ homes: count }); explain(); } }), label));
   return h("section", { class: "steps" },
     h("h1", {}, "Begin"),
-    form("Make my home", known, () => ({ homes: Number(typed.homes ?? 2) }),
-      nameField(),
+    form("Make my home", known, (passphrase) => call("POST", "/first-steps/home", { name: typed.name, passphrase, homes: Number(typed.homes ?? 2) }),
+      ownName(),
       h("fieldset", { "aria-describedby": "homes-note" }, h("legend", {}, "How many homes will take part, yours included?"), h("div", { class: "choices" }, choices), note)));
 }
 
@@ -67,102 +67,48 @@ function meaningOf(homes) {
 }
 
 function join(known) {
-  const field = h("textarea", { id: "invite", required: true, spellcheck: "false", autocomplete: "off", autofocus: !typed.invite, "aria-describedby": "invite-wrong", placeholder: "capsa-invite:…", oninput: () => take(field.value) }, typed.invite ?? "");
-  const wrong = h("p", { class: "wrong", id: "invite-wrong", role: "alert" });
-  const road = h("div", { role: "status" });
-  const camera = h("div", { class: "scan" });
-  let asked = 0;
+  const invite = checkedField("invite", "The invite", look, { codes: true, autofocus: !typed.invite, placeholder: "capsa-invite:…" });
+  const question = h("div", { class: "told", role: "alert" });
+  let denied = "";
 
-  async function take(text) {
-    remember({ invite: text });
-    field.value = text;
-    const turn = ++asked;
-    wrong.textContent = "";
-    road.replaceChildren();
-    if (!text.trim()) return;
-    road.replaceChildren(h("p", { class: "quiet" }, "Connecting to the other members …"));
+  async function look(text) {
+    remember({ invite: "" });
     try {
       const facts = await call("POST", "/first-steps/invite", { invite: text });
-      if (turn === asked) road.replaceChildren(describe(facts, () => take(field.value)));
+      remember({ invite: text.match(/capsa-invite:\w+\s*$/i)?.[0] }); // what is around it may be a recovery kit
+      return facts.reached ? connected(facts) : warning(facts.problem, facts.hint,
+        "You can join now all the same: it completes by itself as soon as one of them answers.", [button("Try again", () => invite.check(), { picture: "again" })]);
     } catch (problem) {
-      if (turn !== asked) return;
-      road.replaceChildren();
-      wrong.textContent = [problem.message, problem.hint].filter(Boolean).join(" ");
+      if (problem.status === 409) return spent(problem, text);
+      if (!/capsa-card:/i.test(text)) throw problem;
+      return warning("This is a contact card, not an invite.", "To join, ask for an invite. With your 24 recovery words, a card leads back to your own files:", waysBack(text));
     }
   }
 
-  if (typed.invite) take(typed.invite);
-  return h("section", { class: "steps" },
-    h("h1", {}, "Join"),
-    form("Join", known, () => ({ invite: field.value }),
-      h("div", {},
-        h("label", { for: "invite", class: "asked" }, "The invite"), field,
-        h("div", { class: "actions note" },
-          button("Choose a file", async () => take(await readFile()), { picture: "file" }),
-          "BarcodeDetector" in window && button("Scan a code", () => scan(camera, take), { picture: "picture" })),
-        camera, wrong),
-      road,
-      nameField()));
-}
-
-function describe(facts, again) {
-  const whose = facts.founder ? `the network that ${facts.founder} began` : "a network";
-  if (facts.reached) return h("div", { class: "road" }, icon("check"), h("p", {}, `Connected to ${whose}.`));
-  return h("div", { class: "road silent" }, icon("warning"), h("p", {}, h("strong", {}, facts.problem)), h("p", {}, facts.hint),
-    h("p", {}, "You can join now all the same: it completes by itself as soon as one of them answers. "), h("p", {}, button("Try again", again, { picture: "again" })));
-}
-
-const nameField = () => h("div", {},
-  h("label", { for: "name", class: "asked" }, "Your name"),
-  h("input", { id: "name", value: typed.name ?? "", required: true, maxlength: NAME_MAX, autocomplete: "given-name", autofocus: !typed.name, oninput: (event) => remember({ name: event.target.value }) }),
-  h("p", { class: "note" }, "The others see it."));
-
-function form(label, known, more, ...fields) {
-  const passphrase = h("input", { id: "passphrase", type: "password", autocomplete: "new-password", "aria-describedby": "passphrase-note" });
-  const wrong = h("p", { class: "wrong", role: "alert" });
-  const go = h("button", { class: "primary" }, label);
-
-  async function submit(event) {
-    event.preventDefault();
-    wrong.textContent = "";
-    go.disabled = true;
-    const made = event.target.parentElement;
-    try {
-      const asked = call("POST", "/first-steps/home", { name: document.getElementById("name").value, passphrase: passphrase.value, ...more() });
-      go.textContent = "One moment …";
-      await asked;
-      made.replaceChildren(h("div", { class: "making", role: "status" }, h("h1", {}, "Your home is ready"), h("progress", { "aria-label": "Starting" }), h("p", { class: "quiet" }, "It starts now. This takes a few seconds.")));
-      enter();
-    } catch (problem) {
-      if (problem.status === 404) return enter();
-      wrong.textContent = [problem.message, problem.hint].filter(Boolean).join(" ");
-      go.textContent = label;
-      go.disabled = false;
+  async function make(passphrase) {
+    const joining = { name: typed.name, invite: invite.field.value };
+    question.replaceChildren();
+    if (denied === joining.name || !(await call("POST", "/first-steps/name", joining)).taken) {
+      return call("POST", "/first-steps/home", { ...joining, passphrase }).catch((problem) => {
+        if (problem.status !== 409) throw problem;
+        question.replaceChildren(spent(problem, joining.invite));
+      });
     }
+    const deny = (event) => { denied = joining.name; event.target.form.requestSubmit(); };
+    question.replaceChildren(warning(`A member is called ${joining.name.trim()} already. Is that you?`, "Joining makes a new member, without your files. If it is you, choose:",
+      [...waysBack(joining.invite), button("No, that is somebody else", deny, { look: "plain" })]));
+    question.querySelector("button").focus();
+    return false;
   }
 
-  return h("form", { onsubmit: submit, oninput: () => { wrong.textContent = ""; } }, fields,
-    h("details", {}, h("summary", {}, "Protect it with a passphrase"),
-      h("label", { for: "passphrase" }, "Passphrase"), passphrase,
-      h("p", { class: "note", id: "passphrase-note" }, "You type it when you use your files. Without one, whoever can read this computer's disk can read them. You can set it later, too.")),
-    h("p", { class: "note" }, "Everything is kept in the folder ", h("span", { class: "mono" }, known.folder), "."),
-    wrong,
-    h("div", { class: "actions" }, button("Back", () => { location.hash = ""; }, { look: "plain", picture: "back" }), go));
+  invite.take(typed.invite ?? "");
+  return h("section", { class: "steps" }, h("h1", {}, "Join"), form("Join", known, make, invite.element, ownName(), question));
 }
 
-// Go to the new home's own page once its node answers here: that knows no first steps.
-async function enter() {
-  localStorage.removeItem("first-steps");
-  for (;;) {
-    try {
-      if ((await fetch("/api/v1/first-steps", { cache: "no-store" })).status === 404) break;
-    } catch { /* it is starting */ }
-    await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS));
-  }
-  history.replaceState(null, "", "/#/welcome/");
-  location.reload();
-}
+const spent = (problem, invite) => warning(sentences(problem), "If you are a member already, this one still leads back to your own files:", waysBack(invite));
+
+const ownName = () => nameField("name", "Your name", "The others see it.", { autocomplete: "given-name", autofocus: !typed.name });
 
 addEventListener("hashchange", show);
-document.addEventListener("visibilitychange", () => document.hidden || call("GET", "/first-steps").catch((problem) => problem.status === 404 && enter()));
+document.addEventListener("visibilitychange", () => document.hidden || call("GET", "/first-steps").then(({ made }) => made && enter(), (problem) => problem.status === 404 && enter()));
 show();

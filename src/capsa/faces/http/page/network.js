@@ -1,6 +1,7 @@
 // The network: who takes part, where, how full their computers are, and what would be lost without them.
 
 import { call } from "./api.js";
+import { openCard } from "./card.js";
 import { button, h } from "./dom.js";
 import { follow } from "./events.js";
 import { housesOf } from "./houses.js";
@@ -25,7 +26,7 @@ export async function show(_place, main) {
   const keeping = h("section", { "aria-label": "What is kept" });
   const people = new People(status, () => look());
   main.append(
-    h("div", { class: "headline" }, h("h1", {}, "Network"), button("Invite a person", openInvite, { look: "primary", picture: "plus" })),
+    h("div", { class: "headline" }, h("h1", {}, "Network"), h("div", { class: "actions" }, button("Contact card", openCard), button("Invite a person", openInvite, { look: "primary", picture: "plus" }))),
     h("div", { class: "sheet" }, ground, answer), list, people.place, keeping);
 
   const here = status.node;

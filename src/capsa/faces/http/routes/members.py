@@ -10,7 +10,7 @@ from capsa.api.members.network import Absence
 from capsa.api.members.revoke import Revocation
 from capsa.api.members.roster import Member
 from capsa.api.results import Invitation
-from capsa.faces.http.operations import Call, Routes
+from capsa.faces.http.operations import Call, Confidential, Routes
 
 _Id: TypeAlias = Annotated[str, Meta(pattern="^[a-z2-7]{52}$")]
 _PREVIEW: Final = "/api/v1/revocations/preview"
@@ -63,6 +63,12 @@ class Until(Struct, frozen=True):
     until: Annotated[str, Meta(min_length=1, max_length=100)]
 
 
+class Card(Confidential, frozen=True):
+    """The network's contact card."""
+
+    card: str
+
+
 class Invite(Struct, frozen=True):
     """How long an invite is good."""
 
@@ -73,6 +79,12 @@ class Invite(Struct, frozen=True):
 async def invite(call: Call, body: Invite) -> Invitation:
     """Invite a person."""
     return await call.client.invite(expires=body.expires)
+
+
+@routes.add("GET", "/api/v1/card")
+async def get_card(call: Call) -> Card:
+    """Return the contact card."""
+    return Card(await call.client.card())
 
 
 @routes.add("GET", "/api/v1/members")
