@@ -64,7 +64,7 @@ def test_a_holder_whose_disk_rots_gets_its_blocks_again(room: Path, running: boo
             network.start("ben")
         told = network.wait("ben", "status", lambda told: told["missed"])
         assert told["health"] == "degraded"
-        assert any("check the disk" in reason for reason in told["reasons"])
+        assert any("Check the disk" in reason for reason in told["reasons"])
         # A proof shows only a part of a block; damage elsewhere in it is found by reading.
         network.wait("ann", "verify --deep", lambda told: not told["missing"] and not told["corrupt"])
         check_readable_without(network, room, "ann", "cat")

@@ -143,7 +143,7 @@ def test_what_is_told_of_the_network_and_of_a_file(network: Network, room: Path,
         assert told[2] == "  3 blocks, each in 3 copies or more; 3 wanted"
         assert whole(window.run("capsa history sea.jpg")).told[0].endswith("  3 of 3 copies  current")
         sight = whole(window.run("capsa doctor"))
-        assert sight.told[-1] == "Nothing is wrong."
+        assert sight.told[-2] == "Nothing is wrong."
         assert is_painted(sight) is (not environment)
         told = whole(window.run("capsa kit --quiet")).told
         assert "CAPSA RECOVERY KIT" in told

@@ -51,7 +51,7 @@ def test_a_film_is_stored_found_shared_and_plays_on_without_its_owner(tmp_path: 
 
         _make_film(tmp_path / "Summer film.mp4")
         drop(ann, tmp_path / "Summer film.mp4")
-        expect(health).to_have_text("Safe at Ben's and Cleo's: all 2 files.", timeout=START_MS)
+        expect(health).to_have_text("Your 2 files are safe at Ben's and Cleo's.", timeout=START_MS)
         ann.get_by_role("searchbox").fill("summer")
         ann.get_by_role("link", name="Summer film.mp4").click()
         assert _seek(ann, 30) >= 30

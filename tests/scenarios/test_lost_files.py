@@ -7,7 +7,6 @@ import asyncio
 import pytest
 
 from capsa.core.control.status import Status, StatusReply
-from capsa.core.health.status import find_troubles
 from capsa.errors import DiskError
 from capsa.testing.world.members import Circle
 from capsa.testing.world.world import simulate
@@ -36,7 +35,7 @@ def test_a_holder_without_its_store_counts_for_nothing_until_it_is_restarted(nam
         disk.replace(name, backup if replaced else None)
         await asyncio.sleep(120)  # nothing is written, and no audit is due
         assert (await status_of(circle, "ann")).underreplicated
-        assert "deleted, moved or replaced" in find_troubles(await status_of(circle, "ben"))[0]
+        assert "deleted, moved or replaced" in (await status_of(circle, "ben")).failure
         assert "deleted, moved or replaced" in caplog.text
         new = (await circle.put("ann", {"new": files["new"]}))["new"]
         assert new.durable == 1

@@ -82,7 +82,7 @@ if TYPE_CHECKING:
     from capsa.api.snapshots.listing import Snapshot
     from capsa.api.snapshots.point_in_time import Change, FileThen
     from capsa.core.drill import Drill, Miss
-    from capsa.core.health.verdict import Safety
+    from capsa.core.health.files import Safety
     from capsa.core.keystore.kit import Kit
     from capsa.core.snapshots.rules import KeepRules
 

@@ -135,7 +135,7 @@ async def run_home(
 
         beside = (*beside, Scheduler(root, settings.keep, workers, forget=settings.forget).run)
     if settings.on_problem:
-        from capsa.api.schedule.alarms import Alarms
+        from capsa.api.health.alarms import Alarms
 
         beside = (*beside, Alarms(root, settings.on_problem, workers).run)
     if size := SAMPLE_SIZE if settings.drill is None else settings.drill:

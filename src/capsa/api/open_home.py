@@ -15,7 +15,7 @@ from capsa.api.copies import eviction, what_if
 from capsa.api.copies.departure import Departure, leave
 from capsa.api.health.figures import Figures, Flow, ask_figures, check_room, find_failure, watch_traffic
 from capsa.api.health.status import Status, read_status, watch_events
-from capsa.api.health.verdict import FileCounter, Health, ask_health
+from capsa.api.health.verdict import Health, ask_health
 from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home
 from capsa.api.home.folder import home_folder
 from capsa.api.keystore.kit import make_kit
@@ -66,7 +66,6 @@ class OpenHome:
         self._unlocking = asyncio.Lock()
         self._stack = AsyncExitStack()
         self._connection: HomeConnection | None = None
-        self._counter = FileCounter()
         self.on_incomplete = on_incomplete
 
     async def __aenter__(self) -> Self:
@@ -126,11 +125,11 @@ class OpenHome:
         return await read_status(self._open)
 
     async def health(self) -> Health:
-        """Return whether the files are safe, in a sentence, with the figures; uncounted while the keys are locked."""
+        """Return whether the files of all the owner's computers are safe, in a sentence, with advice and figures."""
         connection = self._open
         with suppress(LockedError):
             connection = await self._unlocked()
-        return await ask_health(connection, self._counter)
+        return await ask_health(connection)
 
     async def figures(self) -> Figures:
         """Return the figures of this computer's node for programs that watch it."""

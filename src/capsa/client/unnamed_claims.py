@@ -6,17 +6,15 @@ it reads no catalog. They are not released: a catalog that is found later may na
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from contextlib import suppress
 
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.link import HomeLink
-from capsa.client.snapshots.lookup import open_snapshot, read_snapshots
+from capsa.client.standing import find_needed
 from capsa.core.batches import batched
 from capsa.core.control.commands import Done
 from capsa.core.control.copies import Disregard, ListStranded, Stranded
 from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.listing import pages_of, versions_on
 from capsa.errors import IntegrityError, NotFoundError, UnknownKindError, UnreachableError
 
 
@@ -27,26 +25,7 @@ async def disregard_unnamed(link: HomeLink, contents: CurrentContents) -> None:
         while (reply := await link.ask(ListStranded(reply.part), Stranded)).part:
             stranded.update(reply.claims)
         if stranded:
-            async for claim in _named(link, contents):
+            async for claim, _, _ in find_needed(link, contents):
                 stranded.discard(claim)
         for some in batched(sorted(stranded), LIST_MAX) if not (contents.gaps or contents.awaited) else ():
             await link.ask(Disregard(tuple(some)), Done)
-
-
-async def _named(link: HomeLink, contents: CurrentContents) -> AsyncIterator[bytes]:
-    """Yield the claims of all versions and pages, of the catalog and of the snapshots."""
-    async for _, page in contents.pages():
-        yield page.claim
-    async for view in contents.scan_all():
-        for version in (*view.versions, *view.metadata, *view.snapshots):
-            yield version.claim
-    read = set[bytes]()  # snapshots share most of their leaves
-    for snapshot in await read_snapshots(link, contents):
-        listing = open_snapshot(link, snapshot)
-        leaves, pages = await listing.drive(pages_of(snapshot.record.listing))
-        for page in pages.values():
-            yield page.claim
-        for leaf in (leaf for leaf in leaves if leaf.child.page.id not in read):
-            for version in await listing.drive(versions_on(leaf)):
-                yield version.claim
-        read.update(pages)

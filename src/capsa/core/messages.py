@@ -315,10 +315,14 @@ class Found(Message, frozen=True, array_like=True):
 
 
 class Inventory(Message, frozen=True, array_like=True):
-    """Ask for the digests of the claim parts that a node holds, in order, after this one (empty: from the first)."""
+    """Ask for the digests of the claim parts that a node holds, in order, after this one (empty: from the first).
+
+    With an `owner`, those of others may be left out.
+    """
 
     code = 40
     after: Annotated[bytes, Meta(max_length=32)] = b""
+    owner: Annotated[bytes, Meta(max_length=32)] = b""
 
 
 class Parts(Message, frozen=True, array_like=True):

@@ -114,12 +114,15 @@ def history_of(rule: FolderRule, histories: Mapping[str, FolderHistory], now: fl
     return known if known and known.folder == rule.folder else FolderHistory(now, folder=rule.folder)
 
 
+def next_run_by(rule: FolderRule, history: FolderHistory, zone: tzinfo | None = None) -> float:
+    """Return by when a folder is to be stored again (Unix seconds)."""
+    due = next_time(rule, history.kept, zone) if history.kept else history.since
+    return min(due, history.kept + _WATCHED_S) if rule.watch and history.kept else due
+
+
 def is_overdue(rule: FolderRule, history: FolderHistory, now: float, zone: tzinfo | None = None) -> bool:
     """Whether a folder should have been stored again, and was not; without a known reason, a day is granted."""
-    due = next_time(rule, history.kept, zone) if history.kept else history.since
-    if rule.watch and history.kept:
-        due = min(due, history.kept + _WATCHED_S)
-    return now >= due + (0 if history.problem else DAY)
+    return now >= next_run_by(rule, history, zone) + (0 if history.problem else DAY)
 
 
 def describe_gap(rule: FolderRule, history: FolderHistory, now: float, zone: tzinfo | None = None) -> str:

@@ -284,7 +284,8 @@ class PeerHandlers(Component):
         return Found(tuple(index for index, block in enumerate(message.ids) if block not in missing)), ()
 
     async def _inventory(self, session: Session, message: Inventory, payload: memoryview) -> Answer:
-        later = sorted(digest for digest in await self._store.parts() if digest > message.after)
+        parts = await self._store.parts(OwnerId(message.owner) or None)
+        later = sorted(digest for digest in parts if digest > message.after)
         return Parts(tuple(later[:LIST_MAX])), ()
 
     async def _get_part(self, session: Session, message: GetPart, payload: memoryview) -> Answer:

@@ -12,11 +12,13 @@ from types import SimpleNamespace
 import pytest
 
 import capsa
+from capsa.api.health.alarms import Alarms
 from capsa.api.home.settings import read_settings
-from capsa.api.schedule.alarms import Alarms
 from capsa.api.schedule.changes import follow
 from capsa.api.schedule.scheduler import Scheduler
-from capsa.api.schedule.status import kept_folders
+from capsa.api.schedule.status import kept_folders, kept_histories
+from capsa.core.health.backups import check_backup
+from capsa.core.health.diagnosis.findings import Level
 from capsa.core.schedule import DAY, Run
 from capsa.testing.world.loop import run
 from tests.api.schedule.test_scheduler import HOUR, AtOnce, Folders, Wall
@@ -101,6 +103,11 @@ def keeper_of(root, wall, keep, settings="watch = true"):
     return Scheduler(root, read_settings(root).keep, AtOnce(), keep=keep, clock=wall).run()
 
 
+def faults(root, now):
+    findings = (check_backup(rule, history, now) for rule, history in kept_histories(root, now))
+    return [finding.message for finding in findings if finding.level is Level.ERROR]
+
+
 def longest_gap(start, runs, end):
     return max(later - earlier for earlier, later in pairwise([start, *runs, end]))
 
@@ -114,7 +121,7 @@ def test_a_node_looks_within_the_hour_and_status_says_why(tmp_path, processes, b
         async with running(keeper_of(tmp_path, wall, folders.keep)):
             for _ in range(10):
                 await asyncio.sleep(1000)
-                [kept], overdue = kept_folders(tmp_path, wall.now())
+                [kept], overdue = kept_folders(tmp_path, wall.now()), faults(tmp_path, wall.now())
                 told.add(kept.slower)
                 assert not overdue
         assert longest_gap(began, folders.runs, wall.now()) < HOUR
@@ -156,7 +163,7 @@ def test_a_watcher_that_died_is_replaced_and_a_folder_that_is_back_is_stored_at_
             processes.behave, folders.end = is_back, lambda: Run(1)
             await back.wait()
             await asyncio.sleep(10)
-            [kept], overdue = kept_folders(tmp_path, wall.now())
+            [kept], overdue = kept_folders(tmp_path, wall.now()), faults(tmp_path, wall.now())
             assert (kept.slower, kept.problem, overdue) == ("", "", [])
 
     run(life())
@@ -172,11 +179,11 @@ def test_a_watched_folder_that_fails_is_overdue_after_an_hour_and_tried_again(tm
             await asyncio.sleep(60)
             folders.end = fail
             await asyncio.sleep(HOUR)
-            [overdue] = kept_folders(tmp_path, wall.now())[1]
+            [overdue] = faults(tmp_path, wall.now())
             assert "as the log of the node says" in overdue
             folders.end = lambda: Run(1)
             await asyncio.sleep(HOUR)
-            assert not kept_folders(tmp_path, wall.now())[1]
+            assert not faults(tmp_path, wall.now())
 
     run(life())
 
@@ -209,11 +216,11 @@ def test_a_run_that_hangs_is_ended_and_one_that_works_for_hours_is_not(tmp_path,
         processes.behave, processes.killable, wall = lambda _: asyncio.sleep(0), killable, Wall()
         async with running(keeper_of(tmp_path, wall, None, "")):
             await asyncio.sleep(HOUR)
-            assert "no progress" in kept_folders(tmp_path, wall.now())[0][0].problem
+            assert "no progress" in kept_folders(tmp_path, wall.now())[0].problem
             assert (len(processes.started) > 1) == killable
             processes.behave, processes.started[0].returncode = slow, -9
             await asyncio.sleep(3.5 * HOUR)
-            [kept], overdue = kept_folders(tmp_path, wall.now())
+            [kept], overdue = kept_folders(tmp_path, wall.now()), faults(tmp_path, wall.now())
             assert kept.last
             assert not overdue
 
@@ -223,8 +230,8 @@ def test_a_run_that_hangs_is_ended_and_one_that_works_for_hours_is_not(tmp_path,
 def test_a_folder_that_was_added_without_a_restart_is_named_after_a_day(tmp_path):
     (tmp_path / "capsa.toml").write_text('[[keep]]\nfolder = "/photos"\n')
     written = (tmp_path / "capsa.toml").stat().st_mtime
-    assert not kept_folders(tmp_path, written + HOUR)[1]
-    assert "not restarted" in kept_folders(tmp_path, written + DAY)[1][0]
+    assert not faults(tmp_path, written + HOUR)
+    assert "not restarted" in faults(tmp_path, written + DAY)[0]
 
 
 def test_a_schedule_follows_the_time_zone(tmp_path, monkeypatch):
@@ -248,8 +255,8 @@ def test_a_schedule_follows_the_time_zone(tmp_path, monkeypatch):
 def test_alarms_go_on_after_a_look_that_failed(tmp_path, monkeypatch):
     looks = []
 
-    async def fail(link):
-        looks.append(link)
+    def fail(root):
+        looks.append(root)
         raise OverflowError
 
     async def life():
@@ -257,6 +264,6 @@ def test_alarms_go_on_after_a_look_that_failed(tmp_path, monkeypatch):
             await asyncio.sleep(HOUR)
 
     capsa.create_home(tmp_path / "ann", name="Ann", copies=0)
-    monkeypatch.setattr("capsa.api.schedule.alarms.ask_status", fail)
+    monkeypatch.setattr("capsa.api.health.alarms.watch_node", fail)
     run(life())
     assert len(looks) > 1

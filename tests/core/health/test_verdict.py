@@ -1,129 +1,171 @@
-"""The sentence about the files: never green while a copy is missing, and always with what to do."""
+"""The verdict: never green while anything is missing or unknown, calm at night, and always with what to do."""
 
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
+from itertools import product
 
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.health.verdict import FileCounts, HealthFacts, Safety, describe_health, tell_end, tell_since
+from capsa.core.control.status import NamedNode, PeerLine, SlowedOwner, StatusReply
+from capsa.core.copies.grades import FileCount, Grade, Marks, Standing
+from capsa.core.health.alarms import Problem
+from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.health.files import FileFacts, Safety, tell_end, tell_since
+from capsa.core.health.verdict import HealthFacts, judge
 
 NOW = datetime(2026, 12, 15, 14, 0, tzinfo=UTC)  # a Tuesday
-SAFE = HealthFacts(FileCounts(4000, 4000, 4000), lacking=False, keepers=("Cleo", "Ben"), others=2, answering=2)
-PART = FileCounts(4000, 212, 212)
-ALONE = HealthFacts(FileCounts(12, 0, 12), lacking=False, keepers=())
+HOUR, DAY = 3600, 86400
+ANN = b"Ann"
+MARKS = Marks(b"heads", b"faults", b"knowledge")
+INVITE = "Invite a person who will keep copies for you."
+UNLOCK = "Run 'capsa unlock' to have the files counted."
+
+
+def named(*names):
+    return tuple(NamedNode(name.encode(), ANN if name == "laptop" else name.encode(), name) for name in names)
+
+
+def off(name, seconds, until=0):
+    [node] = named(name)
+    return PeerLine(node.node, node.owner, "attic", "", "gone", (), 0, 0, seconds, int(until))
+
+
+def count(rest=Grade.SAFE, marks=MARKS, **files):
+    return FileCount(tuple(files.get(grade.name.lower(), 0) for grade in Grade), rest, marks, int(NOW.timestamp()) - 60)
+
+
+def facts(counted, *silent, keepers="Cleo Ben", alive=2, locked=False, status=None, findings=(), **standing):
+    reply = StatusReply(True, 1, 1, alive, 0, len(silent), 0, "yes", (), 0, True, keepers=named(*keepers.split()))
+    standing = {"worst": counted.worst if counted else Grade.SAFE, "entries": 1, "wanted": 1, **standing}
+    known = Standing(marks=MARKS, count=counted, **standing)
+    return HealthFacts(FileFacts(replace(reply, **status or {}), known, ANN, silent, locked), findings)
+
+
+NIGHT = off("Ben", 4 * HOUR + 58 * 60)
+OLD = replace(MARKS, heads=b"older")
+# fmt: off
+CASES = [
+    (facts(count(safe=4000)), "safe", "Your 4,000 files are safe at Ben's and Cleo's.", ""),
+    (facts(count(safe=1), keepers="Ben"), "safe", "Your file is safe at Ben's.", ""),
+    (facts(None, locked=True), "safe", "Your files are safe at Ben's and Cleo's.", ""),
+    (facts(count(safe=9, marks=OLD), locked=True), "safe", "Your files are safe at Ben's and Cleo's.", ""),
+    (facts(count(safe=2), keepers="Ben Cleo Dora Emil Fay laptop"), "safe",
+     "Your 2 files are safe at Ben's, Cleo's and 3 others' and on another computer of yours.", ""),
+    (facts(count(), keepers=""), "empty", "Nothing is stored yet.", ""),
+    (facts(None, keepers="", entries=0, locked=True), "empty", "Nothing is stored yet.", ""),
+    (facts(None, NIGHT, keepers="", alive=0, entries=0), "empty", "Nothing is stored yet.", ""),
+    (facts(count(), keepers="", alive=0), "empty", "Nothing is stored yet.", INVITE),
+    # computers that are off
+    (facts(count(safe=32), NIGHT, alive=1), "safe",
+     "Your 32 files are safe at Ben's and Cleo's. Ben's computer has been off since 09:02.", ""),
+    (facts(count(asleep=32), NIGHT, keepers="Ben", alive=0), "working",
+     "Ben's computer has been off since 09:02. Your 32 files have copies there.", ""),
+    (facts(count(asleep=32, alone=1), NIGHT, keepers="Ben", alive=0), "working",
+     "Ben's computer has been off since 09:02. One new file waits for it.", ""),
+    (facts(count(safe=8, short=2), NIGHT, alive=1, wanted=2), "working",
+     "Ben's computer has been off since 09:02. 2 of 10 files wait for it.", ""),
+    (facts(count(asleep=2), off("Ben", 4 * DAY), off("Cleo", 5 * DAY), alive=0), "risk",
+     "Ben's and Cleo's computers have been off since Friday. Your 2 files have copies there.",
+     "Have the computers switched on, and run 'capsa revoke' for one that is lost."),
+    (facts(count(asleep=2), off("Ben", 9 * DAY, NOW.timestamp() + 20 * DAY), keepers="Ben", alive=0), "working",
+     "Ben's computer is away until 4 January 2027. Your 2 files have copies there.", ""),
+    # copies that lack
+    (facts(count(safe=212, alone=3788), alive=1, status={"repair_seconds": 2 * DAY}), "working",
+     "3,788 of 4,000 files lack copies; they are being made, done by Thursday.", "Leave both computers on."),
+    (facts(None, worst=Grade.SHORT, locked=True), "working",
+     "Some files lack copies; they are being made.", "Leave the computers on."),
+    (facts(count(safe=9), uploading=True), "working", "Files are being stored.", "Leave the computers on."),
+    (facts(count(Grade.SHORT, safe=9)), "working",
+     "Snapshots, earlier versions or lists of your files lack copies; they are being made.", "Leave the computers on."),
+    (facts(count(short=9), wanted=3), "working", "Your 9 files lack copies until another computer joins.", INVITE),
+    (facts(count(safe=4, alone=5), status={"refusing": named("Ben")}), "risk",
+     "5 of 9 files lack copies: Ben has no more room for you.",
+     "Ask for more ('owner_limit' and 'capacity' in capsa.toml), or invite another person."),
+    (facts(count(alone=12), keepers="", alive=0), "risk", "Only on this computer: your 12 files.", INVITE),
+    (facts(count(safe=3, uncopied=1)), "risk",
+     "One file is on one computer only: no copies were asked for.", "Store files with --copies 1 or more."),
+    # what is lost, or not known
+    (facts(count(safe=38, lost=2)), "lost",
+     "2 of 40 files could not be found on any computer.", "Run 'capsa verify' to see which."),
+    (facts(count(safe=45, unknown=1), off("laptop", HOUR)), "working",
+     "Your other computer has been off since 13:00. One file could not be found.", ""),
+    (facts(count(safe=45, unknown=1), off("laptop", -1)), "risk",
+     "Your other computer does not answer. One file could not be found.",
+     "Have the computers switched on, and run 'capsa revoke' for one that is lost."),
+    (facts(count(safe=1, lost=1, marks=OLD), worst=Grade.SAFE, locked=True), "lost",
+     "One file could not be found on any computer at the last count (13:59).",
+     f"Run 'capsa verify' to see which. {UNLOCK}"),
+    (facts(None, worst=Grade.UNKNOWN, locked=True), "risk",
+     "Some data is on no computer that answers; whether files need it is not known.", UNLOCK),
+    (facts(None, unchecked=True, locked=True), "working",
+     "The files from your other computers have not been counted since they changed.", UNLOCK),
+    (facts(count(safe=3), searching=True), "working", "The other computers are being asked for your files.", ""),
+    # a claim that no file needs stays excused, until other claims lack copies
+    (facts(count(safe=3, marks=OLD), worst=Grade.UNKNOWN), "safe", "Your files are safe at Ben's and Cleo's.", ""),
+    (facts(count(safe=3, marks=Marks(b"heads")), worst=Grade.SHORT), "working",
+     "Some files lack copies; they are being made.", "Leave the computers on."),
+    (facts(count(safe=34), findings=(Finding("backup", Level.ERROR, "Pictures failed.", "Mend it."),)), "risk",
+     "Pictures failed. Your 34 files are safe at Ben's and Cleo's.", "Mend it."),
+]
+# fmt: on
+
+
+@pytest.mark.parametrize(("known", "safety", "sentence", "advice"), CASES)
+def test_the_sentence_says_where_how_many_and_what_to_do(known, safety, sentence, advice):
+    verdict = judge(known, NOW)
+    assert (verdict.safety, verdict.sentence, verdict.advice) == (safety, sentence, advice)
+    is_well = safety in ("safe", "empty")
+    assert verdict.health == ("alone" if not known.files.status.alive else "ok" if is_well else "degraded")
+    assert bool(verdict.reasons) == (verdict.health != "ok")
+    assert any(one.level is Level.ERROR for one in verdict.findings) == (safety in ("risk", "lost"))
+    assert not (is_well and verdict.problems)
+
+
+def test_it_is_never_green_while_anything_is_missing():
+    for grade, silent, alive, locked in product(list(Grade)[1:], ((), (NIGHT,)), (0, 1), (False, True)):
+        for counted in (None, count(grade, safe=3), count(safe=2, **{grade.name.lower(): 1})):
+            known = facts(counted, *silent, alive=alive, locked=locked, worst=grade)
+            assert judge(known, NOW).safety not in (Safety.SAFE, Safety.EMPTY), known
 
 
 @pytest.mark.parametrize(
-    ("facts", "safety", "sentence"),
+    ("changes", "safety", "says", "problem"),
     [
-        (SAFE, Safety.SAFE, "Safe at Ben's and Cleo's: all 4,000 files."),
-        (replace(SAFE, counts=None), Safety.SAFE, "Safe at Ben's and Cleo's: all files."),
-        (
-            replace(SAFE, counts=PART, lacking=True, keepers=("Ben",), others=1, answering=1, seconds_left=2 * 86400),
-            Safety.WORKING,
-            "Safe at Ben's: 212 of 4,000 files, the rest by Thursday; leave both computers on.",
-        ),
-        (
-            replace(SAFE, counts=FileCounts(9, 9, 8), lacking=True),
-            Safety.WORKING,
-            "Safe at Ben's and Cleo's: all 9 files; 1 file still lacks a copy, the rest follows; "
-            "leave the computers on.",
-        ),
-        (
-            replace(SAFE, counts=FileCounts(9, 9, 8), lacking=True, answering=1, wanted=2),
-            Safety.WORKING,
-            "Safe at Ben's and Cleo's: all 9 files; 1 file still lacks a copy until more computers are on.",
-        ),
-        (
-            replace(SAFE, counts=FileCounts(9, 9, 0), lacking=True, wanted=3),
-            Safety.WORKING,
-            "Safe at Ben's and Cleo's: all 9 files; 9 files still lack a copy until another person joins: "
-            "send an invite.",
-        ),
-        (
-            replace(SAFE, counts=FileCounts(9, 4, 4), lacking=True, keepers=("Ben",), full=("Ben",)),
-            Safety.RISK,
-            "Safe at Ben's: 4 of 9 files, Ben has no more room for you: ask for more, or invite another person.",
-        ),
-        (
-            replace(ALONE, lacking=True, others=1, heard=NOW - timedelta(days=4)),
-            Safety.RISK,
-            "Only on this computer: nobody else answers since Friday.",
-        ),
-        (
-            replace(SAFE, answering=0, heard=NOW - timedelta(hours=2)),
-            Safety.RISK,
-            "Safe at Ben's and Cleo's: all 4,000 files, but nobody else answers since 12:00.",
-        ),
-        (
-            replace(SAFE, answering=0, others=1, keepers=("Ben",), away=("Ben",), back=NOW + timedelta(days=20)),
-            Safety.WORKING,
-            "Safe at Ben's: all 4,000 files, but Ben is away until 4 January 2027.",
-        ),
-        (
-            replace(SAFE, answering=0, away=("Cleo", "Ben"), back=NOW + timedelta(days=2)),
-            Safety.WORKING,
-            "Safe at Ben's and Cleo's: all 4,000 files, but Ben and Cleo are away, the first until 17 December.",
-        ),
-        (
-            replace(ALONE, counts=None, others=2, answering=2),
-            Safety.RISK,
-            "No other computer has copies of files that were stored from this one.",
-        ),
-        (ALONE, Safety.RISK, "Only on this computer: all 12 files. Invite a person who will keep copies for you."),
-        (
-            replace(SAFE, counts=FileCounts(40, 38, 38, 2), answering=1),
-            Safety.LOST,
-            "2 files of 40 are on no computer now: switch on all computers that had copies.",
-        ),
-        (
-            replace(SAFE, trouble="the disk is full"),
-            Safety.RISK,
-            "Safe at Ben's and Cleo's: all 4,000 files. But the disk is full.",
-        ),
-        (
-            replace(SAFE, keepers=("Ben", "Cleo", "Dora", "Emil", "Fay"), own_keeper=True),
-            Safety.SAFE,
-            "Safe at Ben's, Cleo's and 3 others' and on another computer of yours: all 4,000 files.",
-        ),
-        (
-            replace(SAFE, counts=FileCounts(45, 45, 45, unknown=1)),
-            Safety.WORKING,
-            "Safe at Ben's and Cleo's: all 45 files. Nobody can tell about 1 file more now: some computers are off.",
-        ),
-        (
-            replace(SAFE, counts=FileCounts(45, 45, 45, unknown=1), answering=0),
-            Safety.RISK,
-            "Safe at Ben's and Cleo's: all 45 files, but nobody else answers.",
-        ),
-        (
-            replace(SAFE, counts=FileCounts(0, 0, 0, unknown=7), answering=0),
-            Safety.WORKING,
-            "Nobody can tell about 7 files now: some computers are off.",
-        ),
-        (replace(SAFE, keepers=()), Safety.SAFE, "Safe on other computers: all 4,000 files."),
-        (replace(SAFE, counts=FileCounts(0, 0, 0)), Safety.EMPTY, "Nothing is stored yet."),
+        ({"full": True}, "risk", "The disk is full: nothing new is stored on it.", Problem.FULL),
+        ({"failure": "The disk failed."}, "risk", "The disk failed.", Problem.DISK),
+        ({"damaged": 1}, "risk", "Data on this disk is damaged (1 block).", Problem.DAMAGE),
+        ({"missed": 2}, "working", "Another node misses 2 blocks that were stored here.", Problem.DAMAGE),
+        ({"duplicate": True}, "risk", "Another process uses a copy of this home", None),
+        ({"distrusted": named("Ben")}, "working", "Copies on Ben do not count", None),
+        ({"slowed": (SlowedOwner(b"", "Ben", ("requests",)),)}, "working", "This computer slows down members", None),
+        ({"gone": 7, "vanished": 6}, "working", "6 of 9 other nodes went off at once", None),
+        ({"admitted": False}, "working", "No member has accepted this home yet.", None),
+        ({"left": True}, "working", "This computer has left the network.", None),
     ],
 )
-def test_the_sentence_says_where_how_many_and_what_to_do(facts: HealthFacts, safety: Safety, sentence: str) -> None:
-    assert describe_health(facts, NOW) == (safety, sentence)
+def test_what_is_amiss_with_the_node_is_told_first(changes, safety, says, problem):
+    verdict = judge(facts(count(safe=2), status=changes), NOW)
+    assert (verdict.safety, verdict.health) == (safety, "degraded")
+    assert verdict.sentence.startswith(says)
+    assert [reason.startswith(says) for reason in verdict.reasons] == [True]
+    assert verdict.problems == ({problem: verdict.reasons[0]} if problem else {})
 
 
-def test_it_is_never_green_while_anything_is_missing() -> None:
-    for files in (
-        None,
-        FileCounts(3, 2, 2),
-        FileCounts(3, 3, 2),
-        FileCounts(3, 0, 0),
-        FileCounts(3, 2, 2, 1),
-        FileCounts(3, 3, 3, 0, 1),
-    ):
-        for keepers in ((), ("Ben",)):
-            for answering in (0, 1):
-                facts = HealthFacts(files, lacking=files is None, keepers=keepers, others=1, answering=answering)
-                assert describe_health(facts, NOW)[0] is not Safety.SAFE, facts
+def test_a_lost_file_stays_the_worst_of_many_problems():
+    failed = tuple(Finding("backup", Level.ERROR, f"Folder {number} failed.") for number in range(50))
+    verdict = judge(facts(count(lost=1), findings=failed), NOW)
+    assert verdict.safety is Safety.LOST
+    assert verdict.sentence == "One file could not be found on any computer. Folder 0 failed. Folder 1 failed."
+    assert (len(verdict.reasons), set(verdict.problems)) == (51, {Problem.COPIES, Problem.BACKUP})
+
+
+def test_the_owner_is_not_told_of_computers_that_are_expected_back():
+    away = off("Ben", 9 * DAY, NOW.timestamp() + DAY)
+    assert not judge(facts(count(asleep=2), away, alive=0), NOW).problems
+    assert Problem.COPIES in judge(facts(count(asleep=2), off("Ben", 9 * DAY), alive=0), NOW).problems
+    assert Problem.COPIES in judge(facts(count(alone=2), NIGHT, alive=0), NOW).problems
 
 
 def test_times_are_told_as_people_do() -> None:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from capsa.api.runtime import ThreadWorkers
 from capsa.core.catalog.heads import make_head
-from capsa.core.health.status import judge_health
+from capsa.core.health.diagnosis.network import check_node
 from capsa.core.members import statements as st
 from capsa.core.signatures import encode_signed
 from capsa.node.members.membership import Members
@@ -81,13 +81,16 @@ async def test_status_counts_them(tmp_path: Path) -> None:
     async with live(tmp_path, "ann") as network, network.client("ann") as ann:
         reply = await ann.status()
         assert (reply.alarms, reply.forks) == (0, 0)
-        _, before = judge_health(reply)
-        _, reasons = judge_health(replace(reply, alarms=1, forks=1))
-        assert [reason for reason in reasons if reason not in before] == [
-            "1 invite was used by several people (see 'capsa doctor')",
-            "the keys of 1 device may be in use in two places (see 'capsa doctor')",
+        before = check_node(reply, refusal="", now=0)
+
+        def told(**changes: int) -> list[str]:
+            return [
+                one.message for one in check_node(replace(reply, **changes), refusal="", now=0) if one not in before
+            ]
+
+        assert told(alarms=1, forks=1) == [
+            "Two copies of a home were in use, and both added to its list of files (1 device).",
+            "1 invite was used by more than one person.",
         ]
-        _, reasons = judge_health(replace(reply, forks=1, joining=True))
-        assert [reason for reason in reasons if reason not in before] == [
-            "two copies of this home were in use: the next 'capsa put' joins what both stored"
-        ]
+        [joining] = told(forks=1, joining=True)
+        assert "The next 'capsa put' joins what both stored" in joining

@@ -1,4 +1,4 @@
 """The catalog: a `lookup` of one key, a `listing` of many, and the `gaps` that unreadable parts of it leave.
 
-May use, of the packages beside it: `home`, `keystore`, `publications`.
+May use, of the packages beside it: `home`, `publications`.
 """

@@ -2,28 +2,21 @@
 
 from __future__ import annotations
 
-import asyncio
 import warnings
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
-from contextlib import aclosing, suppress
-from dataclasses import replace
+from contextlib import aclosing
 from functools import wraps
-from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeAlias, TypeVar, cast
+from typing import Any, Concatenate, ParamSpec, Protocol, TypeAlias, TypeVar, cast
 
-from capsa.api.home.connection import HomeConnection
-from capsa.api.keystore.unlock import only_unlocked, unlock_with
-from capsa.client.catalog.current import find_missing_roots
 from capsa.client.catalog.gaps import GapLog
-from capsa.core.catalog.gaps import Gap, incomplete
-from capsa.errors import CapsaError, IncompleteError, IncompleteWarning, NotFoundError
+from capsa.core.catalog.gaps import incomplete
+from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError
 
 H = TypeVar("H", bound="GapReporter")
 P = ParamSpec("P")
 T = TypeVar("T")
 OnIncomplete: TypeAlias = Callable[[IncompleteError], None] | None
 """Called for a result that may be incomplete; it may raise the error."""
-
-_PATIENCE_SECONDS: Final = 7.0
 
 
 class GapReporter(Protocol):
@@ -33,23 +26,6 @@ class GapReporter(Protocol):
 
     @property
     def gaps(self) -> GapLog: ...
-
-
-async def find_gaps(connection: HomeConnection) -> list[Gap]:
-    """Return the gaps of the catalog, as far as they show in some seconds; no passphrase is asked for.
-
-    While the keys are locked, only the first page of each device can be looked for.
-    """
-    gaps = connection.link.gaps
-    mark = gaps.mark
-    with suppress(CapsaError, TimeoutError):  # a report of health does not fail
-        async with asyncio.timeout(_PATIENCE_SECONDS):
-            if connection.opened is None:
-                await find_missing_roots(connection.link, connection.home.network, connection.home.node)
-                keys = await unlock_with(only_unlocked)(connection.home, connection.link)
-                connection = replace(connection, opened=keys, pages={}, snapshots={})
-            await connection.contents()
-    return gaps.since(mark)
 
 
 def warn(error: IncompleteError) -> None:

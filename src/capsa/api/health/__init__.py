@@ -1,6 +1,6 @@
-"""Health: the node's `status`, the `verdict` on the owner's files, `figures` for monitoring, and `doctor`.
+"""Health: the `verdict`, and what shows it: `status`, `figures` for monitoring, `doctor`, and `alarms`.
 
 These ask the node; `capsa.core.health` judges its replies.
 
-May use, of the packages beside it: `catalog`, `home`, `keystore`, `members`, `schedule`.
+May use, of the packages beside it: `home`, `keystore`, `members`, `schedule`.
 """

@@ -5,17 +5,23 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator, Iterable
+from typing import Final
 
 from msgspec import Struct
 
+from capsa.api.health.verdict import assess
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers, ask_status, ask_transfers, ask_unfinished
 from capsa.core.control.status import Examine, Examined, NodeTransfers, PeerLine, ShortLine, StatusReply
-from capsa.core.health.status import judge_health
+from capsa.core.health.files import Safety
+from capsa.core.health.verdict import Verdict
 from capsa.core.ids import format_id
 from capsa.core.meters import Meter
 from capsa.errors import NoSpaceError
 from capsa.runtime import Lane
+
+_PATIENCE_SECONDS: Final = 2.0
+"""For the verdict of a sample."""
 
 
 class NodeFigures(Struct, frozen=True):
@@ -36,7 +42,7 @@ class Figures(Struct, frozen=True):
     """This computer's node. `failure` says how its disk failed, if it did; `full`: the disk takes nothing new.
 
     `missing_copies` are those of files that it stored, and `missing_bytes` what is still to be sent for them. Others
-    use `used` of the `capacity` bytes that it offers them. The disk has `disk_size` bytes, `disk_free` of them free.
+    take `used` of the `capacity` bytes that it offers them. The disk has `disk_size` bytes, `disk_free` of them free.
     """
 
     health: str
@@ -52,6 +58,7 @@ class Figures(Struct, frozen=True):
     disk_size: int
     disk_free: int
     nodes: tuple[NodeFigures, ...]
+    safety: Safety
 
 
 class Flow(Struct, frozen=True):
@@ -89,11 +96,7 @@ class Sample(Struct, frozen=True):
     traffic: dict[bytes, Traffic]
     disk_free: int
     disk_size: int
-
-    @property
-    def health(self) -> tuple[str, list[str]]:
-        """Return `ok`, `degraded` or `alone`, and the reasons."""
-        return judge_health(self.status)
+    verdict: Verdict
 
     def of(self, node: bytes) -> Traffic:
         """Return what was exchanged with one node."""
@@ -111,19 +114,21 @@ class Sampler:
     async def take(self) -> Sample:
         """Ask the node."""
         connection, link = self._connection, self._connection.link
-        status, peers, unfinished = await ask_status(link), await ask_peers(link), await ask_unfinished(link)
+        assessment = await assess(connection, _PATIENCE_SECONDS)
+        peers, unfinished = await ask_peers(link), await ask_unfinished(link)
         traffic = await self.measure(line.node for line in peers)
         disk = await connection.workers.run(Lane.READ, os.statvfs, connection.home.root)
         return Sample(
             at=connection.clock.now(),
             node=connection.home.node,
             peers=tuple(peers),
-            status=status,
+            status=assessment.facts.status,
             short=unfinished.short,
             refilling=unfinished.refilling,
             traffic=traffic,
             disk_free=disk.f_bavail * disk.f_frsize,
             disk_size=disk.f_blocks * disk.f_frsize,
+            verdict=assessment.verdict,
         )
 
     async def measure(self, nodes: Iterable[bytes] = ()) -> dict[bytes, Traffic]:
@@ -153,7 +158,7 @@ async def ask_figures(connection: HomeConnection) -> Figures:
     sample = await Sampler(connection).take()
     status, examined = sample.status, await connection.link.ask(Examine(), Examined)
     return Figures(
-        health=sample.health[0],
+        health=sample.verdict.health,
         failure=status.failure,
         full=status.full,
         blocks=status.blocks,
@@ -166,6 +171,7 @@ async def ask_figures(connection: HomeConnection) -> Figures:
         disk_size=sample.disk_size,
         disk_free=sample.disk_free,
         nodes=tuple(_figures_of(peer, sample.of(peer.node)) for peer in sample.peers if peer.node != sample.node),
+        safety=sample.verdict.safety,
     )
 
 

@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator
 from datetime import datetime
 
 from msgspec import Struct
-from msgspec.structs import replace
 
-from capsa.api.catalog.gaps import find_gaps
-from capsa.api.health.verdict import FileCounter, Health, ask_health
+from capsa.api.health.verdict import Assessment, assess
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
-from capsa.api.home.node_status import ask_care, ask_status
-from capsa.api.keystore.unlock import look_at_keys
+from capsa.api.home.node_status import ask_care
 from capsa.api.members.network import ask_peers
 from capsa.api.results import (
     Event,
@@ -30,13 +26,10 @@ from capsa.api.results import (
 )
 from capsa.api.schedule.status import kept_folders, watched_folders
 from capsa.client.catalog.current import ask_heads
-from capsa.core.catalog.gaps import Gap, tell_gaps
-from capsa.core.control.status import AwayLine, CareReply, StatusReply
-from capsa.core.health.status import judge_health
+from capsa.core.control.status import AwayLine, CareReply
+from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
-from capsa.core.text.quantities import count_of
 from capsa.core.text.times import moment
-from capsa.errors import HomeError, LockedError
 
 
 class PeerCounts(Struct, frozen=True):
@@ -74,7 +67,7 @@ class Status(Struct, frozen=True):
 
     `reachable` from outside is yes, no or unknown. Copies on `distrusted` nodes do not count, `refusing` ones have no
     more space, and older ones that it `waits_for` keep newer formats from being used. This computer may have `left` the
-    network.
+    network. `safety`, `sentence` and `advice` are those of `Health`.
     """
 
     node: str
@@ -108,13 +101,15 @@ class Status(Struct, frozen=True):
     copied: JoinedCopies
     slowed: tuple[SlowedMember, ...]
     watched: tuple[WatchedFolder, ...]
+    safety: Safety
+    sentence: str
+    advice: str
 
 
 class StatusReport(Struct, frozen=True):
     """A status with what takes longer to find out. `keys` is None if the keystore cannot be read."""
 
     status: Status
-    files: Health
     keys: KeysState | None
     care: CareReply
     away: tuple[AwayLine, ...]
@@ -123,41 +118,27 @@ class StatusReport(Struct, frozen=True):
 
 async def read_status(connection: HomeConnection) -> Status:
     """Return the health and the figures of this computer's node."""
-    return _complete(connection, await ask_status(connection.link), await find_gaps(connection))
+    return status_of(await assess(connection), connection.home, connection.clock.now(), connection.facts.version)
 
 
 async def read_report(connection: HomeConnection) -> StatusReport:
-    """Return the status, and how the files, the keys and the store are."""
-    link = connection.link
-    reply, care, keys = await ask_status(link), await ask_care(link), None
-    with suppress(HomeError, LockedError):
-        keys = await look_at_keys(connection)
-    files = await ask_health(connection, FileCounter())  # which looks for gaps, too
-    return StatusReport(_complete(connection, reply, link.gaps.since(), report=True), files, keys, care, reply.away)
+    """Return the status, and how the keys and the store are."""
+    found = await assess(connection)
+    status = status_of(found, connection.home, connection.clock.now(), connection.facts.version)
+    return StatusReport(status, found.keys, await ask_care(connection.link), found.facts.status.away)
 
 
-def _complete(connection: HomeConnection, reply: StatusReply, gaps: Sequence[Gap], *, report: bool = False) -> Status:
-    """Add to a node's reply what only the home's folder knows: its scheduled and watched folders."""
-    now, home = connection.clock.now(), connection.home
-    (kept, overdue), watched = kept_folders(home.root, now), watched_folders(home.root)
-    if report and kept and not reply.serving:
-        overdue.insert(0, f"no node runs, so {count_of(len(kept), 'folder is', 'folders are')} not kept")
-    unstored = [f"{one.folder} is not being stored: {one.problem}" for one in watched if one.problem]
-    status = status_of(reply, home, now, [*tell_gaps(gaps), *overdue, *unstored])
-    return replace(status, kept=tuple(kept), watched=tuple(watched), version=connection.facts.version or None)
-
-
-def status_of(reply: StatusReply, home: Home, now: float, problems: Sequence[str] = ()) -> Status:
-    """Return a node's reply as programs see it; `problems` that the node does not know count for its health."""
-    health, reasons = judge_health(reply, problems)
+def status_of(assessment: Assessment, home: Home, now: float, version: str = "") -> Status:
+    """Return a verdict and the node's reply as programs see them."""
+    verdict, reply = assessment.verdict, assessment.facts.status
     return Status(
         node=format_id(home.node),
         owner=format_id(home.owner),
         network=format_id(home.network),
         running=reply.serving,
         admitted=reply.admitted,
-        health=health,
-        reasons=tuple(reasons),
+        health=verdict.health,
+        reasons=verdict.reasons,
         blocks=reply.blocks,
         bytes=reply.size_bytes,
         underreplicated=reply.underreplicated,
@@ -165,7 +146,7 @@ def status_of(reply: StatusReply, home: Home, now: float, problems: Sequence[str
         alive=reply.alive,
         suspect=reply.suspect,
         gone=reply.gone,
-        kept=(),
+        kept=tuple(kept_folders(home.root, now)),
         peers=PeerCounts(reply.alive, reply.suspect, reply.gone),
         listening=reply.listening,
         reachable=reply.reachable,
@@ -176,12 +157,15 @@ def status_of(reply: StatusReply, home: Home, now: float, problems: Sequence[str
         missed=reply.missed,
         damaged=reply.damaged,
         disk_failure=reply.failure or None,
-        version=None,
+        version=version or None,
         as_of=moment(now),
         left=reply.left,
         copied=JoinedCopies(reply.joining, moment_if(reply.joined)),
         slowed=tuple(SlowedMember(format_id(one.owner), one.name, one.work) for one in reply.slowed),
-        watched=(),
+        watched=tuple(watched_folders(home.root)),
+        safety=verdict.safety,
+        sentence=verdict.sentence,
+        advice=verdict.advice,
     )
 
 
@@ -207,6 +191,6 @@ async def watch_events(connection: HomeConnection, interval: float, *, begin: bo
         now = await read_status(connection)
         if now.underreplicated != before.underreplicated:
             yield Event("copies", at, missing=now.underreplicated)
-        if now.health != before.health:
+        if (now.health, now.safety) != (before.health, before.safety):
             yield Event("health", at, state=now.health)
         before = now

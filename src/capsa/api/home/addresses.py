@@ -166,6 +166,11 @@ def parse_http(text: str, what: str) -> HttpAddress | None:
     return HttpAddress(host, HTTP_PORT if port is None else port, url.scheme == "https")
 
 
+def is_loopback(address: str) -> bool:
+    """Whether only this computer can connect to a node's address."""
+    return _is_here(urlsplit(address).hostname or "")
+
+
 def _is_here(host: str) -> bool:
     if host == "localhost":
         return True

@@ -1,4 +1,4 @@
-"""Folders that are backed up by themselves, and `alarms` when that fails.
+"""Folders that are backed up by themselves.
 
 Begin with `scheduler`, which runs beside the node and starts a process of `run` for each folder that is due.
 

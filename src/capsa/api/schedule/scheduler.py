@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 import time
 from asyncio.subprocess import Process
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
@@ -16,7 +17,7 @@ from msgspec.structs import replace
 
 from capsa.api.home.folder import Home
 from capsa.api.home.running_node import link_to_node
-from capsa.api.keystore.unlock import ask_how_long
+from capsa.api.keystore.unlock import VARIABLE, ask_how_long
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.changes import notice_changes
 from capsa.api.schedule.processes import end_process, read_result, start_python
@@ -88,6 +89,8 @@ class Scheduler:
 
     async def run(self) -> None:
         """Keep the folders until cancelled. A failure ends neither the node nor the runs of any folder."""
+        if self._records.has_passphrase != (has_passphrase := bool(os.environ.get(VARIABLE))):
+            await self._write(replace(self._records, has_passphrase=has_passphrase))
         first_look = asyncio.get_running_loop().time() + LOOK_THROUGH_S
         self._paces = {key: Pace(look_at=first_look) for key in self._rules}
         async with asyncio.TaskGroup() as group:

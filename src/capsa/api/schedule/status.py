@@ -20,7 +20,7 @@ from msgspec import Struct
 
 from capsa.api.results import KeptFolder, WatchedFolder, moment_if
 from capsa.core.health.alarms import Problem, Trouble
-from capsa.core.schedule import FolderHistory, describe_failures, describe_gap, history_of, is_overdue, next_time
+from capsa.core.schedule import FolderHistory, FolderRule, history_of, next_time
 from capsa.errors import CapsaError
 from capsa.stores.ownership import make_folder, open_or_create, write_file
 
@@ -34,10 +34,14 @@ _log = logging.getLogger(__name__)
 
 
 class KeptRecords(Struct, frozen=True):
-    """By the key of each folder: its history, and why its changes are stored `slower` than at once."""
+    """By the key of each folder: its history, and why its changes are stored `slower` than at once.
+
+    A node that `has_passphrase` in its environment needs no `capsa unlock`.
+    """
 
     folders: Mapping[str, FolderHistory] = {}
     slower: Mapping[str, str] = {}
+    has_passphrase: bool = False
 
 
 def read_records(root: Path) -> KeptRecords:
@@ -74,8 +78,8 @@ def _write(path: Path, value: object) -> None:
         _log.warning("%s cannot be written: %s", path.name, error.strerror)
 
 
-def kept_folders(root: Path, now: float) -> tuple[list[KeptFolder], list[str]]:
-    """Return the folders that `capsa.toml` names, and in words which are overdue or lack files, and why."""
+def kept_histories(root: Path, now: float) -> list[tuple[FolderRule, FolderHistory]]:
+    """Return the folders that `capsa.toml` names, and what became of each."""
     from capsa.api.home.settings import (  # here: all clients load this module, few ask for it
         SETTINGS_FILE,
         read_settings,
@@ -85,13 +89,16 @@ def kept_folders(root: Path, now: float) -> tuple[list[KeptFolder], list[str]]:
         rules = read_settings(root).keep or ()
         written = (root / SETTINGS_FILE).stat().st_mtime
     except (CapsaError, OSError):  # `up` and `doctor` report it
-        return [], []
-    if not rules:
-        return [], []
-    records = read_records(root)
-    # A node reads its settings only when it starts: it has no record of a folder that was added since.
-    known = [(rule, history_of(rule, records.folders, min(written, now))) for rule in rules]
-    folders = [
+        return []
+    histories = read_records(root).folders if rules else {}
+    # The node has no record yet of a folder that was just added.
+    return [(rule, history_of(rule, histories, min(written, now))) for rule in rules]
+
+
+def kept_folders(root: Path, now: float) -> list[KeptFolder]:
+    """Return the same as programs see it."""
+    slower = read_records(root).slower
+    return [
         KeptFolder(
             rule.folder,
             rule.key,
@@ -99,15 +106,10 @@ def kept_folders(root: Path, now: float) -> tuple[list[KeptFolder], list[str]]:
             moment_if(next_time(rule, history.kept) if history.kept else 0),
             history.failed,
             history.problem,
-            records.slower.get(rule.key, "") if rule.watch else "",
+            slower.get(rule.key, "") if rule.watch else "",
         )
-        for rule, history in known
+        for rule, history in kept_histories(root, now)
     ]
-    gaps = [
-        describe_gap(rule, history, now) if is_overdue(rule, history, now) else describe_failures(rule, history)
-        for rule, history in known
-    ]
-    return folders, [gap for gap in gaps if gap]
 
 
 class WatchNote(Protocol):

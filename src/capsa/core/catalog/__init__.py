@@ -4,5 +4,5 @@
 `view` reads the union of all devices' trees. Functions that need pages are `Steps` generators: they yield where a page
 is, are sent that page, and return their result.
 
-May use, of the packages beside it: `files`, `health`, `members`, `text`.
+May use, of the packages beside it: `files`, `members`, `text`.
 """

@@ -14,8 +14,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.catalog.pages import Child, Inner, Page, PageRef, Steps, fetch_root
-from capsa.core.health.verdict import join
 from capsa.core.ids import BlockId, NodeId, format_id
+from capsa.core.text.quantities import join
 from capsa.errors import IncompleteError
 
 _CONTEXT: Final = b"capsa/1 pruned page"
@@ -46,11 +46,6 @@ def matters(*, revoked: bool, lost: bool, complete_missing: bool) -> bool:
 def describe(gaps: Iterable[Gap]) -> str:
     """Return a clause that names the computers."""
     return f"the newest list of files from {join([gap.called for gap in gaps])} cannot be read"
-
-
-def tell_gaps(gaps: Iterable[Gap]) -> list[str]:
-    """Return a reason for `status` for each gap."""
-    return [f"{describe([gap])}: switch it on, or revoke it if it is lost" for gap in gaps]
 
 
 def remedy(gaps: Iterable[Gap]) -> str:

@@ -13,6 +13,7 @@ from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain
 from capsa.core.catalog.folds import FOLDS_MAX, Fold
 from capsa.core.control import catalog, claims, copies, members, status
 from capsa.core.control.status import Away
+from capsa.core.copies import grades
 from capsa.core.copies.departure import Leave, LeaveReply
 from capsa.core.copies.offload import Offload, OffloadReply
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
@@ -538,5 +539,8 @@ _REPLIES: Replies = {
     Absent: AbsentReply,
     ListPublications: PublicationList,
     Publish: PublishReply,
+    grades.TellStanding: grades.Standing,
+    grades.GradeClaims: grades.Grades,
+    grades.KeepCount: Done,
 }
 COMMAND_MESSAGES = kinds_of(_REPLIES)

@@ -136,7 +136,7 @@ class StatusReply(Message, frozen=True, array_like=True):
     `repair_size` bytes of missing copies are still to be sent from here, in about `repair_seconds` (0: unknown).
     `distrusted` are nodes whose copies do not count, because they keep losing blocks; `missed` are blocks that another
     node misses on this one. `vanished` other nodes went silent at once: this one may be cut off.
-    `refusing` are nodes that keep no more for this home's owner. `keepers` are those whose copies of its blocks count.
+    `refusing` are nodes that keep no more for this home's owner. `keepers` are those whose copies of its files count.
     `left`: this computer has left the network.
     `flooding` names members who state more than there is room for, or brought in very many others.
     `slowed`: members who asked too much of the node within a day.

@@ -1,4 +1,4 @@
-"""Health: the `verdict` on an owner's files, the `diagnosis` that `doctor` prints, `alarms`, the `event_log`.
+"""Health: the one `verdict`, on an owner's `files` and the `diagnosis` of the node; `alarms`; the `event_log`.
 
-May use, of the packages beside it: `catalog`, `control`, `peers`, `text`.
+May use, of the packages beside it: `catalog`, `control`, `copies`, `peers`, `text`.
 """

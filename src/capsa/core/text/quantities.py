@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 import unicodedata
+from collections.abc import Sequence
 from typing import Final
 
 from capsa.core.text.times import looks_like_time, parse_time
@@ -182,6 +183,11 @@ def show_age(seconds: float) -> str:
         if whole >= size:
             return f"{whole // size:,} {unit}"
     return f"{whole} s"
+
+
+def join(words: Sequence[str]) -> str:
+    """Return `Ben, Cleo and Dora`."""
+    return " and ".join(filter(None, (", ".join(words[:-1]), *words[-1:])))
 
 
 def count_of(number: int, noun: str, nouns: str = "") -> str:

@@ -27,6 +27,7 @@ from capsa.node.control.keyring import KeyringHandlers
 from capsa.node.control.last_copies import LastCopyHandlers
 from capsa.node.control.members import MemberHandlers
 from capsa.node.control.puts import PutHandlers
+from capsa.node.control.standing import StandingHandlers
 from capsa.node.control.status import StatusHandlers
 from capsa.node.control.verification import Verifier
 from capsa.node.copies.stack import ReplicationStack
@@ -98,6 +99,7 @@ class CommandHandlers(Component):
             **KeyringHandlers(context).handlers,
             **LastCopyHandlers(context, peers, replication).handlers,
             **MemberHandlers(context, peers).handlers,
+            **StandingHandlers(context, peers, replication, maintenance).handlers,
             **StatusHandlers(context, peers, replication, maintenance, self._departure).handlers,
             **Verifier(context, peers, replication).handlers,
             **peers.publications.handlers,

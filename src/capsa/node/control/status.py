@@ -118,7 +118,8 @@ class StatusHandlers(Component):
 
     def _keepers(self, blocks: Mapping[NodeId, int]) -> list[NodeId]:
         statuses = self._peers.liveness.holders()
-        return [node for node in blocks if statuses.get(node, HolderStatus.LOST) is not HolderStatus.LOST]
+        holders = {*blocks, *self._replication.census.keepers()}
+        return [node for node in holders if statuses.get(node, HolderStatus.LOST) is not HolderStatus.LOST]
 
     async def _describe_maintenance(self, session: Session, message: q.Care, payload: memoryview) -> Answer:
         stats, _, _ = await self._figures()

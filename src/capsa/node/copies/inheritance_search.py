@@ -133,7 +133,9 @@ class InheritanceSearch(Component):
             parts = (part for digest in here if (part := await self._storage.readable_part(digest)) is not None)
         else:
             session = await self._peers.links.session(node)
-            parts = fetch_parts(session, self._config.network, without=seen, timeout=self._timing.ask)
+            parts = fetch_parts(
+                session, self._config.network, self._config.owner, without=seen, timeout=self._timing.ask
+            )
         async for part in parts:
             if self._members.is_inherited(part):
                 await self._inheritance.take(part)

@@ -44,10 +44,15 @@ Check: TypeAlias = Callable[[Sequence[bytes]], Awaitable[bool]]
 """Look into parts, given by their digests; whether nothing is left to be done."""
 
 
-async def list_parts(session: Session, *, timeout: float, after: bytes = b"") -> AsyncIterator[bytes]:
-    """Yield the digests of a node's claim parts in order, from `after` on; `ProtocolError` if they may never end."""
+async def list_parts(
+    session: Session, owner: bytes = b"", *, timeout: float, after: bytes = b""
+) -> AsyncIterator[bytes]:
+    """Yield the digests of a node's claim parts in order, from `after` on; `ProtocolError` if they may never end.
+
+    With an `owner`, a node leaves out those of others, unless it is too old for that.
+    """
     while True:
-        reply = await session.call(Inventory(after), timeout=timeout)
+        reply = await session.call(Inventory(after, owner), timeout=timeout)
         if not isinstance(reply.body, Parts):
             raise ProtocolError("A node sent an unexpected answer when asked for its claims.")
         if any(one >= other for one, other in pairwise((after, *reply.body.digests))):
@@ -60,14 +65,14 @@ async def list_parts(session: Session, *, timeout: float, after: bytes = b"") ->
 
 
 async def fetch_parts(
-    session: Session, network: NetworkId, *, without: Container[bytes], timeout: float
+    session: Session, network: NetworkId, owner: bytes = b"", *, without: Container[bytes], timeout: float
 ) -> AsyncIterator[ClaimPart]:
     """Yield all claim parts that a node has, but those with the digests in `without`; raises as `list_parts`.
 
     A few that it cannot send are skipped: others may have them.
     """
     damaged = 0
-    async for digest in list_parts(session, timeout=timeout):
+    async for digest in list_parts(session, owner, timeout=timeout):
         if digest in without:
             continue
         try:

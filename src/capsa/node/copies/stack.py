@@ -12,6 +12,7 @@ from capsa.node.blocks.sender import BlockSender
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import NodeContext
 from capsa.node.copies.audit import Auditor
+from capsa.node.copies.census import Census
 from capsa.node.copies.claim_recovery import ClaimRecovery
 from capsa.node.copies.copy_sender import CopySender
 from capsa.node.copies.inheritance import Inheritance
@@ -50,6 +51,7 @@ class ReplicationStack:
         self.rebalancer = Rebalancer(context, peers, survey, copy_sender)
         self.last_copies = LastCopies(context, peers, placement, survey, copy_sender)
         self.claim_recovery = ClaimRecovery(context, peers, survey, self.releases)
+        self.census = Census(context, peers, self.releases)
         self._serving = context.config.serving
         self._listeners = peers.listeners
 
@@ -57,6 +59,7 @@ class ReplicationStack:
         """Continue with what waited for this node: a session with it opened."""
         self.sender.met(session.peer.node)
         self.auditor.met(session.peer.node)
+        self.census.met(session.peer.node)
         self.replicator.wake()
         self.releases.wake()
         self.inheritance_search.wake()
@@ -76,6 +79,7 @@ class ReplicationStack:
             group.create_task(self.auditor.run())
             group.create_task(self.releases.run())
             group.create_task(self.inheritance_search.run())
+            group.create_task(self.census.run())
             if self._serving:
                 group.create_task(self.sums.run())
                 group.create_task(self.orphans.run())

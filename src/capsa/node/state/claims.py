@@ -150,6 +150,10 @@ class ClaimRecords:
         """Return the claims of all puts that are open, and all that are stale."""
         return [ClaimId(claim) for claim in self.database.blobs("SELECT claim FROM puts UNION SELECT claim FROM stale")]
 
+    def any_open(self, claims: Sequence[bytes]) -> bool:
+        """Whether any of these puts is open."""
+        return bool(self.database.among(f"{_STILL_OPEN} LIMIT 1", claims))
+
     def _close(self, claims: Sequence[bytes]) -> None:
         self.database.among(
             "DELETE FROM secrets WHERE name IN (SELECT name FROM puts WHERE claim IN carray(?1))", claims

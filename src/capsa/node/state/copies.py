@@ -332,6 +332,29 @@ class CopyRecords:
                     found.add(one.claim)
         return len(found)
 
+    def under_replicated_lines(self) -> list[tuple[apsw.SQLiteValue, ...]]:
+        """Return for each part with under-replicated claims: its digest, their number, and the sum of their copies."""
+        return self.database.rows("SELECT part, count(*), sum(durable) FROM short GROUP BY part")
+
+    def has_uncopied(self) -> bool:
+        """Whether a claim is at home, and wants no copies. This reads all claims."""
+        sql = "SELECT 1 FROM claims WHERE copies=0 AND claim NOT IN (SELECT claim FROM offloaded) LIMIT 1"
+        return bool(self.database.rows(sql))
+
+    def has_asleep(self, statuses: Mapping[NodeId, HolderStatus]) -> bool:
+        """Whether a block has copies on nodes that are silent, and on none that is present."""
+        silent = [node for node, status in statuses.items() if status in SILENT]
+        parts = "SELECT DISTINCT part FROM receipts WHERE node IN carray(?1)"
+        for (part,) in self.database.among(parts, silent):
+            number, there, asleep = int(str(part)), 0, 0
+            for node, bits in self._held(number).items():
+                there |= bits if statuses.get(node) is HolderStatus.PRESENT else 0
+                asleep |= bits if statuses.get(node) in SILENT else 0
+            claims = map(_range, self.database.rows(_CLAIMS_OF, number) if asleep & ~there else ())
+            if any((asleep & ~there) >> one.first & (1 << one.blocks) - 1 for one in claims):
+                return True
+        return False
+
     def under_replicated_summary(self) -> list[tuple[int, int, int]]:
         """Return (durable, wanted, claims) of at most 64 kinds of under-replicated claims, the worst first."""
         rows = self.database.rows(

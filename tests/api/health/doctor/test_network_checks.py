@@ -16,7 +16,8 @@ ROOMY = DiskFacts(free=10**15, total=10**15)
 
 
 async def findings_of(network: Network, name: str) -> dict[str, Finding]:
-    return {finding.name: finding for finding in await check_network(network.home(name).root, ROOMY)}
+    findings, _ = await check_network(network.home(name).root, ROOMY)
+    return {finding.name: finding for finding in findings}
 
 
 @pytest.mark.gate

@@ -11,7 +11,6 @@ from capsa.core.health.diagnosis.network import (
     Answer,
     Peer,
     check_answers,
-    check_copies,
     check_copies_of_home,
     check_damage,
     check_failure,
@@ -56,13 +55,6 @@ def peers(*states: str, heard: bool = True) -> list[Peer]:
         (check_membership(admitted=True, refusal="", left=True), WARNING, "has left the network."),
         (check_membership(admitted=False, refusal=""), WARNING, "accepted this home yet."),
         (check_membership(admitted=False, refusal="Used up."), WARNING, "(Used up)."),
-        (check_copies(0), OK, "their copies"),
-        (check_copies(2), WARNING, "lacks copies."),
-        (
-            check_copies(2, offline=["Ben"]),
-            WARNING,
-            "lacks copies; other copies are on nodes that cannot be reached: Ben.",
-        ),
         (*check_vanished(6, 8), NOTE, "6 of 8 other nodes went off at once, or this computer is cut off."),
         (*check_flooding(["Ben"]), WARNING, "statements come from Ben: nobody"),
         (
@@ -70,8 +62,6 @@ def peers(*states: str, heard: bool = True) -> list[Peer]:
             NOTE,
             "nobody may take over when you are gone: name a member",
         ),
-        (check_copies(2, refusing=["Ben"]), WARNING, "no more space for it on: Ben."),
-        (check_copies(0, refusing=["Ben"]), OK, "their copies"),
         (check_failure(""), OK, "can be stored"),
         (check_failure("The disk failed."), ERROR, "The disk failed."),
         (check_damage(0), OK, "No damaged"),
@@ -95,6 +85,7 @@ def test_findings(finding: Finding, level: Level, says: str) -> None:
         (peers("alive", "gone", "suspect"), 4, [NOTE], "1 of 3 other nodes answer; no answer from: node 1, node 2."),
         ([*peers("alive"), *peers("suspect", heard=False)], 3, [NOTE], "never seen: node 0"),
         (peers("gone", "gone"), 3, [ERROR], "No other node answers; 2 are known."),
+        ([*peers("gone"), Peer("Ben", "gone", heard=True, resting=True)], 3, [NOTE], "No other node answers"),
     ],
 )
 def test_peers(known: Sequence[Peer], owners: int, levels: list[Level], says: str) -> None:
@@ -140,7 +131,7 @@ def test_keys_that_are_elsewhere(duplicate: bool, forks: int, alarms: int, found
 )
 def test_another_copy_of_this_home_is_told_of_for_a_month(joining: bool, joined: int, says: list[str]) -> None:
     findings = check_copies_of_home(joining=joining, joined=joined, now=10**9 + 60)
-    assert [finding.level for finding in findings] == [OK] * len(says)
+    assert [finding.level for finding in findings] == [NOTE if joining else OK] * len(says)
     assert all(words in finding.message for words, finding in zip(says, findings, strict=True))
 
 

@@ -52,7 +52,7 @@ def ask(capfd: pytest.CaptureFixture[str]) -> Callable[[Path], Told]:
         code = main(["--home", str(home), "--json", "doctor"])
         out, err = capfd.readouterr()
         document: dict[str, Any] = json.loads(out)
-        assert set(document) == {"checks", "worst"}, document
+        assert set(document) == {"checks", "worst", "files"}, document
         checks = {each["name"]: (each["level"], each["message"], each["remedy"]) for each in document["checks"]}
         levels = [level for level, _, _ in checks.values()]
         assert document["worst"] == max(levels, key=list(Level).index)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from pathlib import Path
 from typing import cast
 
@@ -10,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.api.health.status import StatusReport, status_of
-from capsa.api.health.verdict import Health
+from capsa.api.health.verdict import Assessment
 from capsa.api.home.folder import Home
 from capsa.api.home.node_status import ask_peers
 from capsa.api.results import KeysState, peer_of
@@ -26,8 +25,11 @@ from capsa.core.control.status import (
     SlowedOwner,
     StatusReply,
 )
-from capsa.core.health.status import judge_health
+from capsa.core.copies.grades import Grade, Standing
+from capsa.core.health.files import FileFacts
+from capsa.core.health.verdict import HealthFacts, judge
 from capsa.core.ids import format_id
+from capsa.core.text.times import moment
 from capsa.faces.cli.commands.peers import peer_lines
 from capsa.faces.cli.commands.status import status_lines
 from capsa.faces.cli.drawing.cells import cells
@@ -51,14 +53,14 @@ Ben           alive    seen 42 s ago  1.0 GB of 1.0 TB free
 FINE = StatusReply(True, 1, 1000, 2, 0, 0, 0, "yes", ("tcp://0.0.0.0:4747",), 0, True)
 CARED = CareReply(0, 0, "", 100, 1_767_225_600, 1_767_312_000, 0)
 STATUS = """\
-ok
+ok: Your files are safe on other computers.
   node       aaaqeayeaudaocajbifqydiob4ibceqtcqkrmfyydenbwha5dypq
   stored     1 block, 1.0 kB
   copies     complete
   bin        empty
   checked    all, done 2026-01-02T00:00:00Z
   peers      2 alive, 0 suspect, 0 gone
-  reachable  yes, from outside
+  reachable  yes
   keys       locked
   listens    tcp://0.0.0.0:4747
 """
@@ -67,9 +69,10 @@ NOW = 1_767_400_000.5
 
 
 def lines_of(reply: StatusReply, care: CareReply, keys: KeysState, width: int) -> list[str]:
-    status = status_of(reply, Home(Path("home"), NODE, NODE, NODE, "Ann"), NOW)
-    files = Health("empty", "", 0, 0, 0, 0, 0, 0, None, (), 0, 0)
-    return status_lines(StatusReport(status, files, keys, care, reply.away), width)
+    facts = FileFacts(reply, Standing(Grade.SAFE, entries=1), NODE)
+    assessment = Assessment(judge(HealthFacts(facts), moment(NOW)), facts)
+    status = status_of(assessment, Home(Path("home"), NODE, NODE, NODE, "Ann"), NOW)
+    return status_lines(StatusReport(status, keys, care, reply.away), width)
 
 
 def lines_of_peers(lines: list[PeerLine], here: bytes, width: int) -> list[str]:
@@ -139,62 +142,23 @@ def test_a_status_tells_of_missing_copies_that_are_made() -> None:
 
 def test_a_status_names_who_floods_this_node_and_what_to_do() -> None:
     told = replace(FINE, slowed=(SlowedOwner(NODE, "Ben\n", ("requests",)), SlowedOwner(NODE, "", ("heads",))))
-    [line] = [line for line in lines_of(told, CARED, LOCKED, 200) if "slowed" in line]
+    [line] = [line for line in lines_of(told, CARED, LOCKED, 200) if "slowed " in line]
     names = "Ben\\x0a, aaaqeayeauda"
     assert line == f"  slowed     {names}: asks too much of this computer; 'capsa revoke NAME' ends a membership"
 
 
-@dataclass(frozen=True)
-class Amiss:
-    changes: dict[str, object]
-    health: str
-    reason: str
+def test_the_verdict_comes_first_and_then_what_to_do() -> None:
+    assert lines_of(replace(FINE, full=True), CARED, OPEN, 80)[:3] == [
+        "degraded: The disk is full: nothing new is stored on it. Your files are safe on",
+        "  other computers.",
+        "  to do      Free some space on it.",
+    ]
 
 
-@pytest.mark.parametrize(
-    "amiss",
-    [
-        Amiss({"underreplicated": 1}, "degraded", "some data lacks copies"),
-        Amiss({"full": True}, "degraded", "the disk is full: nothing new is stored on it"),
-        Amiss(
-            {"failure": "The disk failed."},
-            "degraded",
-            "the disk failed, so nothing new is stored: check it, restart the node",
-        ),
-        Amiss(
-            {"distrusted": (NamedNode(NODE, NODE, "Ben"),)},
-            "degraded",
-            "copies on 1 node do not count, because blocks keep getting lost there",
-        ),
-        Amiss(
-            {"slowed": (SlowedOwner(NODE, "Ben", ("requests",)),)},
-            "degraded",
-            "1 member asks too much of this computer (see 'capsa doctor')",
-        ),
-        Amiss({"missed": 1}, "degraded", "another node misses 1 block that was stored here: check the disk"),
-        Amiss({"missed": 2}, "degraded", "another node misses 2 blocks that were stored here: check the disk"),
-        Amiss({"damaged": 1}, "degraded", "data on this disk is damaged (1 block)"),
-        Amiss({"suspect": 1}, "degraded", "1 other node does not answer"),
-        Amiss({"suspect": 1, "gone": 1}, "degraded", "2 other nodes do not answer"),
-        Amiss(
-            {"gone": 7, "vanished": 6},
-            "degraded",
-            "6 of 9 other nodes went off at once, or this computer is cut off",
-        ),
-        Amiss({"admitted": False}, "degraded", "not admitted to the network yet"),
-        Amiss({"alive": 0}, "alone", "no other node answers: new files are stored on this computer only"),
-    ],
-)
-def test_what_is_amiss_is_told_in_words(amiss: Amiss) -> None:
-    health, reasons = judge_health(replace(FINE, **amiss.changes))
-    assert (health, reasons) == (amiss.health, [amiss.reason])
-    assert lines_of(replace(FINE, **amiss.changes), CARED, OPEN, 80)[0] == f"{amiss.health}: {amiss.reason}"
-
-
-@pytest.mark.parametrize(("alive", "health"), [(2, "degraded"), (0, "alone")])
-def test_problems_that_the_node_does_not_know_come_last(alive: int, health: str) -> None:
-    reply = replace(FINE, alive=alive)
-    assert judge_health(reply, ["overdue"]) == (health, [*judge_health(reply)[1], "overdue"])
+@pytest.mark.parametrize("address", ["tcp://127.0.0.1:4747", "ws://localhost:80/x", "tcp://[::1]:1"])
+def test_a_node_on_loopback_is_not_said_to_be_reachable_from_outside(address: str) -> None:
+    lines = lines_of(replace(FINE, listening=(address,)), CARED, OPEN, 80)
+    assert "  reachable  yes, but it listens on this computer only" in lines
 
 
 @pytest.mark.parametrize(
@@ -217,7 +181,7 @@ def test_how_the_store_is_cared_for(changes: dict[str, object], line: str) -> No
 
 @pytest.mark.gate
 def test_a_home_whose_node_does_not_run_keeps_no_folders(alone: Capsa, tmp_path: Path) -> None:
-    reason = "no node runs, so 1 folder is not kept"
+    reason = "No node runs, so 1 folder is not kept. Start one with 'capsa up'."
     assert reason not in alone("status")[1][-1]["reasons"]
     (alone.home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{tmp_path}"\n')
     assert reason in alone("status")[1][-1]["reasons"]

@@ -6,12 +6,15 @@ import pytest
 
 from capsa.api.health.figures import Sample, Traffic
 from capsa.core.control.status import PeerLine, ShortLine, StatusReply
+from capsa.core.health.files import Safety
+from capsa.core.health.verdict import Verdict
 from capsa.core.ids import NodeId
 from capsa.faces.cli.drawing.cells import cells
 from capsa.faces.cli.drawing.dashboard import Window, dashboard, sample_as_json
 from capsa.faces.cli.drawing.style import Style, plain
 
 ANN, BEN, CLEO = (NodeId(bytes([number]) * 32) for number in (1, 2, 3))
+SENTENCE = "12 of 40 files lack copies; they are being made."
 SAMPLE = Sample(
     at=1_700_000_000.0,
     node=ANN,
@@ -26,10 +29,12 @@ SAMPLE = Sample(
     traffic={BEN: Traffic(10**6, 5 * 10**8, 0.0, 182e6, 480, 3), CLEO: Traffic(0, 4096, 0.0, 0.0)},
     disk_free=50 * 10**9,
     disk_size=200 * 10**9,
+    verdict=Verdict(Safety.WORKING, SENTENCE, "Leave the computers on.", "degraded", (SENTENCE,), {}, ()),
 )
 AT_80 = """\
 capsa top  Ann                                                node aeaqcaibaeaq
-degraded: some data lacks copies; 1 other node does not answer
+degraded: 12 of 40 files lack copies; they are being made. Leave the computers
+on.
 1,532 blocks, 1.6 GB   disk 50.0 GB of 200 GB free
 peers 1 alive, 0 suspect, 1 gone
 
@@ -61,7 +66,7 @@ def test_it_fits_whatever_the_window(width: int, height: int) -> None:
 
 
 def test_where_there_is_no_room_for_all_nodes_the_rest_is_counted() -> None:
-    lines = dashboard(SAMPLE, Window(79, 12), Style())
+    lines = dashboard(SAMPLE, Window(79, 13), Style())
     assert "and 2 more nodes" in lines
     assert not any("Ben" in line for line in lines)
 

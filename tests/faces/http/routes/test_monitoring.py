@@ -16,7 +16,7 @@ from capsa.faces.http.routes.monitoring import get_health, write_metrics
 from tests.faces.http.conftest import Site
 
 FIGURES = Figures(
-    "degraded", "", True, 1, 2, 3, 4, 5, 6, 7, 8, 9, (NodeFigures("n", 'B\\e"n\n', "gone", None, 10, 11),)
+    "degraded", "", True, 1, 2, 3, 4, 5, 6, 7, 8, 9, (NodeFigures("n", 'B\\e"n\n', "gone", None, 10, 11),), "risk"
 )
 
 

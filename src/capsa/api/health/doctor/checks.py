@@ -9,6 +9,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
+from msgspec import Struct
+
 from capsa.api.health.doctor import home_checks
 from capsa.api.health.doctor.network_checks import check_network, look_at_process
 from capsa.api.home.folder import FORMAT, Home, check_access
@@ -17,9 +19,17 @@ from capsa.api.home.settings import settings_or_defaults
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.home import Process, check_files, check_permissions, check_process
 from capsa.core.health.diagnosis.machine import DiskFacts, check_capacity, check_clock, check_disk
+from capsa.core.health.verdict import Verdict
 from capsa.errors import CapsaError, HomeError
 
 _CLOCK: Final = "clock"
+
+
+class Examination(Struct, frozen=True):
+    """All findings, and the verdict on the files if a node could give one."""
+
+    findings: list[Finding]
+    verdict: Verdict | None = None
 
 
 def check_is_home(root: Path) -> None:
@@ -39,7 +49,7 @@ def _is_newer(root: Path) -> bool:
         return False
 
 
-async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) -> list[Finding]:
+async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) -> Examination:
     """Make all checks, each by itself: the failure of one, as `explain` has it, is a finding, and the others go on."""
     found = _Findings(explain)
     disk, process = DiskFacts(free=0, total=0), Process(held=False, answers=False)
@@ -67,15 +77,17 @@ async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) ->
             found.add(check_capacity(capacity=settings.capacity, used=home_checks.kept_size(root), disk=disk))
     found.check(_CLOCK, lambda: check_clock(time.time(), newest_file=home_checks.newest_file(root)))
     if process.held and not process.answers:
-        return found.all
+        return Examination(found.all)
     if found.hopeless:
         found.add(
             Finding("network", Level.NOTE, "The network was not checked.", "Correct the errors of this home first.")
         )
-        return found.all
+        return Examination(found.all)
+    verdict = None
     with found.checking("network"):
-        found.add(*await check_network(root, disk))
-    return found.all
+        findings, verdict = await check_network(root, disk)
+        found.add(*findings)
+    return Examination(found.all, verdict)
 
 
 def _permissions(root: Path) -> Finding:

@@ -9,8 +9,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
-from capsa.api.catalog.gaps import find_gaps
 from capsa.api.health.doctor.home_checks import newest_file
+from capsa.api.health.verdict import assess
 from capsa.api.home.builds import this_build
 from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.home.folder import Home
@@ -25,6 +25,8 @@ from capsa.core.health.diagnosis import network as judge
 from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.diagnosis.home import Process
 from capsa.core.health.diagnosis.routes import check_routes
+from capsa.core.health.files import is_resting
+from capsa.core.health.verdict import Verdict
 from capsa.core.ids import format_id
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.text.times import rfc3339
@@ -62,21 +64,17 @@ def _holder(home: Home) -> str | None:
         return None
 
 
-async def check_network(root: Path, disk: machine.DiskFacts) -> list[Finding]:
-    """Check what only a node can tell; raises what keeps it from telling."""
-    async with asyncio.timeout(NETWORK_SECONDS), connect_home(root, settle=SETTLE_SECONDS) as connection:
+async def check_network(root: Path, disk: machine.DiskFacts) -> tuple[list[Finding], Verdict]:
+    """Check what only a node can tell, and return its verdict; raises what keeps it from telling."""
+    async with asyncio.timeout(NETWORK_SECONDS) as patience, connect_home(root, settle=SETTLE_SECONDS) as connection:
         link = connection.link
         status = await ask_status(link)
         lines = await ask_peers(link)
         facts = await link.ask(q.Examine(), q.Examined)
         others = [line for line in lines if line.node != connection.home.node]
-        findings = [
-            judge.check_membership(admitted=status.admitted, refusal=connection.facts.refusal, left=status.left),
-            machine.check_clock(time.time(), newest_file=newest_file(root), ahead=facts.clocks_ahead),
-        ]
+        findings = [machine.check_clock(time.time(), newest_file=newest_file(root), ahead=facts.clocks_ahead)]
         async with asyncio.TaskGroup() as group:  # each of them may wait for silent addresses
             routes = group.create_task(_routes(link))
-            gaps = group.create_task(find_gaps(connection))
             answers = group.create_task(_answers(link, others))
             own = group.create_task(_own_addresses(connection, facts, status.reachable))
         if connection.facts.serving:
@@ -85,28 +83,13 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> list[Finding]:
             if status.admitted:  # else it does not even let itself in
                 findings.append(own.result())
         findings += judge.check_peers([_peer(line) for line in others], copies=facts.copies, owners=facts.owners)
-        findings += judge.check_vanished(status.vanished, len(others))
         findings += judge.check_answers(answers.result())
         findings += check_routes(routes.result())
-        findings += [
-            judge.check_copies(
-                status.underreplicated,
-                offline=[_called(line) for line in status.away],
-                refusing=[_called(one) for one in status.refusing],
-            ),
-            judge.check_damage(status.damaged),
-            *judge.check_holders([_called(node) for node in status.distrusted], missed=status.missed),
-        ]
-        findings += judge.check_gaps(gaps.result())
-        findings += judge.check_floods([one.name or format_id(one.owner)[:12] for one in status.slowed])
         findings += judge.check_secret([_called(node) for node in await _without_secret(link)])
-        findings.append(judge.check_failure(status.failure))
-        forks = max(0, status.forks - status.joining)
-        findings += judge.check_keys_elsewhere(duplicate=facts.duplicate, forks=forks, alarms=status.alarms)
-        findings += judge.check_flooding(status.flooding)
         findings += await _follower(connection)
-        findings += judge.check_copies_of_home(joining=status.joining, joined=status.joined, now=time.time())
-        return findings
+        patience.reschedule(None)  # a million files take their time
+        verdict = (await assess(connection, None)).verdict
+        return [*findings, *verdict.findings], verdict
 
 
 async def _without_secret(link: HomeLink) -> Sequence[q.NamedNode]:
@@ -162,8 +145,8 @@ async def _probe(link: HomeLink, probes: Sequence[tuple[str, str, bytes]]) -> li
 
 def _peer(line: q.PeerLine) -> judge.Peer:
     away = rfc3339(line.away_until)[:10] if line.away_until else ""
-    return judge.Peer(_called(line), line.state, heard=line.seen_seconds_ago >= 0, away=away)
+    return judge.Peer(_called(line), line.state, heard=line.seen_seconds_ago >= 0, away=away, resting=is_resting(line))
 
 
-def _called(line: q.PeerLine | q.AwayLine | q.NamedNode) -> str:
+def _called(line: q.PeerLine | q.NamedNode) -> str:
     return line.name or format_id(line.node)[:12]

@@ -1,4 +1,4 @@
-"""Judge a node among others: is it reachable, who answers, and are there enough copies?"""
+"""Judge a node among others: is it reachable, who answers, and what does it say of itself?"""
 
 from __future__ import annotations
 
@@ -8,8 +8,10 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.catalog.gaps import Gap, incomplete
+from capsa.core.control.status import MISPLACED, StatusReply
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.home import listed
+from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of
 
 _ADDRESSES = "addresses"
@@ -19,12 +21,16 @@ _TOLD_SECONDS: Final = 30 * 86400
 
 
 class Peer(Struct, frozen=True):
-    """Another node: its name, whether it answers, whether it ever did, and until which day it announced to be away."""
+    """Another node: its name, whether it answers, whether it ever did, and until which day it announced to be away.
+
+    It is `resting` if it went off so lately that it is expected back.
+    """
 
     name: str
     state: str
     heard: bool
     away: str = ""
+    resting: bool = False
 
 
 class Answer(Struct, frozen=True):
@@ -126,7 +132,7 @@ def _check_silence(peers: Sequence[Peer]) -> Finding:
     if not alive:
         return Finding(
             _PEERS,
-            Level.ERROR,
+            Level.NOTE if any(peer.resting for peer in peers) else Level.ERROR,
             f"No other node answers; {len(peers)} {'is' if len(peers) == 1 else 'are'} known.",
             "Check the network connection of this computer, or give a member's address with 'capsa up --peer URL'.",
         )
@@ -195,32 +201,22 @@ def check_membership(*, admitted: bool, refusal: str, left: bool = False) -> Fin
     )
 
 
-def check_copies(short: int, *, offline: Sequence[str] = (), refusing: Sequence[str] = ()) -> Finding:
-    """Report claims that lack copies, holders (by name) that do not answer, and nodes that keep no more for us."""
-    if short and refusing:
-        return Finding(
-            "copies",
-            Level.WARNING,
-            f"Some data of this home lacks copies, and there is no more space for it on: {listed(refusing)}.",
-            "Ask their owners for more space ('owner_limit' and 'capacity' in capsa.toml), or invite more members.",
-        )
-    if short:
-        return Finding(
-            "copies",
-            Level.WARNING,
-            "Some data of this home lacks copies"
-            f"{f'; other copies are on nodes that cannot be reached: {listed(offline)}' if offline else ''}.",
-            "Keep 'capsa up' running: the node makes the missing copies as soon as members with free space answer. "
-            "'capsa verify' names the files.",
-        )
-    if offline:
-        return Finding(
-            "copies",
-            Level.NOTE,
-            f"Some copies are on {count_of(len(offline), 'node')} that cannot be reached: {listed(offline)}.",
-            "Computers at home are often off. After the time 'repair_after' in capsa.toml, other nodes get the copies.",
-        )
-    return Finding("copies", Level.OK, "All files stored from this home have their copies, as far as this node knows.")
+def check_node(status: StatusReply, *, refusal: str, now: float) -> list[Finding]:
+    """Check all that a node says of itself and of other members, but for the copies of files."""
+    full = Finding("space", Level.ERROR, "The disk is full: nothing new is stored on it.", "Free some space on it.")
+    forks = max(0, status.forks - status.joining)
+    return [
+        check_membership(admitted=status.admitted, refusal=refusal, left=status.left),
+        check_failure(status.failure),
+        *([full] if status.full else []),
+        check_damage(status.damaged),
+        *check_holders([one.name or format_id(one.node)[:12] for one in status.distrusted], missed=status.missed),
+        *check_vanished(status.vanished, status.alive + status.suspect + status.gone),
+        *check_floods([one.name or format_id(one.owner)[:12] for one in status.slowed]),
+        *check_keys_elsewhere(duplicate=status.duplicate, forks=forks, alarms=status.alarms),
+        *check_flooding(status.flooding),
+        *check_copies_of_home(joining=status.joining, joined=status.joined, now=now),
+    ]
 
 
 def check_damage(damaged: int) -> Finding:
@@ -307,6 +303,11 @@ def check_failure(failure: str) -> Finding:
     return Finding("store", Level.OK, "New files can be stored.")
 
 
+def has_misplaced_files(failure: str) -> bool:
+    """Whether a node's failure is that files of its home were deleted, moved or replaced while it ran."""
+    return MISPLACED in failure
+
+
 def describe_copies(*, joining: bool, joined: int, now: float) -> str:
     """Say what became of another copy of this home, if one was in use within the last month; else return nothing."""
     if joining:
@@ -325,7 +326,7 @@ def describe_copies(*, joining: bool, joined: int, now: float) -> str:
 def check_copies_of_home(*, joining: bool, joined: int, now: float) -> list[Finding]:
     """Report that this home was in use in two places, for a month after that."""
     told = describe_copies(joining=joining, joined=joined, now=now)
-    return [Finding("copied", Level.OK, told)] if told else []
+    return [Finding("copied", Level.NOTE if joining else Level.OK, told)] if told else []
 
 
 def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Finding]:

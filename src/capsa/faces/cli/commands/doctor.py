@@ -14,7 +14,10 @@ from typing import Final
 from capsa.api.health.doctor.checks import check_is_home, examine
 from capsa.api.health.doctor.index_rebuild import rebuilding
 from capsa.core.health.diagnosis.findings import Finding, Level, worst
+from capsa.core.health.files import Safety
+from capsa.core.health.verdict import Verdict
 from capsa.core.text.quantities import count_of
+from capsa.faces.cli.drawing.dashboard import verdict_as_json
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.drawing.style import Paint, Style
 from capsa.faces.cli.drawing.terminal import columns_of
@@ -44,21 +47,23 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> Exit:
-    """Check everything, whatever fails on the way; exit code 1 if something does not work."""
+    """Check everything, whatever fails on the way; exit code 1 if something does not work, or files are at risk."""
     root = home_root(options)
     if options.rebuild:
         _rebuild_index(root, screen)
         return Exit.DONE
     check_is_home(root)
-    findings = run(examine(root, as_capsa_error))
+    examination = run(examine(root, as_capsa_error))
+    findings, verdict = examination.findings, examination.verdict
     checks = [
         {"name": each.name, "level": each.level, "message": each.message, "remedy": each.remedy, **each.details}
         for each in findings
     ]
-    screen.document({"checks": checks, "worst": worst(findings)})
+    screen.document({"checks": checks, "worst": worst(findings), "files": verdict and verdict_as_json(verdict)})
     for line in show(findings if not screen.quiet else [each for each in findings if each.level is not Level.OK]):
         screen.drawn(line)
-    screen.say(_summary(findings))
+    for text in _conclude(findings, verdict):
+        screen.say(safe_line(text))
     return Exit.FAILED if worst(findings) is Level.ERROR else Exit.DONE
 
 
@@ -79,14 +84,18 @@ def show(findings: Iterable[Finding], *, width: int | None = None, style: Style 
     return lines
 
 
-def _summary(findings: Iterable[Finding]) -> str:
+def _conclude(findings: Iterable[Finding], verdict: Verdict | None) -> list[str]:
+    """Return how many errors and warnings there are, and then the verdict."""
     counts = Counter(each.level for each in findings)
     parts = [
         f"{counts[level]} {level if counts[level] == 1 else plural}"
         for level, plural in _PLURALS.items()
         if counts[level]
     ]
-    return f"{' and '.join(parts)}." if parts else "Nothing is wrong."
+    is_well = verdict is not None and verdict.safety in (Safety.SAFE, Safety.EMPTY)
+    summary = [f"{' and '.join(parts)}."] if parts else ["Nothing is wrong."] if is_well else []
+    told = f"{verdict.sentence} {verdict.advice}" if verdict else "Whether your files are safe could not be checked."
+    return [*summary, told.strip()]
 
 
 def _rebuild_index(root: Path, screen: Screen) -> None:

@@ -10,11 +10,11 @@ from typing import Final
 
 from msgspec.structs import asdict
 
-from capsa.api.health.status import RepairWork, SlowedMember, StatusReport, read_report
+from capsa.api.health.status import RepairWork, SlowedMember, Status, StatusReport, read_report
+from capsa.api.home.addresses import is_loopback
 from capsa.api.home.node_status import NodeCare
 from capsa.api.results import KeptFolder, KeysState, NamedNode, WatchedFolder, moment_if
-from capsa.core.health.diagnosis.network import describe_copies
-from capsa.core.health.status import has_misplaced_files
+from capsa.core.health.diagnosis.network import describe_copies, has_misplaced_files
 from capsa.core.schedule import describe_slower
 from capsa.core.text.quantities import count_of, show_seconds, show_size
 from capsa.core.text.times import rfc3339
@@ -60,7 +60,7 @@ def _as_json(report: StatusReport, now: float) -> Json:
             "damaged": care.scrub_damaged,
         },
         "keys": _keys(report.keys),
-        "files": {"safety": report.files.safety, "sentence": report.files.sentence},
+        "files": {"safety": status.safety, "sentence": status.sentence, "advice": status.advice},
         "kept": [_folder_as_json(folder) for folder in status.kept],
         "watched": [_folder_as_json(folder) for folder in status.watched],
     }
@@ -72,11 +72,11 @@ def _folder_as_json(folder: KeptFolder | WatchedFolder) -> Json:
 
 
 def status_lines(report: StatusReport, width: int) -> list[str]:
-    """Format how a node is: in one word, what is wrong, and the figures."""
+    """Format how a node is: the verdict, and the figures."""
     status, peers = report.status, report.status.peers
     joined = int(status.copied.joined.timestamp()) if status.copied.joined else 0
     facts = (
-        ("files", safe_line(report.files.sentence)),
+        ("to do", safe_line(status.advice)),
         ("node", status.node),
         ("stored", f"{count_of(status.blocks, 'block')}, {show_size(status.bytes)}"),
         ("copies", _copies(report)),
@@ -84,7 +84,7 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
         ("bin", _bin(report.care)),
         ("checked", _scrub(report.care)),
         ("peers", f"{peers.alive} alive, {peers.suspect} suspect, {peers.gone} gone"),
-        ("reachable", "yes, from outside" if status.reachable == "yes" else status.reachable),
+        ("reachable", _reachable(status)),
         ("keys", _keys(report.keys)),
         *(("keeps", _kept(folder)) for folder in status.kept),
         *(("watches", _watched(folder)) for folder in status.watched),
@@ -95,11 +95,17 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
         ("slowed", _slowed(status.slowed)),
         ("waits for", _nodes(status.waits_for, " to run a current capsa; until then no newer formats are used")),
     )
-    verdict = safe_line(f"{status.health}: {'; '.join(status.reasons)}") if status.reasons else status.health
-    lines = textwrap.wrap(verdict, width, subsequent_indent="  ")
+    lines = textwrap.wrap(safe_line(f"{status.health}: {status.sentence}"), width, subsequent_indent="  ")
     for name, fact in facts:  # an empty one gives no line
         lines += textwrap.wrap(fact, width, initial_indent=f"  {name:10} ", subsequent_indent=" " * 13)
     return lines
+
+
+def _reachable(status: Status) -> str:
+    """Say whether other nodes have connected to this one. That need not have been from outside."""
+    if status.reachable != "yes":
+        return status.reachable
+    return "yes, but it listens on this computer only" if all(map(is_loopback, status.listening)) else "yes"
 
 
 def _kept(folder: KeptFolder) -> str:
@@ -139,14 +145,14 @@ def _repair(work: RepairWork) -> str:
 
 
 def _copies(report: StatusReport) -> str:
-    """Say which copies are missing or offline, of all files that were put from this home."""
+    """Say which copies are missing or offline, of the files that this home counts."""
     if has_misplaced_files(report.status.disk_failure or ""):
         return "not known until the node is restarted"
     facts = ["some are missing ('capsa verify' names the files)"] if report.status.underreplicated else []
     if report.away:
         nodes = count_of(len(report.away), "node with copies is", "nodes with copies are")
         facts.append(f"{nodes} offline{show_away(report.away)}")
-    return "; ".join(facts) or "complete"
+    return "; ".join(facts) or ("complete" if report.status.safety == "safe" else "")
 
 
 def _bin(care: NodeCare) -> str:

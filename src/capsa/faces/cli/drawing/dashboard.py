@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Sequence
 from typing import Final
 
@@ -10,6 +11,8 @@ from msgspec.structs import asdict
 
 from capsa.api.health.figures import Sample, Traffic
 from capsa.api.home.node_status import PeerLine
+from capsa.core.health.files import Safety
+from capsa.core.health.verdict import Verdict
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_age, show_size
 from capsa.core.text.times import rfc3339
@@ -21,7 +24,8 @@ from capsa.faces.cli.versions import away_as_json, show_away
 
 _NAME_MAX: Final = 24
 _NAME_MIN: Final = 12
-_HEALTH: Final = {"ok": Paint.GOOD, "degraded": Paint.WARNING}
+_VERDICT_LINES_MAX: Final = 3
+_SAFETIES: Final = {Safety.SAFE: Paint.GOOD, Safety.EMPTY: Paint.FAINT, Safety.WORKING: Paint.WARNING}
 _STATES: Final = {"alive": Paint.GOOD, "suspect": Paint.WARNING}
 
 
@@ -57,7 +61,6 @@ def _rank(traffic: Traffic) -> tuple[float, int]:
 
 
 def _head(sample: Sample, width: int, style: Style, *, lost: bool) -> list[str]:
-    health, reasons = sample.health
     mine = next((line.name for line in sample.peers if line.node == sample.node), "")
     title, node = ends(f"capsa top  {safe_line(mine)}".rstrip(), [f"node {format_id(sample.node)[:12]}"], width)
     status = sample.status
@@ -67,12 +70,14 @@ def _head(sample: Sample, width: int, style: Style, *, lost: bool) -> list[str]:
         f"disk {show_size(sample.disk_free)} of {show_size(sample.disk_size)} free",
         f"peers {', '.join(states)}",
     ]
-    verdict = f"{health}: {'; '.join(reasons)}" if reasons else health
+    verdict = sample.verdict
+    told, paint = f"{verdict.health}: {verdict.sentence} {verdict.advice}", _SAFETIES.get(verdict.safety, Paint.BAD)
     if lost:
-        verdict, health = "the node does not answer; trying again", "lost"
+        told, paint = "the node does not answer; trying again", Paint.BAD
+    lines = textwrap.wrap(safe_line(told), max(width, 1), max_lines=_VERDICT_LINES_MAX, placeholder="…")
     return [
         style.paint(title, Paint.BOLD) + node,
-        style.paint(cut(verdict, width), _HEALTH.get(health, Paint.BAD)),
+        *(style.paint(cut(line, width), paint) for line in lines),
         *_flowing(facts, width),
         "",
     ]
@@ -134,7 +139,7 @@ def _foot(sample: Sample, window: Window, style: Style) -> list[str]:
         lines.append("fetching data that this node lost from other nodes")
     if away := sample.status.away:
         lines.append(f"copies on {count_of(len(away), 'node')} offline{show_away(away)}")
-    if not lines:
+    if not lines and sample.verdict.safety is Safety.SAFE:
         lines.append("all copies exist")
     keys = "q quits, s sorts as listed" if window.by_traffic else "q quits, s sorts by traffic"
     shown = [cut(line, window.width) for line in lines]
@@ -153,14 +158,13 @@ def _total(size: int) -> str:
 
 def sample_as_json(sample: Sample) -> Json:
     """Return a sample as `top --json` prints it."""
-    health, reasons = sample.health
     status = sample.status
     return {
         "as_of": rfc3339(sample.at),
         "running": True,
         "node": format_id(sample.node),
-        "health": health,
-        "reasons": reasons,
+        "health": sample.verdict.health,
+        "reasons": sample.verdict.reasons,
         "blocks": status.blocks,
         "bytes": status.size_bytes,
         "disk": {"free": sample.disk_free, "size": sample.disk_size},
@@ -169,7 +173,13 @@ def sample_as_json(sample: Sample) -> Json:
         "short": [asdict(line) for line in sample.short],
         "refilling": sample.refilling,
         "nodes": [_node_as_json(sample, line) for line in sample.peers],
+        "files": verdict_as_json(sample.verdict),
     }
+
+
+def verdict_as_json(verdict: Verdict) -> Json:
+    """Return the field `files` of `top` and `doctor`."""
+    return {"safety": verdict.safety, "sentence": verdict.sentence, "advice": verdict.advice}
 
 
 def _node_as_json(sample: Sample, line: PeerLine) -> Json:

@@ -40,6 +40,8 @@ from capsa.faces.cli.support.masks import HIDDEN, Masker, vocabulary
 from capsa.faces.service.homes import installed_service
 from capsa.faces.service.managers import read_log
 
+_PERSONAL: Final = {"copies", "backup", "schedule"}
+"""Findings that name folders, or people who are not called as their computers."""
 _ASK_SECONDS: Final = 20.0
 _LOG_SIZE_MAX: Final = 2 * 1024 * 1024
 _README: Final = """\
@@ -69,7 +71,10 @@ async def gather(root: Path) -> dict[str, bytes]:
     """Return the files of the bundle by name. Whatever fails on the way is named there."""
     home = Home.open(root)
     network = await _ask(root)
-    findings = await examine(root, as_capsa_error)
+    findings = [
+        replace(finding, message="") if finding.name in _PERSONAL else finding
+        for finding in (await examine(root, as_capsa_error)).findings
+    ]
     settings, problem = _settings(root)
     masker = _masker(home, settings, network.peers)
     documents: Mapping[str, tuple[str, object]] = {

@@ -4,6 +4,7 @@ import { call } from "./api.js";
 import { h } from "./dom.js";
 import { follow } from "./events.js";
 import { icon } from "./icons.js";
+import { queue } from "./uploads.js";
 
 const LOOKS = {
   safe: ["good", "check"],
@@ -13,46 +14,47 @@ const LOOKS = {
   lost: ["bad", "warning"],
 };
 const EVERY_MS = 15000;
+const WORKING_MS = 3000;
 const PAUSE_MS = 1000;
-
-let told = null;
-const listeners = new Set();
-
-// What the node said last, as `GET /health` returns it; `listen` hears of every change. Returns what ends that.
-export function followHealth(listen) {
-  listeners.add(listen);
-  if (told) listen(told);
-  return () => listeners.delete(listen);
-}
+const UPLOADING = { safety: "working", sentence: "Files are being stored.", advice: "Keep this page open." };
+const SILENT = "The node on this computer does not answer: nothing is kept safe now.";
 
 // Keep the sentence in `place` true for as long as the page is open.
 export function showHealth(place) {
   let shown = "";
   let timer = 0;
   let asking = false;
+  let told = { safety: "", sentence: "" };
+  let stored = 0; // counts up whenever the uploads change: an answer that was asked for before is outdated
+  let heard = 0;
 
   async function look() {
     clearTimeout(timer);
     if (asking || document.hidden) return;
     asking = true;
+    const asked = stored;
     try {
       told = await call("GET", "/health");
-      for (const listen of listeners) listen(told);
-      show(told.safety, told.sentence);
     } catch (problem) {
-      if (problem.status === 401) show("", "");
-      else show("risk", problem.status ? problem.message : "The node on this computer does not answer: nothing is kept safe now.");
+      const sentence = problem.status === 401 ? "" : problem.status ? problem.message : SILENT;
+      told = { safety: "risk", sentence };
     }
+    heard = asked;
     asking = false;
-    timer = setTimeout(look, EVERY_MS);
+    show();
+    timer = setTimeout(look, heard === stored && told.safety !== "working" ? EVERY_MS : WORKING_MS);
   }
 
-  function show(safety, sentence) {
-    if (shown === safety + sentence) return;
-    shown = safety + sentence;
+  // The node does not know of files that wait in this browser.
+  function show() {
+    const uploading = (queue.left || heard !== stored) && ["safe", "empty"].includes(told.safety);
+    const { safety, sentence, advice } = uploading ? UPLOADING : told;
+    const text = advice ? `${sentence} ${advice}` : sentence;
+    if (shown === safety + text) return;
+    shown = safety + text;
     const [look, picture] = LOOKS[safety] ?? LOOKS.risk;
     place.replaceChildren(...(sentence
-      ? [h("a", { class: `health ${look}`, href: "#/network/", "data-safety": safety }, icon(picture), h("span", {}, sentence))]
+      ? [h("a", { class: `health ${look}`, href: "#/network/", "data-safety": safety }, icon(picture), h("span", {}, text))]
       : []));
   }
 
@@ -64,6 +66,11 @@ export function showHealth(place) {
   addEventListener("hashchange", soon);
   addEventListener("capsa:changed", soon);
   addEventListener("capsa:cut", soon);
-  follow("/events", ["node", "copies", "health"], soon, look);
+  queue.addEventListener("change", () => {
+    if (queue.left) stored += 1;
+    else soon();
+    show();
+  });
+  follow("/events", ["files", "node", "copies", "health"], soon, look);
   look();
 }

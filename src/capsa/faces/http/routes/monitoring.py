@@ -10,6 +10,7 @@ from starlette.responses import PlainTextResponse, Response
 
 from capsa import __version__
 from capsa.api.health.figures import Figures
+from capsa.core.health.files import Safety
 from capsa.errors import CapsaError, UnreachableError
 from capsa.faces.http.operations import Call, Routes
 
@@ -57,6 +58,7 @@ def write_metrics(figures: Figures) -> str:
     nodes = [({"node": node.node, "name": node.name}, node) for node in figures.nodes]
     add("info", "The version of capsa that runs.", ({"version": __version__}, 1))
     add("health", "1 for what 'capsa status' says.", *_one_of(_HEALTHS, "state", figures.health))
+    add("safety", "1 for the verdict on the files.", *_one_of(Safety, "level", figures.safety))
     add("disk_failed", "1 if a write to the disk failed: nothing new is stored.", ({}, bool(figures.failure) + 0))
     add("disk_full", "1 if the disk takes nothing new.", ({}, figures.full + 0))
     add("disk_size_bytes", "Size of the disk that the home lies on.", ({}, figures.disk_size))

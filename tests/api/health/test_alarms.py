@@ -13,8 +13,8 @@ from threading import Event
 
 import pytest
 
+from capsa.api.health.alarms import Alarms
 from capsa.api.runtime import ThreadWorkers
-from capsa.api.schedule.alarms import Alarms
 from capsa.core.health.alarms import Problem
 
 pytestmark = pytest.mark.steady
@@ -92,7 +92,7 @@ async def test_a_home_whose_disk_hangs_does_not_stop_the_node(
         loop.call_soon_threadsafe(works.set)
         ended.append(works.wait(10))
 
-    monkeypatch.setattr("capsa.api.schedule.alarms.write_troubles", write)
+    monkeypatch.setattr("capsa.api.health.alarms.write_troubles", write)
     await Alarms(tmp_path, ["true"], workers).look(FAILED, 0.0)
     assert ended == [True]
 

@@ -14,14 +14,13 @@ from typing import Final
 
 import msgspec
 
-from capsa.api.home.folder import Home
-from capsa.api.home.node_status import ask_status
-from capsa.api.home.running_node import link_to_node
+from capsa.api.health.verdict import assess
+from capsa.api.home.connection import watch_node
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.runtime import SystemClock
-from capsa.api.schedule.status import kept_folders, read_troubles, write_troubles
+from capsa.api.schedule.status import read_troubles, write_troubles
 from capsa.core.health.alarms import Alarm, Problem, judge, unheard
-from capsa.core.health.status import find_problems
+from capsa.core.health.verdict import Verdict
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError
 from capsa.runtime import Lane, Workers
@@ -47,36 +46,32 @@ class Alarms:
     async def run(self) -> None:
         """Look until cancelled. If a look fails, the node goes on, and the next one follows."""
         loop = asyncio.get_running_loop()
-        home = Home.open(self._root)
-        link, before = link_to_node(home), loop.time()
-        try:
-            while True:
-                try:
-                    reply = await ask_status(link)
-                    _, overdue = await self._workers.run(Lane.DISK, kept_folders, self._root, self._clock.now())
-                    now = loop.time()
-                    await self.look(find_problems(reply, overdue), now - before)
-                    before = now
-                except CapsaError as error:
-                    _log.info("the node did not say how it is: %s", error.message)
-                except Exception:  # noqa: BLE001 - the files of others matter more
-                    _log.exception("problems could not be told")
-                await asyncio.sleep(LOOK_S)
-        finally:
-            link.close()
+        before = loop.time()
+        while True:
+            try:
+                async with watch_node(self._root) as connection:
+                    verdict = (await assess(connection, None)).verdict
+                now = loop.time()
+                await self.look(verdict.problems, now - before, verdict)
+                before = now
+            except CapsaError as error:
+                _log.info("the node did not say how it is: %s", error.message)
+            except Exception:  # noqa: BLE001 - the files of others matter more
+                _log.exception("problems could not be told")
+            await asyncio.sleep(LOOK_S)
 
-    async def look(self, seen: Mapping[Problem, str], passed_s: float) -> None:
+    async def look(self, seen: Mapping[Problem, str], passed_s: float, verdict: Verdict | None = None) -> None:
         """Note what is wrong, after the node ran for so many seconds, and run the command for what is to be told."""
         before = self._troubles
         self._troubles, alarms = judge(before, seen, self._clock.now(), passed_s)
         for alarm in alarms:  # one after the other, so that there is never more than one command
-            if not await self._tell(alarm):
+            if not await self._tell(alarm, verdict):
                 trouble = self._troubles.get(alarm.problem) or before[alarm.problem]
                 self._troubles[alarm.problem] = unheard(trouble, alarm)
         if alarms or self._troubles != before:
             await self._workers.run(Lane.DISK, write_troubles, self._root, dict(self._troubles))
 
-    async def _tell(self, alarm: Alarm) -> bool:
+    async def _tell(self, alarm: Alarm, verdict: Verdict | None) -> bool:
         """Run the command; return whether it succeeded."""
         facts = {
             "problem": alarm.problem.value,
@@ -85,6 +80,8 @@ class Alarms:
             "since": rfc3339(alarm.since),
             "home": str(self._root),
         }
+        if verdict is not None:
+            facts |= {"safety": verdict.safety.value, "sentence": verdict.sentence, "advice": verdict.advice}
         inherited = {name: value for name, value in os.environ.items() if name != VARIABLE}
         environment = {**inherited, **{f"CAPSA_{name.upper()}": value for name, value in facts.items()}}
         try:

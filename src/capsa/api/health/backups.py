@@ -1,0 +1,62 @@
+"""Check the folders that are backed up by themselves, by what the home's folder says of them."""
+
+from __future__ import annotations
+
+import math
+import threading
+from typing import Final
+
+from capsa.api.home.folder import Home
+from capsa.api.results import KeysState
+from capsa.api.schedule.status import kept_histories, read_records, watched_folders
+from capsa.core.health.backups import check_backup
+from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.schedule import next_run_by
+from capsa.core.text.quantities import count_of
+from capsa.errors import CapsaError
+
+_LOOK_SECONDS: Final = 0.2
+
+
+def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bool) -> list[Finding]:
+    """Return the findings on all kept and watched folders. This blocks, but does not wait for a disk that hangs."""
+    known, findings = kept_histories(home.root, now), []
+    if known and not serving:
+        message = f"No node runs, so {count_of(len(known), 'folder is', 'folders are')} not kept."
+        findings.append(Finding("backup", Level.ERROR, message, "Start one with 'capsa up'."))
+    until = math.inf
+    if known and keys is not None and keys.passphrase and not read_records(home.root).has_passphrase:
+        from capsa.api.keystore.keychain import recall_keys  # here, since few homes need it
+
+        until = keys.until.timestamp() if keys.until else 0.0
+        if until <= max(now, *(next_run_by(*one) for one in known)) and recall_keys(home) is not None:
+            until = math.inf
+    for rule, history in known:
+        unreadable = _look_at(rule.folder, history.files)
+        findings.append(check_backup(rule, history, now, unreadable=unreadable, open_until=until))
+    for one in watched_folders(home.root):
+        if one.problem:
+            findings.append(Finding("backup", Level.ERROR, f"{one.folder} is not being stored: {one.problem}."))
+    return findings
+
+
+def _look_at(folder: str, files: int) -> str:
+    """Return why a run could not read a folder; nothing if it could, or if its disk does not answer in time.
+
+    A disk that hangs keeps one thread, which nothing waits for. The next run reports it.
+    """
+    from capsa.api.schedule.settled import check_folder  # here: all clients load this module, few keep folders
+
+    name, reasons = f"capsa-look {folder}", [""]
+
+    def look() -> None:
+        try:
+            check_folder(folder, files)
+        except CapsaError as error:
+            reasons.append(error.message)
+
+    if all(thread.name != name for thread in threading.enumerate()):
+        thread = threading.Thread(target=look, name=name, daemon=True)
+        thread.start()
+        thread.join(_LOOK_SECONDS)
+    return reasons[-1]

@@ -1,0 +1,75 @@
+"""Ask how all claims of the owner are kept, and count the files of all computers by their grades."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+
+from capsa.client.batches import abatched
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.link import HomeLink
+from capsa.client.snapshots.lookup import open_snapshot, read_snapshots
+from capsa.core.control.commands import Done
+from capsa.core.copies.grades import FileCount, Grade, GradeClaims, Grades, KeepCount, Standing, TellStanding
+from capsa.core.ids import BlockId, ClaimId, NodeId
+from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.listing import pages_of, versions_on
+from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+
+_Needed = tuple[ClaimId, int, bool]
+"""A claim, how many blocks it has at least, and whether it is that of a current file."""
+
+
+async def ask_standing(link: HomeLink) -> Standing:
+    """Return what the home's node knows of the owner's claims; `UnknownKindError` if it is too old for that."""
+    return await link.ask(TellStanding(), Standing)
+
+
+async def count_files(link: HomeLink, contents: CurrentContents, standing: Standing, home: NodeId, now: float) -> None:
+    """Grade all that a catalog needs, and have the node remember it. `standing` is from before the catalog was read."""
+    loop = asyncio.get_running_loop()
+    began, files, rest = loop.time(), [0] * len(Grade), Grade.SAFE
+    # What this home claimed itself the node knows. If all its claims are safe, so are these snapshots.
+    needed = find_needed(link, contents, home, own_snapshots=bool(standing.worst))
+    try:
+        async for batch in abatched(needed, LIST_MAX):
+            claims, blocks, current = zip(*batch, strict=True)
+            reply = await link.ask(GradeClaims(claims, blocks), Grades)
+            for grade, is_file in zip(reply.grades, current, strict=True):
+                files[grade] += is_file
+                rest = rest if is_file else max(rest, grade)
+    except LostConnectionError:
+        raise
+    except (IntegrityError, NotFoundError, UnreachableError):  # a page of the catalog, or of a snapshot
+        rest = max(rest, Grade.UNKNOWN)
+    if contents.gaps or contents.awaited:
+        rest = max(rest, Grade.UNKNOWN)
+    count = FileCount(tuple(files), rest, standing.marks, int(now))
+    await link.ask(KeepCount(count, round(1000 * (loop.time() - began))), Done)
+
+
+async def find_needed(
+    link: HomeLink, contents: CurrentContents, home: NodeId | None = None, *, own_snapshots: bool = True
+) -> AsyncIterator[_Needed]:
+    """Yield all claims that the catalog needs, those within snapshots that this `home` made only if asked."""
+    is_empty = True
+    async for view in contents.scan_all():
+        for entry in (*view.versions, *view.metadata, *view.snapshots):
+            is_empty = False
+            yield entry.claim, 1 if entry.dot.device == home else entry.blocks, entry is view.current
+    if is_empty:
+        return
+    async for _, page in contents.pages():
+        yield page.claim, 1, False
+    seen = set[BlockId]()  # snapshots share most of their pages
+    for snapshot in await read_snapshots(link, contents):
+        if snapshot.device == home and not own_snapshots:
+            continue
+        listing = open_snapshot(link, snapshot)
+        leaves, pages = await listing.drive(pages_of(snapshot.record.listing))
+        for leaf in leaves:
+            for entry in () if leaf.child.page.id in seen else await listing.drive(versions_on(leaf)):
+                yield entry.claim, 1, False
+        for block in pages.keys() - seen:
+            yield pages[block].claim, 1, False
+        seen.update(map(BlockId, pages))

@@ -1,0 +1,180 @@
+"""Grade how well a claim is kept, and the messages by which commands learn that of all claims of their owner.
+
+A node grades claims without keys. Only the catalog tells which claims are files, and whether a file has a claim that no
+node knows. So a command with keys makes a `FileCount`, and the node remembers it for those without.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from enum import IntEnum
+from typing import Annotated, Final
+
+from msgspec import Meta, Struct
+
+from capsa.core.copies.holder_status import ClaimRange, HolderStatus, count_copies
+from capsa.core.copies.redundancy import CopyStatus
+from capsa.core.ids import NodeId
+from capsa.core.messages import LIST_MAX, Claims16, Count, Counts, Id, Message, Root
+
+
+class Grade(IntEnum):
+    """How a claim is kept, by its worst block; from good to bad."""
+
+    SAFE = 0
+    """It has all its copies, and one is on another computer that answers."""
+    ASLEEP = 1
+    """It has all its copies, but the other computers that have them do not answer."""
+    SHORT = 2
+    """It is on a second computer, and lacks further copies."""
+    ALONE = 3
+    """It is only on the computer that stored it, and waits for copies."""
+    UNCOPIED = 4
+    """It is only on the computer that stored it, as its owner asked."""
+    UNKNOWN = 5
+    """No computer that could be asked has it."""
+    LOST = 6
+
+
+_GRADES: Final = len(Grade)
+_QUICK_SECONDS: Final = 0.2
+
+
+def grade_own(status: CopyStatus, *, at_home: bool, whole: bool = True) -> Grade:
+    """Grade a claim by its receipts. Its copies count one `at_home`, which is gone unless the store is `whole`."""
+    away, gone = status.durable - at_home, at_home and not whole
+    if not away:
+        return Grade.LOST if gone or not at_home else Grade.ALONE if status.under_replicated else Grade.UNCOPIED
+    if gone or status.under_replicated:
+        return Grade.SHORT
+    return Grade.ASLEEP if status.offline == away else Grade.SAFE
+
+
+def grade_other(
+    claim: ClaimRange, held: Mapping[NodeId, int], statuses: Mapping[NodeId, HolderStatus], *, home: NodeId, me: NodeId
+) -> Grade:
+    """Grade a claim of another `home` of the owner, by the blocks that nodes have (as for `count_copies`).
+
+    The home's own copy is not missed: that computer may be lost for good.
+    """
+    every, statuses = ((1 << claim.blocks) - 1) << claim.first, {**statuses, me: HolderStatus.PRESENT}
+    counting = {node for node in held if statuses.get(node, HolderStatus.LOST) is not HolderStatus.LOST}
+
+    def have_all(nodes: Iterable[NodeId]) -> bool:
+        bits = 0
+        for node in nodes:
+            bits |= held[node]
+        return bits & every == every
+
+    if not have_all(counting):
+        return Grade.UNKNOWN
+    if not have_all(counting - {home}):
+        return Grade.ALONE if claim.copies else Grade.UNCOPIED
+    if count_copies([claim], {node: held[node] for node in counting - {home}}, statuses)[claim.claim].under_replicated:
+        return Grade.SHORT
+    answering = (node for node in counting - {me} if statuses[node] is HolderStatus.PRESENT)
+    return Grade.SAFE if have_all(answering) else Grade.ASLEEP
+
+
+def rest_after(seconds: float) -> float:
+    """Return for how long to pause after a count or a search that took so long: a twentieth of the time is theirs."""
+    return 20 * seconds if seconds > _QUICK_SECONDS else 0.0
+
+
+class Marks(Struct, frozen=True, array_like=True):
+    """Hashes of what a count depends on.
+
+    These are the newest `heads` of the owner's computers; the `faults`: the claims that lack copies, with the heads of
+    the other computers; and the node's further `knowledge`: of claim parts, and of which holders answer.
+    """
+
+    heads: Root = b""
+    faults: Root = b""
+    knowledge: Root = b""
+
+
+class FileCount(Struct, frozen=True, array_like=True):
+    """How many current `files` had each grade, `at` a Unix time.
+
+    `rest` is the worst grade of all else that the catalog needs: earlier versions, snapshots, and its own pages.
+    """
+
+    files: Annotated[tuple[Count, ...], Meta(min_length=_GRADES, max_length=_GRADES)]
+    rest: Grade = Grade.SAFE
+    marks: Marks = Marks()
+    at: Count = 0
+
+    @property
+    def worst(self) -> Grade:
+        """Return the worst grade of anything that was counted."""
+        return max((self.rest, *(grade for grade in Grade if self.files[grade])))
+
+    def of(self, *grades: Grade) -> int:
+        """Return how many files have one of these grades."""
+        return sum(self.files[grade] for grade in grades)
+
+
+class TellStanding(Message, frozen=True, array_like=True):
+    """Ask how the owner's claims are kept, those of all computers."""
+
+    code = 250
+
+
+class Standing(Message, frozen=True, array_like=True):
+    """`worst` is the worst grade of any claim, and some may be `asleep` besides.
+
+    Those that lack copies are to be on up to `wanted` other nodes. `entries` are those of all catalogs. `uploading`: a
+    put is under way. `searching`: the members are being asked for the claims of the owner's other computers.
+    `unchecked`: one of these has a head of which neither itself nor a count showed that the node knows all claims.
+    `count` is the last one; while the node is `resting` from it, no other should be made.
+    """
+
+    code = 251
+    worst: Grade
+    asleep: bool = False
+    wanted: Count = 0
+    entries: Count = 0
+    uploading: bool = False
+    searching: bool = False
+    unchecked: bool = False
+    marks: Marks = Marks()
+    count: FileCount | None = None
+    resting: bool = False
+
+    @property
+    def current(self) -> FileCount | None:
+        """Return the last count, if nothing has changed since."""
+        return self.count if self.count is not None and self.count.marks == self.marks else None
+
+    @property
+    def is_count_due(self) -> bool:
+        """Whether the files should be counted now. During a put or a search, the result would be outdated at once."""
+        return not (self.uploading or self.searching or self.resting) and (self.unchecked or self.current is None)
+
+
+class GradeClaims(Message, frozen=True, array_like=True):
+    """Ask for the grades of claims. One of which the node knows fewer than its `blocks` is not accounted for."""
+
+    code = 252
+    claims: Claims16
+    blocks: Counts
+
+
+class Grades(Message, frozen=True, array_like=True):
+    code = 253
+    grades: Annotated[tuple[Grade, ...], Meta(max_length=LIST_MAX)]
+
+
+class KeepCount(Message, frozen=True, array_like=True):
+    """Remember a count that took so many `milliseconds`, unless a head is newer. The reply is `Done`."""
+
+    code = 254
+    count: FileCount
+    milliseconds: Count
+
+
+class KeptCount(Struct, frozen=True, array_like=True):
+    """What `state.db` keeps: the last count, and the digests of the heads that are `checked` (`Standing.unchecked`)."""
+
+    count: FileCount | None = None
+    checked: tuple[Id, ...] = ()

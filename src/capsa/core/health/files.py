@@ -1,0 +1,247 @@
+"""Say whether an owner's files are safe, such as "Your 32 files are safe at Ben's", and what to do."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+from enum import StrEnum
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.core.control.status import PeerLine, StatusReply
+from capsa.core.copies.grades import FileCount, Grade, Standing
+from capsa.core.text.quantities import count_of, join
+from capsa.core.text.times import MONTHS, WEEKDAYS, moment
+
+_NAMED_MAX: Final = 3
+_RESTING_SECONDS: Final = 3 * 86400
+"""For how long computers that are off are no cause for alarm: people are away at weekends."""
+_PLURALS: Final = {"is": "are", "has": "have"}
+_INVITE: Final = "Invite a person who will keep copies for you."
+_UNLOCK: Final = "Run 'capsa unlock' to have the files counted."
+
+
+class Safety(StrEnum):
+    """How safe the files are; only `SAFE` may be shown in green."""
+
+    SAFE = "safe"
+    """Every file has all its copies, other computers that answer have them all, and nothing else is wrong."""
+    EMPTY = "empty"
+    WORKING = "working"
+    """Copies are being made or wait for another computer, or something cannot be told yet."""
+    RISK = "risk"
+    """The owner should act."""
+    LOST = "lost"
+
+
+class FileFacts(Struct, frozen=True):
+    """What the node of an `owner` says; the other nodes that are `silent`; whether the keys are `locked`."""
+
+    status: StatusReply
+    standing: Standing
+    owner: bytes
+    silent: tuple[PeerLine, ...] = ()
+    locked: bool = False
+
+    @property
+    def others(self) -> int:
+        """Return how many other nodes the network has."""
+        return self.status.alive + self.status.suspect + self.status.gone
+
+    @property
+    def keepers(self) -> tuple[str, ...]:
+        """Return the other people whose computers have copies."""
+        return tuple(dict.fromkeys(one.name for one in self.status.keepers if one.owner != self.owner))
+
+
+class FileJudgment(Struct, frozen=True):
+    """How safe the files are, in words; it `is_problem` if the owner is to be told once it lasts."""
+
+    safety: Safety
+    sentence: str
+    advice: str = ""
+    is_problem: bool = False
+
+
+def is_resting(line: PeerLine) -> bool:
+    """Whether a node that does not answer is expected back."""
+    return bool(line.away_until) or 0 <= line.seen_seconds_ago < _RESTING_SECONDS
+
+
+def weigh(standing: Standing) -> tuple[Grade, FileCount | None]:
+    """Return the worst grade of what the catalog needs, and a count whose figures fit it.
+
+    Without a current count the claims decide, but the last count corrects them. What it could not account for stays so
+    until the next count. Claims that it found no file for, as of a put that never ended, are still no fault.
+    """
+    count, worst = standing.count, standing.worst
+    if count is None:
+        return worst, None
+    if count is standing.current or count.worst >= Grade.UNKNOWN:
+        return count.worst, count
+    if count.worst <= Grade.ASLEEP and count.marks.faults == standing.marks.faults:
+        worst = Grade.ASLEEP if standing.asleep else Grade.SAFE
+    return worst, count if count.marks.heads == standing.marks.heads and count.worst == worst else None
+
+
+def judge_files(facts: FileFacts, now: datetime) -> FileJudgment:
+    """Return how safe the files are; times are told in the time zone of `now`."""
+    standing, (grade, count) = facts.standing, weigh(facts.standing)
+    if standing.searching and facts.status.alive and not (count and grade >= Grade.UNKNOWN):
+        return FileJudgment(Safety.WORKING, "The other computers are being asked for your files.")
+    if grade >= Grade.UNKNOWN:
+        return _judge_missing(facts, grade, count, now)
+    if grade >= Grade.SHORT and not facts.others:
+        sentence = f"Only on this computer: {_some(count, '', Grade.SHORT, Grade.ALONE, Grade.UNCOPIED).lower()}."
+        return FileJudgment(Safety.RISK, sentence, _INVITE, is_problem=standing.wanted > 0)
+    if grade is Grade.UNCOPIED:
+        sentence = f"{_some(count, 'is', Grade.UNCOPIED)} on one computer only: no copies were asked for."
+        return FileJudgment(Safety.RISK, sentence, "Store files with --copies 1 or more.")
+    if grade >= Grade.SHORT:
+        return _judge_lacking(facts, count, now)
+    if standing.uploading:
+        return FileJudgment(Safety.WORKING, "Files are being stored.", _leave_on(facts))
+    if not standing.entries or (count is not None and not any(count.files) and not standing.unchecked):
+        return FileJudgment(Safety.EMPTY, "Nothing is stored yet.", "" if facts.others else _INVITE)
+    if standing.unchecked:
+        sentence = "The files from your other computers have not been counted since they changed."
+        return FileJudgment(Safety.WORKING, sentence, _UNLOCK if facts.locked else "Run 'capsa doctor' to count them.")
+    keepers = {one.node for one in facts.status.keepers}
+    off = [line for line in facts.silent if line.node in keepers]
+    if grade is Grade.ASLEEP or not facts.status.alive:
+        return _judge_waiting(facts, off, f"{_some(count, 'has', grade)} copies there.", now)
+    files = sum(count.files) if count else 0
+    yours = "Your file is" if files == 1 else f"Your {files:,} files are" if files else "Your files are"
+    friends = [line for line in off if line.owner != facts.owner]
+    return FileJudgment(Safety.SAFE, f"{yours} safe {_where(facts)}. {_tell_silence(facts, friends, now)}".strip())
+
+
+def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None, now: datetime) -> FileJudgment:
+    """Judge files that are on no computer that is known to have them."""
+    if count is None:  # it may be the rest of a put that never ended
+        sentence = "Some data is on no computer that answers; whether files need it is not known."
+        advice = _UNLOCK if facts.locked else "Run 'capsa doctor' to count the files."
+        return FileJudgment(Safety.RISK, sentence, advice, is_problem=True)
+    old = count is not facts.standing.current and facts.locked
+    when = f" at the last count ({tell_since(now, moment(count.at))})" if old else ""
+    if grade is Grade.UNKNOWN and facts.silent:
+        unknown = f"{_some(count, '', grade)} could not be found{when}."
+        judged = _judge_waiting(facts, facts.silent, unknown, now, is_problem=True)
+        return replace(judged, advice=_UNLOCK) if old else judged
+    advice = "Switch on all computers that had copies." if facts.silent else "Run 'capsa verify' to see which."
+    sentence = f"{_some(count, '', grade)} could not be found on any computer{when}."
+    safety = Safety.LOST if grade is Grade.LOST else Safety.RISK
+    return FileJudgment(safety, sentence, f"{advice} {_UNLOCK}" if old else advice, is_problem=True)
+
+
+def _judge_lacking(facts: FileFacts, count: FileCount | None, now: datetime) -> FileJudgment:
+    """Judge files that lack copies, by what these wait for."""
+    status, wanted, grades = facts.status, facts.standing.wanted, (Grade.SHORT, Grade.ALONE)
+    lack = f"{_some(count, 'lacks', *grades)} copies"
+    if full := list(dict.fromkeys(one.name for one in status.refusing)):
+        sentence = f"{lack}: {join(full)} {'has' if len(full) == 1 else 'have'} no more room for you."
+        advice = "Ask for more ('owner_limit' and 'capacity' in capsa.toml), or invite another person."
+        return FileJudgment(Safety.RISK, sentence, advice, is_problem=True)
+    if facts.silent and wanted > status.alive:
+        waiting = f"{_some(count, 'waits', *grades)} for {'it' if len(facts.silent) == 1 else 'them'}."
+        if count is not None and count.of(*grades) == count.of(Grade.ALONE) > 0:
+            waiting = waiting.replace(" file", " new file")
+        return _judge_waiting(facts, facts.silent, waiting, now, is_problem=True)
+    if (more := wanted - facts.others) > 0:
+        sentence = f"{lack} until {'another computer joins' if more == 1 else f'{more} more computers join'}."
+        return FileJudgment(Safety.WORKING, sentence, _INVITE, is_problem=True)
+    end = f", done {tell_end(now, status.repair_seconds)}" if status.repair_seconds else ""
+    return FileJudgment(Safety.WORKING, f"{lack}; they are being made{end}.", _leave_on(facts), is_problem=True)
+
+
+def _judge_waiting(
+    facts: FileFacts, silent: Sequence[PeerLine], what: str, now: datetime, *, is_problem: bool = False
+) -> FileJudgment:
+    """Judge files that depend on computers that are off: calmly, while one of these is expected back."""
+    silent = silent or facts.silent
+    sentence = f"{_tell_silence(facts, silent, now) or 'No other computer answers.'} {what}"
+    if any(map(is_resting, silent)):
+        return FileJudgment(Safety.WORKING, sentence, is_problem=is_problem)
+    advice = "Have the computers switched on, and run 'capsa revoke' for one that is lost."
+    return FileJudgment(Safety.RISK, sentence, advice, is_problem=True)
+
+
+def _tell_silence(facts: FileFacts, silent: Sequence[PeerLine], now: datetime) -> str:
+    """Say whose computers are off, and since or until when; nothing if there are none."""
+    if not silent:
+        return ""
+    people = {one.owner: one.name for one in facts.status.keepers}
+    names = [f"{people.get(line.owner, line.name)}'s" for line in silent if line.owner != facts.owner]
+    whose = _name_few(names, *(["your other"] if len(names) < len(silent) else []))
+    computers = f"{'Y' + whose[1:] if not names else whose} {'computer' if len(silent) == 1 else 'computers'}"
+    if all(line.away_until for line in silent):
+        back = moment(min(line.away_until for line in silent)).astimezone(now.tzinfo)
+        return f"{computers} {'is away' if len(silent) == 1 else 'are away, the first'} until {_date(back, now)}."
+    if not (seen := [line.seen_seconds_ago for line in silent if line.seen_seconds_ago >= 0]):
+        return f"{computers} {'does' if len(silent) == 1 else 'do'} not answer."
+    since = tell_since(now, now - timedelta(seconds=min(seen)))
+    return f"{computers} {'has' if len(silent) == 1 else 'have'} been off since {since}."
+
+
+def _leave_on(facts: FileFacts) -> str:
+    return f"Leave {'both' if facts.others == 1 else 'the'} computers on." if facts.others else _INVITE
+
+
+def _where(facts: FileFacts) -> str:
+    """Return `at Ben's and Cleo's`."""
+    names = [f"{name}'s" for name in facts.keepers]
+    places = [f"at {_name_few(names)}"] if names else []
+    if any(one.owner == facts.owner for one in facts.status.keepers):
+        places.append("on another computer of yours")
+    return " and ".join(places) or "on other computers"
+
+
+def _name_few(names: Sequence[str], *last: str) -> str:
+    """Return `Ben's, Cleo's and 3 others'`."""
+    names = sorted(set(names), key=str.casefold)
+    if len(names) > _NAMED_MAX:
+        names[_NAMED_MAX - 1 :] = [f"{len(names) - _NAMED_MAX + 1} others'"]
+    return join([*names, *last])
+
+
+def _some(count: FileCount | None, verb: str, *grades: Grade) -> str:
+    """Return `3 of 12 files lack` for the files with these grades, given the verb in the singular."""
+    number, files = (count.of(*grades), sum(count.files)) if count else (0, 0)
+    if number == 1:
+        return f"One file {verb}".strip()
+    subject = "Some files" if count is None else "Snapshots, earlier versions or lists of your files"
+    if number:
+        subject = f"Your {count_of(files, 'file')}" if number == files else f"{number:,} of {count_of(files, 'file')}"
+    return f"{subject} {_PLURALS.get(verb, verb.removesuffix('s'))}".strip()
+
+
+def tell_end(now: datetime, seconds: int) -> str:
+    """Say by when something ends, no more exactly than an estimate is."""
+    if seconds < 90:
+        return "in a minute"
+    if seconds < 5400:
+        return f"in {round(seconds / 60)} minutes"
+    end = now + timedelta(seconds=min(seconds, 3650 * 86400))
+    days = (end.date() - now.date()).days
+    if days == 0:
+        return f"by {end + timedelta(hours=1):%H}:00" if end.hour < 23 else "by midnight"
+    if days < 7:
+        return "by tomorrow" if days == 1 else f"by {WEEKDAYS[end.weekday()]}"
+    return f"by {_date(end, now)}"
+
+
+def tell_since(now: datetime, then: datetime) -> str:
+    """Say since when something is so."""
+    then = then.astimezone(now.tzinfo)
+    days = (now.date() - then.date()).days
+    if days <= 0:
+        return f"{then:%H:%M}"
+    if days < 7:
+        return "yesterday" if days == 1 else WEEKDAYS[then.weekday()]
+    return _date(then, now)
+
+
+def _date(day: datetime, now: datetime) -> str:
+    return f"{day.day} {MONTHS[day.month - 1]}{'' if day.year == now.year else f' {day.year}'}"

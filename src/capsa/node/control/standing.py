@@ -1,0 +1,145 @@
+"""Tell commands how all claims of the owner are kept, and remember their counts (`capsa.core.copies.grades`)."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+from blake3 import blake3
+from msgspec.structs import replace
+
+from capsa.core.control.commands import Done
+from capsa.core.copies import grades as g
+from capsa.core.copies.grades import Grade, KeptCount, Marks, grade_own, rest_after
+from capsa.core.copies.holder_status import SILENT
+from capsa.errors import DiskError, NoSpaceError, ProtocolError
+from capsa.net.rpc import Answer
+from capsa.net.session import Handlers, Session
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.stack import ReplicationStack
+from capsa.node.maintenance import Maintenance
+from capsa.node.peers.stack import PeerStack
+from capsa.node.state.tables import EMPTIED, REFILLING
+from capsa.runtime import loop_time
+
+_KEPT: Final = "file count"
+_KEPT_SIZE_MAX: Final = 1024 * 1024
+
+
+class StandingHandlers(Component):
+    """Grades the claims that `state.db` counts by their receipts, and all others by the census."""
+
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, maintenance: Maintenance
+    ) -> None:
+        super().__init__(context)
+        self._copies = self._state.copies
+        self._members = peers.members
+        self._liveness = peers.liveness
+        self._census = replication.census
+        self._search = replication.inheritance_search
+        self._active = maintenance.active_puts
+        self._kept = KeptCount()
+        self._recalled = False
+        self._rest_until = 0.0
+        self._uncopied: tuple[object, bool] = None, False
+        """The heads at which the claims were searched for some that want no copies, and the result."""
+        self.handlers: Handlers = {g.TellStanding: self._tell, g.GradeClaims: self._grade, g.KeepCount: self._keep}
+
+    async def _tell(self, session: Session, message: g.TellStanding, payload: memoryview) -> Answer:
+        count = (await self._recall()).count
+        recent = await self._census.catch_up(doubtful=count is not None and count.worst >= Grade.UNKNOWN)
+        # A computer that answers has all parts that its head needs.
+        await self._remember(checked={head for head in self._census.heard.values() if head})
+        standing = await self._find_standing()
+        return replace(standing, searching=standing.searching or not recent), ()
+
+    async def _find_standing(self) -> g.Standing:
+        kept, statuses, faults = await self._recall(), self._liveness.holders(), self._census.faults()
+        heads, others = self._members.own_heads(), self._census.other_heads().values()
+        short = await self._on_disk(self._copies.under_replicated_summary)
+        uploading = await self._on_disk(self._state.claims.any_open, sorted(self._active.all()))
+        asleep = await self._on_disk(self._copies.has_asleep, statuses)
+        whole, digests = await self._is_whole(), [head.digest for head in heads]
+        if not uploading and self._uncopied != (digests, False):
+            self._uncopied = digests, await self._on_disk(self._copies.has_uncopied)
+        grades = {Grade.SHORT if durable else Grade.LOST for durable, _, _ in short}
+        grades |= {fault.grade for fault in faults}
+        grades |= {grade for grade, so in ((Grade.ASLEEP, asleep), (Grade.UNCOPIED, self._uncopied[1])) if so}
+        lacking = [fault for fault in faults if fault.grade > Grade.ASLEEP]
+        lines = await self._on_disk(self._copies.under_replicated_lines)
+        parts = len(await self._storage.store.parts(self._config.owner)) if others else 0
+        silent = sorted(node for node, status in statuses.items() if status in SILENT and Grade.ASLEEP in grades)
+        return g.Standing(
+            worst=max((*grades, Grade.SAFE if whole else Grade.SHORT)),
+            asleep=Grade.ASLEEP in grades,
+            wanted=max((*(wanted - 1 for _, wanted, _ in short), *(fault.copies for fault in lacking)), default=0),
+            entries=sum(head.entries for head in heads),
+            uploading=uploading,
+            searching=bool(heads) and (self._search.under_way or not await self._on_disk(self._copies.are_counted)),
+            unchecked=not set(kept.checked).issuperset(others),
+            marks=Marks(
+                _hash(digests),
+                _hash(sorted(others), lines, lacking, whole, self._uncopied[1]),
+                _hash(parts, len(self._census), silent, await self._is_sure(), self._search.unasked),
+            ),
+            count=kept.count,
+            resting=loop_time() < self._rest_until,
+        )
+
+    async def _is_whole(self) -> bool:
+        """Whether the store has the home's own copies."""
+        emptied = await self._on_disk(self._state.value, REFILLING) == EMPTIED
+        return not emptied and self._storage.segments.pins.failure is None
+
+    async def _is_sure(self) -> bool:
+        """Whether a claim that the node does not know is on no computer."""
+        all_heard = self._census.heard.keys() >= set(self._members.others())
+        return all_heard and not await self._on_disk(self._state.value, REFILLING)
+
+    async def _grade(self, session: Session, message: g.GradeClaims, payload: memoryview) -> Answer:
+        claims = message.claims
+        if len(message.blocks) != len(claims):
+            raise ProtocolError("Each claim needs its number of blocks.")
+        own, _ = await self._on_disk(self._copies.statuses, claims, self._liveness.holders())
+        counted = await self._on_disk(self._copies.block_counts, claims)
+        offloaded = await self._on_disk(self._state.offloaded.whole, claims)
+        watched, whole, sure = await self._census.grade(claims), await self._is_whole(), await self._is_sure()
+        grades, unasked = [], self._search.unasked
+        for claim, blocks, status, found in zip(claims, message.blocks, own, counted, strict=True):
+            grade, known = watched.get(claim, (Grade.UNKNOWN, 0))
+            if status is not None and found >= blocks:
+                grade = grade_own(status, at_home=claim not in offloaded, whole=whole)
+                grade = min(grade, Grade.UNKNOWN) if unasked else grade  # they may have what a revoked computer stored
+            elif grade is Grade.UNKNOWN or known < blocks:
+                grade = Grade.LOST if sure else Grade.UNKNOWN
+            grades.append(grade)
+        return g.Grades(tuple(grades)), ()
+
+    async def _keep(self, session: Session, message: g.KeepCount, payload: memoryview) -> Answer:
+        self._rest_until = loop_time() + rest_after(message.milliseconds / 1000)
+        others, standing, count = self._census.other_heads(), await self._find_standing(), message.count
+        if count.marks.heads == standing.marks.heads:
+            if count.marks != standing.marks or standing.uploading:  # its grades may be those of any moment between
+                count = replace(count, marks=Marks(count.marks.heads))
+            await self._remember(checked=set(others.values()), count=count)
+        return Done(), ()
+
+    async def _recall(self) -> KeptCount:
+        if not self._recalled:
+            stored = await self._load_value(_KEPT, KeptCount, size_max=_KEPT_SIZE_MAX)
+            self._kept, self._recalled = stored or self._kept, True
+        return self._kept
+
+    async def _remember(self, *, checked: set[bytes], count: g.FileCount | None = None) -> None:
+        """Add to the heads that are checked, and keep a new count; on a disk that takes nothing, until a restart."""
+        before = await self._recall()
+        checked = checked.union(before.checked).intersection(self._census.other_heads().values())
+        self._kept = KeptCount(count or before.count, tuple(sorted(checked)))
+        if self._kept != before:
+            with suppress(DiskError, NoSpaceError):
+                await self._save_value(_KEPT, self._kept)
+
+
+def _hash(*values: object) -> bytes:
+    return blake3(repr(values).encode()).digest(16)

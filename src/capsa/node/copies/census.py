@@ -1,0 +1,306 @@
+"""Find out where the blocks are that the owner's other computers stored, whether these answer, sleep or are lost.
+
+The node has no receipts for them. It fetches their claim parts from the members and keeps them in its store, so that it
+misses what all members lose later. Members are taken at their word, which costs them no reading: most of the blocks are
+not here to check a proof against. They are asked again only for parts whose sums changed. Nothing is repaired here.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import AsyncIterator, Mapping, Sequence, Set
+from contextlib import asynccontextmanager
+from typing import Final
+
+import apsw
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from capsa.core.batches import batched
+from capsa.core.copies.grades import Grade, grade_other, rest_after
+from capsa.core.copies.holder_status import ClaimRange, HolderStatus, bits_of
+from capsa.core.copies.inventories import unpack_sums
+from capsa.core.ids import ClaimId, NodeId
+from capsa.core.members.features import SUMS
+from capsa.core.messages import SUMMED_MAX, Find, Found, GetPartSums, PartSums
+from capsa.errors import CapsaError, ProtocolError
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.inventories import fetch_parts, list_parts
+from capsa.node.copies.releases import PendingReleases
+from capsa.node.peers.stack import PeerStack
+from capsa.node.periodic import PeriodicWorker, wait_at_most
+from capsa.node.state.database import Database
+from capsa.runtime import loop_time
+
+_log = logging.getLogger(__name__)
+_MEMBER_SECONDS: Final = 600.0
+"""For all questions to one member: its list may never end."""
+_PASSED_MAX: Final = 1 << 18
+_RANGES: Final = """
+CREATE TABLE ranges(claim BLOB, part BLOB, first INTEGER, blocks INTEGER, copies INTEGER, PRIMARY KEY(claim, part))
+    WITHOUT ROWID
+"""
+_ASKED: Final = "SELECT ranges.* FROM carray(?1) AS asked CROSS JOIN ranges ON claim = asked.value"
+
+
+class Fault(Struct, frozen=True):
+    """A run of claims of a part that are not safe, the copies that they want, and its holders in words."""
+
+    part: bytes
+    grade: Grade
+    copies: int
+    holders: str
+
+
+class _Part(Struct):
+    """A claim part: the `runs` of its blocks that are claimed, without so many `released` claims.
+
+    By node: the blocks that it `held`, as bits by index, and its sum of them at that time.
+    """
+
+    home: NodeId
+    runs: list[ClaimRange] = field(default_factory=list)
+    released: int = -1
+    held: dict[NodeId, int] = field(default_factory=dict)
+    sums: dict[NodeId, int | None] = field(default_factory=dict)
+
+
+class Census(Component):
+    """Watches the owner's claim parts that `state.db` does not count. It works only when it is asked to."""
+
+    def __init__(self, context: NodeContext, peers: PeerStack, releases: PendingReleases) -> None:
+        super().__init__(context)
+        self._peers = peers
+        self._releases = releases
+        self._worker = PeriodicWorker(self._look, pause=None, log=_log, failure="could not look for copies")
+        self._ranges: Database | None = None
+        """The claims of the parts, in a temporary database: they may be millions."""
+        self._parts: dict[bytes, _Part] = {}
+        self._passed = set[bytes]()
+        """Parts that members listed, and that are not to be watched."""
+        self._met = set[NodeId]()
+        self._idle = asyncio.Event()
+        self._idle.set()
+        self._heads: dict[NodeId, bytes] = {}
+        self._tried = set[NodeId]()
+        """The digests of the other computers' heads, and the nodes that were there, when the last look began."""
+        self._looked_at = self._asked_all_at = self._rest_until = -math.inf
+        self.heard: dict[NodeId, bytes | None] = {}
+        """The nodes that answered the last look; computers of the owner with the digest of their head before it."""
+
+    def met(self, node: NodeId) -> None:
+        """Note that a session with a node opened: it may have come back without its copies."""
+        self._met.add(node)
+
+    async def run(self) -> None:
+        """Look whenever `catch_up` asks for it, until cancelled."""
+        try:
+            await self._worker.run()
+        finally:
+            if self._ranges is not None:
+                await self._on_disk(self._ranges.close)
+
+    async def catch_up(self, *, doubtful: bool) -> bool:
+        """Have the members asked if that is due, and wait a moment; return whether what is known is recent.
+
+        They are asked more often while copies lack, or the caller is `doubtful`.
+        """
+        if not self.other_heads():
+            return True
+        doubtful = doubtful or bool(self.faults()) or self._tried != self.heard.keys()
+        pause = self._timing.confirm_returned if doubtful else self._timing.confirm
+        changed = not self._is_recent() or self._there() - (self._tried - self._met)
+        if (changed or loop_time() >= self._looked_at + pause) and loop_time() >= self._rest_until:
+            if self._idle.is_set():
+                self._idle.clear()
+                self._worker.wake()
+            await wait_at_most(self._timing.hedge, self._idle)
+        return self._is_recent()
+
+    def _is_recent(self) -> bool:
+        return self._heads == self.other_heads() and loop_time() < self._looked_at + 2 * self._timing.confirm
+
+    def other_heads(self) -> dict[NodeId, bytes]:
+        """Return the digests of the newest heads of the owner's other computers, unless their catalogs are empty."""
+        members = self._peers.members
+        own = {self._config.node, members.chain.own.device, *members.chain.own.ended}
+        return {head.device: head.digest for head, _ in members.own_newest() if head.entries and head.device not in own}
+
+    def _there(self) -> set[NodeId]:
+        return set(self._peers.liveness.present()).intersection(self._peers.links.within_reach())
+
+    # --- what is known
+
+    def __len__(self) -> int:
+        return len(self._parts)
+
+    def faults(self) -> list[Fault]:
+        """Return the runs of claims that are not safe."""
+        statuses = self._peers.liveness.holders()
+        return [
+            Fault(digest, grade, run.copies, _describe(part.held, statuses))
+            for digest, part in sorted(self._parts.items())
+            for run in part.runs
+            if (grade := grade_other(run, part.held, statuses, home=part.home, me=self._config.node))
+        ]
+
+    def keepers(self) -> set[NodeId]:
+        """Return the nodes that have some of the blocks."""
+        return {node for part in self._parts.values() for node, bits in part.held.items() if bits and part.runs}
+
+    async def grade(self, claims: Sequence[bytes]) -> dict[bytes, tuple[Grade, int]]:
+        """Return the grade, and the number of known blocks, of those of these claims that are watched."""
+        rows = await self._on_disk(self._ranges.among, _ASKED, sorted(set(claims))) if self._ranges else []
+        statuses, found = self._peers.liveness.holders(), dict[bytes, tuple[Grade, int]]()
+        for claim, digest, *numbers in rows:
+            if isinstance(claim, bytes) and isinstance(digest, bytes) and (part := self._parts.get(digest)):
+                first, blocks, copies = (int(str(number)) for number in numbers)
+                one = ClaimRange(ClaimId(claim), first, blocks, copies)
+                grade = grade_other(one, part.held, statuses, home=part.home, me=self._config.node)
+                worst, known = found.get(claim, (grade, 0))
+                found[claim] = max(worst, grade), known + blocks
+        return found
+
+    # --- asking
+
+    async def _look(self) -> None:
+        try:
+            began, heads, there = loop_time(), self.other_heads(), self._there()
+            met, self._met = self._met, set()
+            everything = began >= self._asked_all_at + self._timing.confirm
+            lists: dict[NodeId, set[bytes]] = {}
+            for node in sorted(there):
+                async with _patiently(node):
+                    lists[node] = await self._list(node)
+            here = await self._watch_parts()
+            faulty = {fault.part for fault in self.faults()}
+            changed, heard = await self._ask(self._config.node, here, here if everything else faulty), set[NodeId]()
+            for node, listed in lists.items():
+                async with _patiently(node):
+                    changed |= await self._ask(node, listed, listed if everything or node in met else faulty)
+                    heard.add(node)
+            for node in there - heard:
+                await self._ask(node, set(), set())
+            await self._learn_releases(changed & {fault.part for fault in self.faults()}, sorted(heard))
+            self.heard = {node: heads.get(node) for node in heard}
+            self._heads, self._tried, self._looked_at = heads, there, loop_time()
+            self._asked_all_at = began if everything else self._asked_all_at
+            self._rest_until = loop_time() + min(rest_after(loop_time() - began), self._timing.confirm_returned)
+        finally:
+            self._idle.set()
+
+    async def _list(self, node: NodeId) -> set[bytes]:
+        """Return the owner's parts that a member has; store those of the other computers that are not here."""
+        session, owner = await self._peers.links.session(node), self._config.owner
+        known, timeout = set(await self._storage.store.parts(owner)), self._timing.ask
+        without = self._passed.union(await self._storage.store.parts())
+        async for part in fetch_parts(session, self._config.network, owner, without=without, timeout=timeout):
+            if part.owner == owner and part.home != self._config.node:
+                await self._storage.store.claim(part)
+                known.add(part.digest)
+            elif len(self._passed) < _PASSED_MAX:
+                self._passed.add(part.digest)
+        return {digest async for digest in list_parts(session, owner, timeout=timeout) if digest in known}
+
+    async def _watch_parts(self) -> set[bytes]:
+        """Watch those parts in the store that are not counted, and no others; return them."""
+        digests = await self._on_disk(self._state.copies.unknown, await self._storage.store.parts(self._config.owner))
+        self._parts = {digest: self._parts[digest] for digest in digests if digest in self._parts}
+        for digest in digests:
+            await self._watch(digest)
+        return set(self._parts)
+
+    async def _watch(self, digest: bytes) -> None:
+        """Begin to watch a part, or leave out the claims that were released since."""
+        released, known = set(await self._storage.segments.released_in(digest)), self._parts.get(digest)
+        if known is not None and known.released == len(released):
+            return
+        if (part := await self._storage.readable_part(digest)) is None or part.home == self._config.node:
+            self._parts.pop(digest, None)
+            return
+        claims, first = [], 0
+        for item in part.items:
+            if item.claim not in released:
+                claims.append(ClaimRange(item.claim, first, len(item.ids), item.copies))
+            first += len(item.ids)
+        if known is None:
+            await self._on_disk(self._index, [(one.claim, digest, one.first, one.blocks, one.copies) for one in claims])
+        self._parts[digest] = replace(known or _Part(part.home), runs=_join(claims), released=len(released))
+
+    def _index(self, lines: Sequence[Sequence[apsw.SQLiteValue]]) -> None:
+        if (ranges := self._ranges) is None:
+            ranges = self._ranges = Database(apsw.Connection(""))
+            ranges.script(_RANGES)
+        ranges.write(lambda: ranges.each("INSERT OR IGNORE INTO ranges VALUES(?,?,?,?,?)", lines))
+
+    async def _ask(self, node: NodeId, listed: Set[bytes], due: Set[bytes]) -> set[bytes]:
+        """Note what a node has of the parts that it `listed`, if they are new or `due`; return those that changed."""
+        changed, asked = set[bytes](), list[bytes]()
+        for digest, part in self._parts.items():
+            if digest not in listed:
+                part.sums.pop(node, None)
+                if part.held.pop(node, 0) or not part.held:
+                    changed.add(digest)
+            elif digest in due or node not in part.sums:
+                asked.append(digest)
+        for some in batched(asked, SUMMED_MAX):
+            for digest, added in zip(some, await self._sums(node, some), strict=True):
+                part = self._parts[digest]
+                if added is None or part.sums.get(node) != added:
+                    part.held[node], part.sums[node] = await self._find(node, digest), added
+                    changed.add(digest)
+        return changed
+
+    async def _sums(self, node: NodeId, parts: Sequence[bytes]) -> Sequence[int | None]:
+        """Return the sums of these parts on a node; None if it is too old to tell."""
+        if node == self._config.node:
+            return await self._storage.segments.sums_of(parts)
+        if not self._peers.features.can(node, SUMS):
+            return [None] * len(parts)
+        if not isinstance(reply := await self._peers.links.ask(node, GetPartSums(tuple(parts))), PartSums):
+            raise ProtocolError("A node sent an unexpected answer when asked for the sums of claims.")
+        return unpack_sums(reply.sums, len(parts))
+
+    async def _find(self, node: NodeId, digest: bytes) -> int:
+        """Return which blocks of a part a node has, as bits by index."""
+        ids = (await self._storage.load_part(digest)).ids
+        if node == self._config.node:
+            missing = set(await self._storage.store.missing(ids))
+            return bits_of(index for index, block in enumerate(ids) if block not in missing)
+        if not isinstance(reply := await self._peers.links.ask(node, Find(ids)), Found):
+            raise ProtocolError("A node sent an unexpected answer when asked for blocks.")
+        return bits_of(reply.indexes)
+
+    async def _learn_releases(self, digests: Set[bytes], nodes: Sequence[NodeId]) -> None:
+        """Ask whether the claims of these parts were released while this node was off."""
+        for digest in sorted(digests):
+            part = await self._storage.load_part(digest)
+            if await self._releases.learn(part, dict.fromkeys(nodes, frozenset(range(len(part.ids))))):
+                await self._watch(digest)
+
+
+@asynccontextmanager
+async def _patiently(node: NodeId) -> AsyncIterator[None]:
+    """Go on after the context if a member fails in it, or takes too long."""
+    try:
+        async with asyncio.timeout(_MEMBER_SECONDS):
+            yield
+    except (CapsaError, TimeoutError) as error:
+        _log.debug("node %s did not say what it has of other computers: %s", node.hex()[:8], error)
+
+
+def _join(claims: Sequence[ClaimRange]) -> list[ClaimRange]:
+    """Make one range of neighbours that want the same copies: it has the grade of the worst."""
+    runs: list[ClaimRange] = []
+    for one in claims:
+        if runs and (runs[-1].first + runs[-1].blocks, runs[-1].copies) == (one.first, one.copies):
+            runs[-1] = replace(runs[-1], blocks=runs[-1].blocks + one.blocks)
+        else:
+            runs.append(one)
+    return runs
+
+
+def _describe(held: Mapping[NodeId, int], statuses: Mapping[NodeId, HolderStatus]) -> str:
+    return " ".join(f"{node.hex()} {statuses.get(node)} {bits:x}" for node, bits in sorted(held.items()))

@@ -1,0 +1,283 @@
+"""The verdict covers the files of all computers of an owner, with open keys and with locked ones."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from contextlib import suppress
+from unittest.mock import Mock
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.api.health.verdict import ask_health
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.folder import Home
+from capsa.client.puts.jobs import PutOptions
+from capsa.client.puts.upload import Upload
+from capsa.client.snapshots.maker import SnapshotService
+from capsa.core.catalog.moves import Route
+from capsa.core.control.commands import Greet, Greeted, OpenPuts, PutsOpened
+from capsa.core.copies.grades import Grade, GradeClaims, Grades, TellStanding
+from capsa.core.messages import Find, GetPart, Have
+from capsa.errors import UnknownKindError
+from capsa.node.control.standing import StandingHandlers
+from capsa.node.peer_handlers import PeerHandlers
+from capsa.testing.swarm.snapshots.cast import MemoryNotes
+from capsa.testing.world.inspection import forget_block, lose_store
+from capsa.testing.world.members import SHAPE, TIMING, Circle
+from capsa.testing.world.world import simulate
+
+pytestmark = pytest.mark.gate
+NOTICED_SECONDS = 16
+QUICK = replace(TIMING, confirm=40.0, confirm_returned=5.0)
+
+
+class Household:
+    """Ann's computers among her friends'."""
+
+    def __init__(self, world, folder, names, copies):
+        self.world, self.folder = world, folder
+        self.circle = Circle(world, names.split(), copies=copies)
+        for name in self.circle.members:
+            self.circle.change(name, timing=QUICK)
+
+    async def connect(self, client, name, *, locked=False):
+        member, host = self.circle.members[name], self.circle.host(name)
+        home = Home(self.folder, self.circle.network, member.keys.owner, member.device.node, name)
+        facts, keys = await client.link.ask(Greet(), Greeted), None if locked else member.keys
+        return HomeConnection(home, client.link, facts, host.workers, keys, host.clock, host.entropy)
+
+    async def ask(self, name, *, locked=False):
+        async def work(client):
+            return await ask_health(await self.connect(client, name, locked=locked))
+
+        return await self.circle.run(name, work)
+
+    async def says(self, name, safety, words=""):
+        """Check the verdict with open keys, and that it is the same with locked ones."""
+        health = await self.ask(name)
+        assert (health.safety, words in health.sentence) == (safety, True), health
+        assert await self.ask(name, locked=True) == health
+        return health
+
+    async def put(self, name, *keys, size=5_000, **options):
+        await self.circle.put(name, {key: self.world.chance.randbytes(size) for key in keys}, PutOptions(**options))
+
+    async def add(self, name, **settings):
+        self.circle.add(self.circle.another(name, of="ann", via="ben"))
+        self.circle.change(name, timing=QUICK, **settings)
+        self.circle.start(name)
+        await self.circle.met(name, "ben")
+        await asyncio.sleep(QUICK.sync)
+
+    async def off(self, *names):
+        for name in names:
+            await self.circle.cut_power(name)
+        await asyncio.sleep(NOTICED_SECONDS)
+
+    async def on(self, name):
+        self.circle.start(name)
+        await asyncio.sleep(NOTICED_SECONDS)
+
+
+@pytest.fixture
+def story(tmp_path, monkeypatch):
+    monkeypatch.setitem(Upload.__init__.__kwdefaults__, "part_blocks", 8)
+
+    def tell(main, names="ann ben", copies=1):
+        async def whole(world):
+            household = Household(world, tmp_path, names, copies)
+            await household.circle.gather()
+            await main(household)
+
+        simulate(whole, 1)
+
+    return tell
+
+
+def test_a_night_without_the_partner_is_calm_and_not_green(story):
+    async def main(ann):
+        await ann.says("ann", "empty", "Nothing is stored yet.")
+        await ann.put("ann", "a", "b")
+        assert (await ann.ask("ann", locked=True)).sentence == "Your files are safe at ben's."
+        await ann.says("ann", "safe", "Your 2 files are safe at ben's.")
+        await ann.off("ben")
+        assert (await ann.ask("ann", locked=True)).safety == "working"
+        await ann.says("ann", "working", "ben's computer has been off since")
+        await ann.put("ann", "c")
+        await ann.says("ann", "working", "One new file waits for it.")
+        await ann.on("ben")
+        assert (await ann.ask("ann", locked=True)).safety == "safe"
+
+    story(main)
+
+
+def test_one_friend_of_several_may_sleep_unless_a_file_is_only_there(story):
+    async def main(ann):
+        await ann.put("ann", "twice", copies=2)
+        await ann.off("cleo")
+        await ann.says("ann", "safe", "cleo's computer has been off since")
+        await ann.put("ann", "once", copies=1)
+        await ann.on("cleo")
+        await ann.off("ben")
+        assert (await ann.ask("ann", locked=True)).safety == "working"
+        await ann.says("ann", "working", "One file has copies there.")
+
+    story(main, "ann ben cleo", copies=2)
+
+
+def test_it_is_not_green_while_a_put_is_under_way(story):
+    async def main(ann):
+        await ann.put("ann", "a")
+
+        async def begin(client):
+            await client.link.ask(OpenPuts((bytes(32),), (bytes(16),)), PutsOpened)
+            return await ann.ask("ann"), await ann.ask("ann", locked=True)
+
+        assert {one.sentence for one in await ann.circle.run("ann", begin)} == {"Files are being stored."}
+        await ann.says("ann", "safe")
+
+    story(main)
+
+
+def test_the_files_of_a_lost_computer_are_safe_before_it_is_revoked(story):
+    async def main(ann):
+        await ann.put("ann", "a", "b", "c")
+        await ann.put("ann", "large", size=20_000)  # of several claim parts
+
+        async def rearrange(client):
+            for route in (Route("a", "moved", True), Route("large", "copied", False)):
+                assert [one async for one in client.files.mover.carry(route)]
+            await SnapshotService(client.files, MemoryNotes(), shape=SHAPE).make()
+            assert [one async for one in client.files.remover.remove(["b"])]
+
+        await ann.circle.run("ann", rearrange)
+        await ann.says("ann", "safe", "Your 4 files")
+        await ann.off("ann")
+        await ann.add("new")
+        never = await ann.ask("new", locked=True)
+        assert (never.safety, "capsa unlock" in never.advice) == ("working", True)
+        await ann.says("new", "safe", "Your 4 files are safe at ben's and cleo's.")
+
+        async def grade(client):
+            large = (await (await client.files.catalog.contents()).look_up("large")).current
+            return await client.link.ask(GradeClaims((large.claim,) * 2, (large.blocks, large.blocks + 1)), Grades)
+
+        assert (await ann.circle.run("new", grade)).grades == (Grade.SAFE, Grade.UNKNOWN)  # as if a part were gone
+        await ann.off("new")
+        await ann.on("new")
+        await ann.put("new", "note")
+        assert (await ann.ask("new", locked=True)).safety == "safe"
+
+    story(main, "ann ben cleo", copies=2)
+
+
+@pytest.mark.parametrize("seen", [True, False], ids=["after a count", "before any"])
+def test_a_file_that_its_last_holder_lost_is_missed(story, seen):
+    async def main(ann):
+        await ann.put("ann", "thesis")
+        await ann.off("ann")
+        await ann.add("new")
+        await ann.put("new", "note")
+        if seen:
+            await ann.says("new", "safe", "Your 2 files")
+        await ann.off("new", "ben")
+        lose_store(ann.circle.host("ben"))
+        await ann.on("ben")
+        await ann.on("new")
+        assert (await ann.ask("new", locked=True)).safety in ("working", "risk")
+        await ann.says("new", "risk")
+        await ann.put("new", "more")
+        assert (await ann.ask("new", locked=True)).safety == "risk"
+
+    story(main)
+
+
+def test_any_missing_block_of_a_lost_computer_counts_not_only_the_first(story):
+    async def main(ann):
+        await ann.put("ann", "thesis", size=20_000)
+        await ann.off("ann", "ben")
+        await forget_block(ann.circle, "ben", index=7)
+        await ann.on("ben")
+        await ann.add("new")
+        assert (await ann.says("new", "risk", "One file could not be found.")).unknown == 1
+
+    story(main)
+
+
+def test_a_put_that_the_lost_computer_never_ended_is_no_fault(story):
+    async def main(ann):
+        await ann.put("ann", "thesis")
+        await ann.add("new", capacity=0)
+
+        async def claim_only(client):
+            client.files.recorder.transact = Mock(side_effect=InterruptedError)
+            with suppress(InterruptedError):
+                await client.put({"half": ann.world.chance.randbytes(5_000)}, PutOptions(copies=2))
+
+        await ann.circle.run("ann", claim_only)
+        await ann.off("ann")
+        await ann.says("new", "safe", "Your file is safe")
+        await ann.put("new", "note")
+        assert (await ann.ask("new", locked=True)).safety == "safe"
+        assert (await ann.circle.run("new", lambda client: client.link.ask(TellStanding(), object))).worst
+
+    story(main)
+
+
+def test_keys_that_are_always_locked_follow_a_computer_that_answers(story):
+    async def main(ann):
+        await ann.add("desktop")
+        await ann.put("ann", "a")
+        assert (await ann.ask("desktop", locked=True)).safety == "safe"
+        await ann.off("ben")
+        await ann.put("ann", "b", copies=2)
+        assert (await ann.ask("desktop", locked=True)).safety == "working"
+        await ann.on("ben")
+        assert (await ann.ask("desktop", locked=True)).safety == "safe"
+        await ann.off("desktop")
+        await ann.circle.run("ann", lambda client: anext(client.files.remover.remove(["b"])))
+        await asyncio.sleep(NOTICED_SECONDS)
+        await ann.on("desktop")
+        assert (await ann.ask("desktop", locked=True)).safety == "safe"
+
+    story(main)
+
+
+def test_members_read_nothing_for_a_verdict_and_are_not_asked_twice(story, monkeypatch):
+    asked, handle = Counter(), PeerHandlers.handle
+
+    async def count(self, session, message, payload):
+        asked[type(message)] += 1
+        return await handle(self, session, message, payload)
+
+    async def main(ann):
+        await ann.put("ann", "a", "b")
+        await ann.put("ben", "not hers")
+        await ann.add("new", capacity=0)
+        await ann.off("ann")
+        await ann.says("new", "safe")
+        for _ in range(2):
+            asked.clear()
+            await ann.says("new", "safe")
+            assert not asked.keys() & {Find, GetPart, Have}
+            await asyncio.sleep(QUICK.confirm)
+
+    monkeypatch.setattr(PeerHandlers, "handle", count)
+    story(main)
+
+
+def test_a_node_of_an_older_capsa_is_judged_by_its_status(story, monkeypatch):
+    async def unknown(*_):
+        raise UnknownKindError("This node does not know that command.")
+
+    async def main(ann):
+        await ann.says("ann", "empty")
+        await ann.put("ann", "a")
+        await ann.says("ann", "safe", "Your files are safe at ben's.")
+        await ann.add("new")
+        assert "restart" in (await ann.says("new", "working", "older capsa")).advice
+
+    monkeypatch.setattr(StandingHandlers, "_tell", unknown)
+    story(main)
