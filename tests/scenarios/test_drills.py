@@ -13,12 +13,14 @@ from capsa.api.drill.run import drill, try_and_record
 from capsa.api.drill.unattended import UnattendedDrill
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
+from capsa.api.members.revoke import revoke
 from capsa.client.drill.trial import DrillOrder
 from capsa.client.files.blocks import block_ids
 from capsa.client.gets.reader import FileReader
 from capsa.client.puts.jobs import PutOptions
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.drill import Miss, Outcome
+from capsa.core.ids import format_id
 from capsa.core.messages import Get, Sync
 from capsa.errors import IntegrityError, UnreachableError
 from capsa.node.members.membership import Members
@@ -209,12 +211,13 @@ def test_a_holder_that_is_off_is_no_loss_and_is_not_waited_for_by_each_block(fam
 
 
 @pytest.mark.gate
-def test_a_file_that_waits_for_its_copies_is_named_and_no_failure(family):
+@pytest.mark.parametrize(("full", "keys"), [({"owner_limit": 1}, ["new"]), ({"capacity": 0}, ["", "new"])])
+def test_a_file_or_a_list_that_waits_for_its_copies_is_named_and_no_failure(family, full, keys):
     async def story():
-        await restart(family.circle, "ben", capacity=0)
+        await restart(family.circle, "ben", **full)
         await family.circle.put("ann", {"new": noise(3000, "new")})
         done = await family.drill()
-        assert (done.outcome, done.missed) == (WAITING, (Miss("", WAITING), Miss("new", WAITING)))
+        assert (done.outcome, done.missed) == (WAITING, tuple(Miss(key, WAITING) for key in keys))
         assert not read_drills(family.root).problem
 
     family.play(story)
@@ -294,6 +297,24 @@ def test_another_computer_of_the_owner_drills_and_keeps_nothing(family):
         assert (done.outcome, done.files, done.snapshots) == (PASSED, 4, 1)
         assert disks() == before
         assert [file.name for file in family.root.iterdir()] == ["drill.json"]
+
+    family.play(story)
+
+
+@pytest.mark.full
+def test_a_recovered_computer_drills_the_files_of_the_revoked_one(family, monkeypatch):
+    async def story():
+        circle, ann = family.circle, family.circle.members["ann"]
+        await family.snapshot("monday")
+        await circle.cut_power("ann")
+        await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
+        await circle.met("laptop", "ben")
+        monkeypatch.setattr(Home, "device", lambda home: circle.members[home.name].device)
+        await family.connected(lambda connection: revoke(connection, format_id(ann.device.node)), "laptop")
+        done = await family.drill("laptop")
+        assert (done.outcome, done.files, done.snapshots, done.silent) == (PASSED, 4, 1, ())
+        family.rotted = {family.stored["film"].cap.root}
+        assert (await family.drill("laptop")).missed == (Miss("film", LOST),)
 
     family.play(story)
 
