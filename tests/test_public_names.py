@@ -21,6 +21,7 @@ PUBLIC = {
         RecoveredHome RemovedFile RepairWork Revocation Rotation Safety SkippedFile SlowedMember Snapshot Status
         StoredFile TrashEntry UsedFolder Verification Version WatchedFolder create_home join recover run_node
         Drill Miss
+        Computer Replacement
     """,
     "capsa.core.claims": "ClaimPart ReleaseNote",
     "capsa.core.ids": "BlockId Buffer ClaimId NodeId OwnerId",

@@ -40,12 +40,14 @@ if TYPE_CHECKING:
     from capsa.api.health.figures import Figures, Flow, NodeFigures
     from capsa.api.health.status import JoinedCopies, PeerCounts, RepairWork, SlowedMember, Status
     from capsa.api.health.verdict import Health
-    from capsa.api.home.create import create_home, join, recover
+    from capsa.api.home.create import create_home, join
     from capsa.api.members.network import Absence
+    from capsa.api.members.replacement import Computer, Replacement
     from capsa.api.members.revoke import Revocation
     from capsa.api.members.roster import Member, MemberDevice
     from capsa.api.members.rotation import Rotation
     from capsa.api.node_runner import run_node
+    from capsa.api.recovery import recover
     from capsa.api.results import (
         Balance,
         CopiedFile,
@@ -93,6 +95,7 @@ __all__ = [
     "Balance",
     "Change",
     "Client",
+    "Computer",
     "CopiedFile",
     "Copies",
     "Departure",
@@ -138,6 +141,7 @@ __all__ = [
     "RecoveredHome",
     "RemovedFile",
     "RepairWork",
+    "Replacement",
     "Revocation",
     "Rotation",
     "Safety",
@@ -161,6 +165,7 @@ _PLACES: Final = (
     "async_client",
     "blocking_client",
     "home.create",
+    "recovery",
     "files.open_file",
     "node_runner",
     "results",

@@ -161,6 +161,8 @@ class Client:
     peers = _waits_for(AsyncClient.peers)
     members = _waits_for(AsyncClient.members)
     revoke = _waits_for(AsyncClient.revoke)
+    replaceable = _waits_for(AsyncClient.replaceable)
+    replace = _waits_for(AsyncClient.replace)
     health = _waits_for(AsyncClient.health)
     balance = _waits_for(AsyncClient.balance)
     evict = _waits_for(AsyncClient.evict)

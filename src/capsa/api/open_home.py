@@ -22,6 +22,7 @@ from capsa.api.keystore.kit import make_kit
 from capsa.api.keystore.unlock import Passphrase, are_lent, look_at_keys, stop_keeping, unlock_home, unlock_with
 from capsa.api.members import network
 from capsa.api.members.network import Absence, announce_absence
+from capsa.api.members.replacement import Computer, Replacement, list_replaceable, replace_computer
 from capsa.api.members.revoke import Revocation, RevokeArguments, revoke
 from capsa.api.members.roster import Member, ask_members
 from capsa.api.members.rotation import Rotation, rotate
@@ -154,6 +155,14 @@ class OpenHome:
     async def revoke(self, name: str, **options: Unpack[RevokeArguments]) -> Revocation:
         """End the membership of an owner, or the access of a device; with `preview`, only return what that does."""
         return await revoke(await self._unlocked(), name, **options)
+
+    async def replaceable(self) -> list[Computer]:
+        """Return the owner's other computers that none has replaced; that with the most files first."""
+        return await list_replaceable(await self._unlocked())
+
+    async def replace(self, name: str) -> Replacement:
+        """Revoke a lost computer of the owner, unless it still answers, and go on with its folders on this one."""
+        return await replace_computer(await self._unlocked(), name)
 
     async def balance(self) -> Balance:
         """Return how much this computer keeps for other owners, and they for it."""

@@ -391,7 +391,7 @@ class NewHome(Struct, frozen=True):
 class RecoveredHome(Struct, frozen=True):
     """A home that was recovered: `files` can be read, and `answered` of `others` other members said what they know.
 
-    `warnings` say why files may be missing.
+    `warnings` say why files may be missing. `replaced` is the id of the computer that it was asked to replace.
     """
 
     home: str
@@ -402,6 +402,7 @@ class RecoveredHome(Struct, frozen=True):
     answered: int
     others: int
     warnings: tuple[str, ...] = ()
+    replaced: str = ""
 
 
 def moment_if(seconds: float) -> datetime | None:

@@ -28,6 +28,11 @@ async def read_roster(link: HomeLink, network: NetworkId) -> Roster:
     return Roster.evaluate(network, await read_statements(link))
 
 
+def roster_of(network: NetworkId, statements: Iterable[bytes]) -> Roster:
+    """Return the members according to some verified statements, as they are stored."""
+    return Roster.evaluate(network, map(decode_signed, statements))
+
+
 async def publish(link: HomeLink, statements: Iterable[Signed]) -> int:
     """Have the home's node take in statements durably; return how many other nodes were told at once.
 

@@ -69,6 +69,7 @@ class Label(StrEnum):
     SIGN_NAMING = "capsa/1 sign naming"
     SIGN_TAKEOVER = "capsa/1 sign takeover"
     SIGN_CONFIRMATION = "capsa/1 sign confirmation"
+    SIGN_REPLACEMENT = "capsa/1 sign replacement"
     SIGN_SECRET = "capsa/1 sign secret"
     SIGN_RECORD = "capsa/1 sign record"
     SIGN_CLAIM = "capsa/1 sign claim"

@@ -32,6 +32,7 @@ from capsa.core.members.statements import (
     network_id,
     read_statement,
     record,
+    replace_device,
     revoke,
     say_features,
     take_over,
@@ -84,6 +85,7 @@ MAKERS: dict[str, Callable[[], Signed]] = {
     ),
     "takeover": lambda: take_over(JOINER, NETWORK, naming=bytes(32), keeps=(bytes(32), NETWORK), created=T + 7),
     "confirmation": lambda: confirm(JOINER_DEVICE, NETWORK, takeover=NETWORK, created=T + 8),
+    "replacement": lambda: replace_device(JOINER, NETWORK, FOUNDER_DEVICE.node, JOINER_DEVICE.node, created=T + 9),
     "record": lambda: record(JOINER_DEVICE, NETWORK, RECORD),
     "of a later version": lambda: sign(FOUNDER, "oath", NETWORK, b"\x93\x01\x02\x03"),
 }

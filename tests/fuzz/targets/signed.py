@@ -15,7 +15,14 @@ from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.ids import ID_SIZE, Buffer, NetworkId
 from capsa.core.keys import SigningKey
 from capsa.core.members.roster import Roster
-from capsa.core.members.statements import NodeRecord, read_statement, record, verify_record, verify_statement
+from capsa.core.members.statements import (
+    NodeRecord,
+    Replacement,
+    read_statement,
+    record,
+    verify_record,
+    verify_statement,
+)
 from capsa.core.signatures import decode_signed, encode_signed, sign
 from capsa.errors import CapsaError
 from tests.core.genuine import CAST, HEAD, IDS, KEYS, NETWORK, NONCE, PART, RECEIPT, RECORD, RELEASE
@@ -29,7 +36,7 @@ GENUINE: Final = [
 ]
 _KINDS: Final = (
     *("grant", "admission", "revocation", "certificate", "features"),
-    *("naming", "takeover", "confirmation", "oath"),
+    *("naming", "takeover", "confirmation", "replacement", "oath"),
 )
 _SIGNERS: Final[list[SigningKey]] = [
     CAST.key("olga"),
@@ -79,7 +86,8 @@ def _statements() -> list[bytes]:
         kind = _KINDS.index(signed.kind)
         seeds += [bytes([kind + len(_KINDS) * signer]) + signed.body for signer in range(len(_SIGNERS))]
         seeds += [bytes([kind]) + body for body in odd_fields(signed.body)]
-    return seeds
+    replaced = encode(Replacement(CAST.node("ben"), CAST.node("anna"), 1))
+    return seeds + [bytes([_KINDS.index("replacement")]) + body for body in (replaced, *odd_fields(replaced))]
 
 
 def _record(data: bytes) -> None:

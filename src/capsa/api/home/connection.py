@@ -30,7 +30,7 @@ from capsa.core.catalog.pages import Page
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.ids import BlockId
 from capsa.core.keys import OwnerKeys
-from capsa.errors import HomeInUseError
+from capsa.errors import HomeInUseError, UnknownKindError
 from capsa.net.session import Session
 from capsa.runtime import flat_task_group
 
@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from capsa.client.gets.reader import FileReader
     from capsa.client.puts.file_writer import Files
     from capsa.client.snapshots.lookup import StoredSnapshot
+    from capsa.core.members.roster import Roster
 
 SETTLE_SECONDS: Final = 5.0
 """How long a program that runs without a node looks for members first."""
@@ -82,6 +83,15 @@ class HomeConnection:
     async def contents(self) -> CurrentContents:
         """Read the catalog as it is now."""
         return await read_contents(self.link, self.owner(), lasting=self.pages)
+
+    async def roster(self) -> Roster:
+        """Read who the members are. A node of capsa 0.1.0 cannot tell: then it is what the home's own papers say."""
+        from capsa.client.members import read_roster, roster_of  # here, since most commands need none
+
+        try:
+            return await read_roster(self.link, self.home.network)
+        except UnknownKindError:
+            return roster_of(self.home.network, self.home.credentials().statements)
 
     async def shown(self) -> Contents:
         """Return the files to read: the `view`, by default the catalog as it is now."""

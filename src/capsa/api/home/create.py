@@ -1,6 +1,6 @@
 """Make homes: a new owner founds a network or joins one; an owner comes back with the recovery words and a card.
 
-`join` and `recover` block; `join_network` and `recover_home` are the same for a face with an event loop.
+`join` blocks; `join_network` is the same for a face with an event loop. `capsa.api.recovery` builds on `recovering`.
 """
 
 from __future__ import annotations
@@ -8,15 +8,16 @@ from __future__ import annotations
 import asyncio
 import os
 import shutil
-from collections.abc import Coroutine
+from collections.abc import AsyncIterator, Coroutine
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
-from capsa.api.home.connection import connect_home
+from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder
-from capsa.api.home.recovery_phrase import phrase_of, read_phrase
+from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.results import NewHome, RecoveredHome
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.client.catalog.recovery import ANSWERS_WANTED, Recovered
@@ -27,7 +28,8 @@ from capsa.core.ids import NetworkId, format_id
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
 from capsa.core.keystore.key_file import SALT_SIZE, SealedKeystore, check_new_passphrase
 from capsa.core.members import statements
-from capsa.core.members.cards import ContactCard, Invite, parse_card_or_invite, parse_invite
+from capsa.core.members.cards import ContactCard, Invite, parse_invite
+from capsa.core.members.roster import Roster
 from capsa.core.signatures import encode_signed
 from capsa.core.text.quantities import count_of
 from capsa.core.text.times import rfc3339
@@ -45,9 +47,9 @@ _STANDING_SECONDS: Final = 15.0
 _STANDING_AFTER_REFUSAL_SECONDS: Final = 2.0
 """Another member may know what one that refuses does not know yet."""
 _POLL_SECONDS: Final = 0.05
-_FALLEN_BACK: Final = "The newest list of files from device {} is not available; the last complete one is used."
-_UNREADABLE: Final = "The list of files from device {} is not available now; try again when more nodes are online."
-_BEHIND: Final = "No member that answered has the newest list of files from device {}; try again when more are online."
+_FALLEN_BACK: Final = "The newest list of files from {} is not available; the last complete one is used."
+_UNREADABLE: Final = "The list of files from {} is not available now; try again when more nodes are online."
+_BEHIND: Final = "No member that answered has the newest list of files from {}; try again when more are online."
 
 
 def create_home(
@@ -82,27 +84,10 @@ def join(
     """
     root = home_folder(home)
     check_is_free(root)
-    return _run(join_network(root, read_invite(invite), name=name, passphrase=passphrase))
+    return run_in_thread(join_network(root, read_invite(invite), name=name, passphrase=passphrase))
 
 
-def recover(
-    phrase: str,
-    card: str,
-    home: str | os.PathLike[str] | None = None,
-    *,
-    name: str = "",
-    passphrase: str | None = None,
-) -> RecoveredHome:
-    """Make a further home of an owner, from the recovery words and a contact card or an invite, with all their files.
-
-    `name` is what others see of this computer; without one, that is its owner's. A repeat in the same folder asks all
-    members again.
-    """
-    contact = parse_card_or_invite(card)
-    return _run(recover_home(home_folder(home), read_phrase(phrase), contact, name=name, passphrase=passphrase))
-
-
-def _run(work: Coroutine[Any, Any, T]) -> T:
+def run_in_thread(work: Coroutine[Any, Any, T]) -> T:
     """Run it in a thread of its own: the caller may have an event loop already."""
     with ThreadPoolExecutor(1) as threads:
         return threads.submit(asyncio.run, work).result()
@@ -224,10 +209,11 @@ def is_home_of(root: Path, owner: OwnerKeys, card: ContactCard) -> bool:
     return True
 
 
-async def recover_home(
+@asynccontextmanager
+async def recovering(
     root: Path, entropy: bytes, card: ContactCard, *, name: str, passphrase: str | None
-) -> RecoveredHome:
-    """Do what `recover` does, for the owner of this entropy.
+) -> AsyncIterator[tuple[HomeConnection, RecoveredHome]]:
+    """Make a home for the owner of this entropy, or use the one that is there; yield it when the members were asked.
 
     Raises `UnreachableError` if no member answers, `RefusedError` if those that do know no such owner: then no home is
     left that was not there before.
@@ -260,16 +246,16 @@ async def recover_home(
                     f"CARD.{'' if fresh else ' If this computer was revoked, choose a new folder with --home.'}",
                 )
             met = True  # from now on the home is good for something
-            return RecoveredHome(
-                *_ids(connection.home), recovered.keys, recovered.answered, recovered.others, _warnings(recovered)
-            )
+            warnings = _warnings(recovered, await connection.roster())
+            counts = recovered.keys, recovered.answered, recovered.others
+            yield connection, RecoveredHome(*_ids(connection.home), *counts, warnings)
     except BaseException:
         if fresh and not met:
             _remove_what_is_new(root, before)
         raise
 
 
-def _warnings(recovered: Recovered) -> tuple[str, ...]:
+def _warnings(recovered: Recovered, roster: Roster) -> tuple[str, ...]:
     """Say why files may be missing after a recovery."""
     warnings = [_few_answers(recovered.answered, recovered.others)] if recovered.answered < ANSWERS_WANTED else []
     for devices, sentence in (
@@ -277,7 +263,7 @@ def _warnings(recovered: Recovered) -> tuple[str, ...]:
         (recovered.unreadable, _UNREADABLE),
         (recovered.behind, _BEHIND),
     ):
-        warnings += [sentence.format(format_id(device)) for device in devices]
+        warnings += [sentence.format(roster.device_name(device) or format_id(device)) for device in devices]
     return tuple(warnings)
 
 

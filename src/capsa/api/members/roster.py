@@ -72,11 +72,11 @@ def find_subjects(word: str, entries: Sequence[MemberEntry], peers: Mapping[byte
             return [subject]
     present, past = list[bytes](), list[bytes]()
     for entry in entries if wanted else ():
-        if _is_called(wanted, entry.owner, entry.name):
+        if is_called(wanted, entry.owner, entry.name):
             (past if entry.revoked else present).append(entry.owner)
         for device in entry.devices:
             name = device.name or (peers[device.node].name if device.node in peers else "")
-            if _is_called(wanted, device.node, name):
+            if is_called(wanted, device.node, name):
                 (past if device.revoked else present).append(device.node)
     if not present and not past:
         called = [name for each in entries for name in (each.name, *(device.name for device in each.devices))]
@@ -90,7 +90,8 @@ def find_subjects(word: str, entries: Sequence[MemberEntry], peers: Mapping[byte
     return present or past
 
 
-def _is_called(wanted: str, identifier: bytes, name: str) -> bool:
+def is_called(wanted: str, identifier: bytes, name: str) -> bool:
+    """Whether a word in lower case is this name, or the beginning of this id."""
     by_id = len(wanted) >= ID_SHOWN and format_id(identifier).startswith(wanted)
     return by_id or name.casefold() == wanted
 

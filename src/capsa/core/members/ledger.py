@@ -19,6 +19,7 @@ from capsa.core.members.statements import (
     Founding,
     Grant,
     Naming,
+    Replacement,
     Revocation,
     SignedBody,
     Takeover,
@@ -49,6 +50,7 @@ class Ledger(Struct, frozen=True):
     revocations: Mapping[tuple[bytes, bytes], SignedBody[Revocation]]
     """By signer and subject: the newest one that counts. Those that bear on any owner are the leader's here."""
     succession: Succession
+    replacements: list[SignedBody[Replacement]]
 
     @classmethod
     def read(cls, network: NetworkId, statements: Iterable[Signed]) -> Ledger:
@@ -63,6 +65,7 @@ class Ledger(Struct, frozen=True):
         namings: list[SignedBody[Naming]] = []
         takeovers: list[SignedBody[Takeover]] = []
         confirmations: list[SignedBody[Confirmation]] = []
+        replacements: list[SignedBody[Replacement]] = []
         for name in sorted(signed):
             signer = signed[name].signer
             match read_statement(signed[name]):
@@ -84,13 +87,17 @@ class Ledger(Struct, frozen=True):
                     takeovers.append(SignedBody(name, signer, body))
                 case Confirmation() as body:
                     confirmations.append(SignedBody(name, signer, body))
+                case Replacement() as body:
+                    replacements.append(SignedBody(name, signer, body))
                 case _:
                     pass  # it does not affect who is a member
         if founding is None:
             raise NotMemberError("The founding statement of the network is missing.", "Ask for a new contact card.")
         succession = follow(OwnerId(founding.signer), namings, takeovers, confirmations, certificates)
         bearing = _newest(revocations, succession)
-        return cls(network, signed, founding, invites, joins, admissions, certificates, bearing, succession)
+        return cls(
+            network, signed, founding, invites, joins, admissions, certificates, bearing, succession, replacements
+        )
 
     @property
     def founder(self) -> OwnerId:

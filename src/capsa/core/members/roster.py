@@ -24,6 +24,7 @@ from msgspec import Struct
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.members.invite_chains import InviteChain, closure, derive, inviter_of, ways_of
 from capsa.core.members.ledger import Ledger
+from capsa.core.members.replacements import find_successors, last_successor
 from capsa.core.members.statements import (
     CHAIN_NAME,
     KIND_NAMING,
@@ -68,6 +69,7 @@ class Roster:
         self._needed: set[bytes] = set()
         """Digests of what makes owners members, and of what the leader keeps."""
         self._index()
+        self._successors = find_successors(ledger)
         self.alarms: tuple[InviteConflict, ...] = tuple(self._find_alarms())
 
     @classmethod
@@ -167,6 +169,24 @@ class Roster:
             if self.ledger.device_scope(owner, node) is not None
             and any(each.signer == owner and each.body.name != CHAIN_NAME for each in certificates)
         )
+
+    def successor_of(self, node: NodeId) -> NodeId:
+        """Return the computer that stands in the place of this one now, revoked or not: itself, if none replaced it."""
+        return last_successor(self._successors, node)
+
+    def predecessors(self, node: NodeId) -> frozenset[NodeId]:
+        """Return the computers that this one replaced, and those that they replaced."""
+        found = [node]
+        for new in found:
+            found += [old for old, successor in self._successors.items() if successor == new]
+        return frozenset(found[1:])
+
+    def device_name(self, node: NodeId) -> str:
+        """Return the name with which a device, a revoked one too, was certified, or else its owner's."""
+        names = (
+            each.body.name or self.name_of(OwnerId(each.signer)) for each in self.ledger.certificates.get(node, ())
+        )
+        return next(names, "")
 
     def was_admitted(self, node: NodeId) -> bool:
         """Whether this is or once was a device of a member; one that was and has no `owner_of` is revoked."""

@@ -31,6 +31,7 @@ KIND_FEATURES: Final = "features"
 KIND_NAMING: Final = "naming"
 KIND_TAKEOVER: Final = "takeover"
 KIND_CONFIRMATION: Final = "confirmation"
+KIND_REPLACEMENT: Final = "replacement"
 KIND_RECORD: Final = "record"
 
 CHAIN_NAME: Final = "(list of files)"
@@ -150,6 +151,14 @@ class Confirmation(msgspec.Struct, frozen=True, array_like=True):
     created: Seconds
 
 
+class Replacement(msgspec.Struct, frozen=True, array_like=True):
+    """An owner's statement that its device `new` takes the place of `old` (`capsa.core.members.replacements`)."""
+
+    old: Hash32
+    new: Hash32
+    created: Seconds
+
+
 class NodeRecord(msgspec.Struct, frozen=True, array_like=True):
     """A node's description of itself, signed by it. Sizes in bytes; the highest incarnation counts."""
 
@@ -169,7 +178,9 @@ class AwayRecord(NodeRecord, frozen=True, array_like=True):
     away_until: Seconds
 
 
-Body: TypeAlias = Founding | Grant | Admission | Revocation | Certificate | Features | Naming | Takeover | Confirmation
+Body: TypeAlias = (
+    Founding | Grant | Admission | Revocation | Certificate | Features | Naming | Takeover | Confirmation | Replacement
+)
 B = TypeVar("B", bound=Body)
 
 
@@ -191,6 +202,7 @@ _BODIES: dict[str, type[Body]] = {
     KIND_NAMING: Naming,
     KIND_TAKEOVER: Takeover,
     KIND_CONFIRMATION: Confirmation,
+    KIND_REPLACEMENT: Replacement,
 }
 
 
@@ -367,6 +379,11 @@ def take_over(
 def confirm(device: SigningKey, network: NetworkId, *, takeover: bytes, created: int) -> Signed:
     """Countersign, with a witness's device, the takeover of this digest."""
     return sign(device, KIND_CONFIRMATION, network, encode(Confirmation(takeover, created)))
+
+
+def replace_device(owner: SigningKey, network: NetworkId, old: bytes, new: bytes, *, created: int) -> Signed:
+    """Sign that one device of the owner takes the place of another."""
+    return sign(owner, KIND_REPLACEMENT, network, encode(Replacement(old, new, created)))
 
 
 def record(device: SigningKey, network: NetworkId, values: NodeRecord) -> Signed:

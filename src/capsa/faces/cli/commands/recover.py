@@ -2,35 +2,50 @@
 
 from __future__ import annotations
 
+import sys
 from argparse import ArgumentParser, Namespace
+from contextlib import AbstractAsyncContextManager
 from typing import Final
 
-from capsa.api.home.create import is_home_of, recover_home
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.create import is_home_of, recovering
+from capsa.api.home.folder import Home
 from capsa.api.home.recovery_phrase import read_phrase, wordlist
+from capsa.api.members.replacement import list_replaceable, replace_computer
+from capsa.api.members.roster import ID_SHOWN
+from capsa.api.results import RecoveredHome
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import ContactCard, parse_card_or_invite
 from capsa.core.text.armour import SCHEME_CARD, has_scheme
+from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError
 from capsa.faces.cli.commands.init import ids_of, show_ids
+from capsa.faces.cli.commands.peers import show_seen
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.inputs import STDIN, read_pasted, read_text
 from capsa.faces.cli.keys.passphrases import new_passphrase
-from capsa.faces.cli.keys.prompts import ask_words, read_or_paste, somebody_is_there
+from capsa.faces.cli.keys.prompts import ask_shown, ask_words, read_or_paste, somebody_is_there
 from capsa.faces.cli.options import add_keys, expanded
-from capsa.faces.cli.output import Screen
+from capsa.faces.cli.output import Screen, is_terminal, safe_line, show_name
 from capsa.faces.cli.runner import run
+from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
     "This computer becomes another device of the same owner: it can list and fetch all files, and what you store "
-    "here appears on the other devices. 'capsa revoke' shuts out a lost one. If fewer than three members answer, "
-    "very recent files may be missing: repeat the command when more are online."
+    "here appears on the other devices. If fewer than three members answer, very recent files may be missing: "
+    "repeat the command when more are online.\n\n"
+    "--replaces revokes a lost computer of yours for good, unless it still answers. This one goes on with its folders, "
+    "for --mirror, snapshots and backups. At a terminal you are asked; --replaces '' means none."
 )
 EXAMPLES: Final = (
     ("capsa recover --kit kit.txt --name laptop", "with a recovery kit, which has the words and a card"),
     ("capsa recover --kit kit.txt card.txt", "with another member's card, if the kit's is too old"),
     ("capsa recover --phrase-file words.txt capsa-card:…", "with a card, and the 24 words in a file"),
+    ("capsa recover --replaces laptop", "in a home that is there: take the place of a lost computer"),
 )
+_WHICH: Final = "\nDoes this computer replace a lost one? That one is shut out for good, and its folders go on here.\n"
+_NUMBER: Final = "Type its number, or press Enter for none: "
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -44,23 +59,71 @@ def add_options(parser: ArgumentParser) -> None:
         "--phrase-file", type=expanded, metavar="F", help="a file with the 24 words ('-': stdin); default: ask"
     )
     parser.add_argument("--name", default="", metavar="N", help="a name for this computer, such as laptop")
+    parser.add_argument("--replaces", metavar="NAME", help="revoke this lost computer, and go on with its folders")
     add_keys(parser, making=True)
 
 
 def main(options: Namespace, screen: Screen) -> None:
     """Make a home for an owner who has others; a repeat in the same folder asks all members again."""
     root = home_root(options)
+    if options.replaces and not (options.card or options.kit or options.phrase_file) and Home.exists(root):
+        run(_replace_at_home(options, screen))
+        return
     entropy, card = _given(options, screen)
     known = is_home_of(root, OwnerKeys.from_entropy(entropy), card)
     passphrase = None if known else new_passphrase(options, screen)
-    home = run(recover_home(root, entropy, card, name=options.name, passphrase=passphrase))
-    screen.document({**ids_of(home), "files": home.files, "answered": home.answered, "warnings": home.warnings})
-    show_ids(home, screen)
-    screen.result(f"files    {home.files}")
-    screen.result(f"answered {home.answered} of {home.others} other members")
-    for warning in home.warnings:
-        screen.note(warning)
+    run(_recover(recovering(root, entropy, card, name=options.name, passphrase=passphrase), options.replaces, screen))
+
+
+async def _recover(
+    recovery: AbstractAsyncContextManager[tuple[HomeConnection, RecoveredHome]], replaces: str | None, screen: Screen
+) -> None:
+    async with recovery as (connection, home):
+        show_ids(home, screen)
+        screen.result(f"files    {home.files}")
+        screen.result(f"answered {home.answered} of {home.others} other members")
+        for warning in home.warnings:
+            screen.note(warning)
+        replaced = None
+        try:
+            name = await _ask_which(connection, screen) if replaces is None else replaces
+            replaced = await _replace(connection, name, screen) if name else None
+        finally:  # the home is recovered all the same
+            found = {"files": home.files, "answered": home.answered, "warnings": home.warnings}
+            screen.document({**ids_of(home), **found, "replaced": replaced})
     screen.say("\nList your files with 'capsa ls', and fetch them with 'capsa get'. Start the node with 'capsa up'.")
+
+
+async def _replace_at_home(options: Namespace, screen: Screen) -> None:
+    async with at_home(options, keys=True, members=True) as connection:
+        screen.document({"replaced": await _replace(connection, options.replaces, screen)})
+
+
+async def _replace(connection: HomeConnection, name: str, screen: Screen) -> str:
+    """Replace a computer, and return its id."""
+    done = await replace_computer(connection, name)
+    screen.say(f"This computer replaces {show_name(done.name, done.node)}, which is revoked.")
+    return done.node
+
+
+async def _ask_which(connection: HomeConnection, screen: Screen) -> str:
+    """Ask at a terminal which of the silent computers this one replaces; return its id, or nothing."""
+    if screen.json or not (is_terminal(sys.stdin) and somebody_is_there()):
+        return ""
+    silent = [one for one in await list_replaceable(connection) if not one.answers]
+    choices, now = {str(number): one for number, one in enumerate(silent, 1)}, connection.clock.now()
+    lines = "".join(
+        f"  {number}  {safe_line(one.name)} ({one.node[:ID_SHOWN]}): {count_of(one.files, 'file')}, "
+        f"{'revoked' if one.revoked else show_seen(one.seen, now)}\n"
+        for number, one in choices.items()
+    )
+    question = f"{_WHICH}{lines}{_NUMBER}"
+    screen.flush()
+    while choices and (answer := await ask_shown(question, connection.workers, instead="Give --replaces.")):
+        if answer in choices:
+            return choices[answer].node
+        question = _NUMBER
+    return ""
 
 
 def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:

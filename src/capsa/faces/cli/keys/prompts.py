@@ -94,13 +94,17 @@ def read_or_paste(source: str, what: str) -> str:
     return run(_ask_alone(_Question(prompt, hidden=True, instead="Give it in a file.", missing=_missing, edited=False)))
 
 
+async def ask_shown(prompt: str, workers: Workers, *, instead: str) -> str:
+    """Ask as `ask_hidden` does, but show the answer; without a terminal, the `UsageError` has the hint `instead`."""
+    return (await _ask(_Question(prompt, hidden=False, instead=instead), workers)).strip()
+
+
 async def ask_whether(prompt: str, workers: Workers, *, instead: str) -> bool:
     """Whether what is typed at the terminal, shown, is a yes; the end of the input is none.
 
     Cancellation is as in `ask_hidden`. Raises `UsageError`, with the hint `instead`, if there is no terminal.
     """
-    answer = await _ask(_Question(prompt, hidden=False, instead=instead), workers)
-    return answer.strip().lower() in _YES
+    return (await ask_shown(prompt, workers, instead=instead)).lower() in _YES
 
 
 async def confirm(question: str, workers: Workers, *, unasked: CapsaError, declined: CapsaError) -> None:

@@ -1,0 +1,143 @@
+"""Make this computer the successor of one that is lost (`capsa.core.members.replacements`)."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from datetime import datetime
+
+from msgspec import Struct
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.members.revoke import Revocation, revoke
+from capsa.api.members.roster import ID_SHOWN, MemberDevice, ask_members, is_called
+from capsa.client.members import publish
+from capsa.core.control.catalog import HearAll, HeardAll
+from capsa.core.ids import NodeId, format_id, parse_id
+from capsa.core.members.roster import Roster
+from capsa.core.members.statements import replace_device
+from capsa.errors import NotFoundError, RefusedError, UnreachableError, UsageError
+
+
+class Computer(Struct, frozen=True):
+    """Another computer of the owner, from which, or from whose predecessors, the current versions of `files` came.
+
+    `seen` is as in `MemberDevice`. One that still `answers` cannot be replaced.
+    """
+
+    node: str
+    name: str
+    seen: datetime | None
+    files: int
+    answers: bool
+    revoked: bool
+
+
+class Replacement(Struct, frozen=True):
+    """The computer that this one replaces, and what its `revocation` did."""
+
+    node: str
+    name: str
+    revocation: Revocation
+
+
+async def list_replaceable(connection: HomeConnection) -> list[Computer]:
+    """Return the owner's other computers that none has replaced, revoked ones too; that with the most files first."""
+    await connection.link.ask(HearAll(), HeardAll)
+    roster, devices = await _own_devices(connection)
+    if not (others := [node for node in devices if roster.successor_of(node) == node != connection.home.node]):
+        return []
+    files = Counter[NodeId]()
+    async for view in (await connection.contents()).scan():
+        files[roster.successor_of(view.versions[0].dot.device)] += 1
+    found = [
+        Computer(one.node, one.name, one.seen, files[node], one.state == "alive", one.state == "revoked")
+        for node, one in devices.items()
+        if node in others
+    ]
+    return sorted(found, key=lambda one: -one.files)
+
+
+async def replace_computer(connection: HomeConnection, name: str) -> Replacement:
+    """Revoke another computer of the owner, given by name or id, and make this one its successor; a repeat goes on.
+
+    Raises `NotFoundError` for an unknown name, `UsageError` for one with several meanings, `UnreachableError` if no
+    member answers, and `RefusedError` if that computer still answers, or if another one replaces it.
+    """
+    link, home = connection.link, connection.home
+    heard = await link.ask(HearAll(), HeardAll)
+    roster, devices = await _own_devices(connection)
+    named = _find(name, {node: one for node, one in devices.items() if node != home.node}, roster)
+    old = _to_replace(named, home.node, roster)
+    if devices[old].state == "alive":
+        raise RefusedError(
+            f"{_called(old, roster)} still answers, so it was not replaced.",
+            f"If it was stolen, run 'capsa revoke {_short(old)} --stolen'; else switch it off. Then run 'capsa recover "
+            f"--replaces {_short(old)}'.",
+        )
+    if heard.others and not heard.answered:
+        raise UnreachableError("No member answers, so nothing was replaced.", "Try again when one is online.")
+    revocation = await revoke(connection, format_id(old))
+    roster = await _newest_roster(connection)  # revoking takes its time
+    if roster.successor_of(old) == old:
+        now = int(connection.clock.now())
+        await publish(link, [replace_device(connection.keys.signing, home.network, old, home.node, created=now)])
+        roster = await _newest_roster(connection)
+    if roster.successor_of(old) != home.node:
+        raise _replaced_by_another(old, roster)
+    return Replacement(devices[old].node, devices[old].name, revocation)
+
+
+async def _own_devices(connection: HomeConnection) -> tuple[Roster, dict[NodeId, MemberDevice]]:
+    roster, me = await connection.roster(), format_id(connection.home.owner)
+    own = (
+        one for member in await ask_members(connection, revoked=True) if member.owner == me for one in member.devices
+    )
+    return roster, {NodeId(parse_id(one.node)): one for one in own}
+
+
+async def _newest_roster(connection: HomeConnection) -> Roster:
+    """Return the roster with all that the members know who answer."""
+    await connection.link.ask(HearAll(), HeardAll)
+    return await connection.roster()
+
+
+def _find(word: str, devices: Mapping[NodeId, MemberDevice], roster: Roster) -> NodeId:
+    """Return the computer that a word names. Of several that followed each other under one name, it is the last."""
+    wanted = word.strip().casefold()
+    meant = [node for node, one in devices.items() if wanted and is_called(wanted, node, one.name)]
+    if len({roster.successor_of(node) for node in meant}) == 1:
+        return max(meant, key=lambda node: len(roster.predecessors(node)))
+    listed = ", ".join(
+        f"{_called(node, roster)}{f' last seen {seen:%Y-%m-%d}' if (seen := devices[node].seen) else ''}"
+        for node in meant or devices
+    )
+    if meant:
+        raise UsageError(f"Several computers of yours are called {word!r}.", f"Give the id of one: {listed}.")
+    raise NotFoundError(f"No other computer of yours is called {word!r}.", f"You have {listed or 'no other'}.")
+
+
+def _to_replace(named: NodeId, here: NodeId, roster: Roster) -> NodeId:
+    """Return the computer that holds the place of a named one; `RefusedError` if that is another that is in use."""
+    last = roster.successor_of(named)
+    if last == here:
+        return named
+    if last != named and roster.owner_of(last) is not None:
+        raise _replaced_by_another(named, roster)
+    return last
+
+
+def _replaced_by_another(old: NodeId, roster: Roster) -> RefusedError:
+    last = roster.successor_of(old)
+    return RefusedError(
+        f"{_called(old, roster)} is replaced by {_called(last, roster)} already.",
+        f"If that one is lost, too, run 'capsa recover --replaces {_short(last)}'.",
+    )
+
+
+def _called(node: NodeId, roster: Roster) -> str:
+    return f"{roster.device_name(node) or 'The computer'} ({_short(node)})"
+
+
+def _short(node: NodeId) -> str:
+    return format_id(node)[:ID_SHOWN]
