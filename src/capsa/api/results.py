@@ -140,7 +140,7 @@ class FailedFile(Struct, frozen=True):
 
 
 class SkippedFile(Struct, frozen=True):
-    """Something in a folder that is never stored, such as a `socket`."""
+    """Something in a folder that is never stored, such as a `socket`; or a missing file that a mirror leaves stored."""
 
     key: str
     what: str

@@ -6,7 +6,7 @@ leaves the rest to the next put.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import suppress
 from pathlib import Path
 from typing import TypeAlias
@@ -14,7 +14,7 @@ from typing import TypeAlias
 from capsa.api.files.put_run import UNSTORED_MAX
 from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.connection import HomeConnection
-from capsa.api.results import FailedFile, RemovedFile, removal_result
+from capsa.api.results import FailedFile, RemovedFile, SkippedFile, removal_result
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.client.catalog.removal import Removed
@@ -22,6 +22,7 @@ from capsa.client.puts.file_writer import Files
 from capsa.client.puts.mirror import FolderMirror, StoredFolder
 from capsa.client.puts.walk import shown
 from capsa.core.files.mirror import FEW, MirrorLimit
+from capsa.core.ids import NodeId
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, NotFoundError, RefusedError, SurpriseError, UnreachableError, from_wire
 
@@ -36,10 +37,11 @@ async def finish_put(
     snapshot: bool = False,
     mirror: MirrorLimit | None = None,
     dry_run: bool = False,
-) -> AsyncIterator[Snapshot | RemovedFile | FailedFile]:
+) -> AsyncIterator[Snapshot | RemovedFile | FailedFile | SkippedFile]:
     """Yield each snapshot that is made, and each key that is taken out of the view, as `Mirror.carry_out` does.
 
     There is one before anything goes, and with `snapshot` one of what is left: so each shows what the folder held.
+    A key that stays since another computer stored it is skipped, for a reason of `capsa.client.puts.mirror.Staying`.
     Raises as `Mirror.carry_out`; the snapshot is made all the same. A `dry_run` only yields the keys.
     """
     made: list[Snapshot] = []
@@ -59,13 +61,14 @@ async def finish_put(
 
     if mirror is not None:
         try:
-            folders = Mirror(connection.files(), sources, mirror)
+            predecessors = (await connection.roster()).predecessors(connection.home.node)
+            folders = Mirror(connection.files(), sources, mirror, predecessors)
             async for removed in folders.preview() if dry_run else folders.carry_out(be_whole):
                 for one in made[reported:]:
                     yield one
                 reported = len(made)
-                gone += removed.error is None
-                yield removal_result(removed)
+                gone += isinstance(removed, Removed) and removed.error is None
+                yield removal_result(removed) if isinstance(removed, Removed) else removed
         except CapsaError as error:
             failure = error
     if snapshot and not dry_run and (gone or not made):
@@ -79,8 +82,10 @@ async def finish_put(
 class Mirror:
     """Takes out of the view what is no longer in some folders."""
 
-    def __init__(self, files: Files, sources: PutSources, limit: MirrorLimit) -> None:
-        """Prepare it for the folders of a put that has ended."""
+    def __init__(
+        self, files: Files, sources: PutSources, limit: MirrorLimit, predecessors: Collection[NodeId] = ()
+    ) -> None:
+        """Prepare it for the folders of a put that has ended, on the computer that replaces these `predecessors`."""
         self._limit = limit
         self._unstored = sources.unstored
         self._mirrors = [
@@ -90,23 +95,24 @@ class Mirror:
                     path, sources.key_of(path), sources.exclusions.of(path), borders=sources.borders_of(Path(path))
                 ),
                 sources.unstored,
+                predecessors,
             )
             for path in sources.paths
             if is_folder(path)
         ]
 
-    def preview(self) -> AsyncIterator[Removed]:
-        """Yield the keys that would go, and those that are retained; raise `RefusedError` if these are too many."""
+    def preview(self) -> AsyncIterator[Removed | SkippedFile]:
+        """Yield the keys that would go, and those that stay; raise `RefusedError` if these are too many."""
         return self._compare([], preview=True)
 
-    async def carry_out(self, before: Before) -> AsyncIterator[Removed]:
+    async def carry_out(self, before: Before) -> AsyncIterator[Removed | SkippedFile]:
         """Remove what is gone, and yield each key, with an error if it is retained and stays.
 
         Raises `RefusedError`, with nothing removed, if it is too much, and what `before` raises.
         """
         going: list[int] = []
-        async for retained in self._compare(going):
-            yield retained
+        async for staying in self._compare(going):
+            yield staying
         if not any(going):
             return
         try:
@@ -118,8 +124,8 @@ class Mirror:
             async for removed in _remove(mirror, most):
                 yield removed
 
-    async def _compare(self, going: list[int], *, preview: bool = False) -> AsyncIterator[Removed]:
-        """Count what goes in each folder, and yield what is retained; in a `preview`, the others, too."""
+    async def _compare(self, going: list[int], *, preview: bool = False) -> AsyncIterator[Removed | SkippedFile]:
+        """Count what goes in each folder, and yield what stays; in a `preview`, the others, too."""
         if len(self._unstored) >= UNSTORED_MAX:
             raise RefusedError(
                 "Too many files could not be stored: nothing was taken out of the view.",
@@ -130,6 +136,8 @@ class Mirror:
             async for share in mirror.shares():
                 for retained in share.retained:
                     yield retained
+                for key, reason in share.staying.items():
+                    yield SkippedFile(key, reason.value)
                 for view in share.gone if preview else ():
                     yield Removed(view.key, len(view.versions), sum(version.size for version in view.versions))
                 gone += len(share.gone)

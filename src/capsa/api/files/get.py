@@ -17,10 +17,12 @@ from capsa.api.runtime import ThreadWorkers
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.disk_paths import name_of
 from capsa.client.files.media import own_name
+from capsa.client.gets.origins import RestoredOrigins
 from capsa.client.gets.reader import FileReader, Writable, check_is_file
 from capsa.client.gets.restore import Order, Restored, Restorer, selected
 from capsa.client.publications.reader import OthersContents, open_shared
 from capsa.client.puts.jobs import Progress
+from capsa.client.puts.journal import Journal
 from capsa.client.puts.metadata import is_private
 from capsa.core.files.caps import Cap, looks_like_cap, parse_cap
 from capsa.core.files.names import Spellings, nothing_under, spellings
@@ -149,6 +151,7 @@ async def get_folder(
     done: asyncio.Queue[Restored | None] = asyncio.Queue()
     order = Order(selection, target, overwrite, done.put_nowait, progress, all_links)
     restorer = Restorer(connection.link, order, workers=connection.workers)
+    origins = None if isinstance(contents, OthersContents) else await _begin_origins(connection, contents, order)
     # No task group: the caller may take each item in a task of its own.
     restoring = asyncio.create_task(restorer.restore(partial(selected, contents, selection)))
     restoring.add_done_callback(lambda _: done.put_nowait(None))
@@ -156,13 +159,25 @@ async def get_folder(
     try:
         while (restored := await done.get()) is not None:
             found = True
+            if origins:
+                await origins.add(restored)
             yield _result_of(restored)
+        if origins:
+            await origins.flush()
         await restoring
     finally:
         restoring.cancel()
         await asyncio.wait([restoring])
     if not found:
         raise nothing_under(selection.key)
+
+
+async def _begin_origins(connection: HomeConnection, shown: Contents, order: Order) -> RestoredOrigins:
+    journal = Journal(connection.link, connection.keys, connection.entropy)
+    current = await connection.contents() if connection.view else shown
+    origins = RestoredOrigins(journal, current, order, connection.home.node, connection.workers)
+    await origins.begin()
+    return origins
 
 
 def _result_of(restored: Restored) -> FetchedDetails | FailedFile:

@@ -233,7 +233,7 @@ async def put_folder(
         assert not isinstance(result, PlannedFile)
         yield narrow(result, StoredFile) if isinstance(result, StoredFile) else result
     async for one in finish_put(connection, sources, snapshot=snapshot, mirror=mirror):
-        if isinstance(one, RemovedFile | FailedFile):
+        if isinstance(one, RemovedFile | FailedFile | SkippedFile):
             yield one
 
 

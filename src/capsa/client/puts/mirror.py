@@ -1,15 +1,17 @@
 """Find the keys whose files are no longer in the folder that this home stored them from, and remove them.
 
-Nothing of other devices, of other folders or of single puts is found, nor what `StoredFolder` is not sure about.
+Nothing of other devices, of other folders or of single puts is found, nor what `StoredFolder` is not sure about. The
+files of a computer that this one replaced count once they were in the folder here, by a put or a restore: so a folder
+that was restored in part removes nothing.
 """
 
 from __future__ import annotations
 
 import os
 import stat
-from collections.abc import AsyncIterator, Collection, Iterable, Sequence
+from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
-from enum import Enum
+from enum import Enum, StrEnum
 
 from msgspec import Struct
 
@@ -24,6 +26,7 @@ from capsa.client.puts.walk import by_part, open_folder
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR
+from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, RefusedError
@@ -139,22 +142,38 @@ class StoredFolder:
         return here
 
 
+class Staying(StrEnum):
+    """Why a file stays in the view though it is not in the folder."""
+
+    UNRESTORED = "unrestored"
+    """A computer that this one replaced stored it, and it never was here."""
+    ANOTHERS = "another computer's"
+    """It was here, but a computer that this one does not replace stored a version of it."""
+
+
 class KeyShare(Struct, frozen=True):
     """Some keys of a folder: how many have their files `there`, and those whose files are gone.
 
-    What is `retained` is gone, too, but stays stored.
+    What is `retained` is gone, too, but stays stored, as do the keys in `staying`.
     """
 
     there: int
     gone: Sequence[KeyView]
     retained: Sequence[Removed]
+    staying: Mapping[str, Staying]
 
 
 class FolderMirror:
     """Compares what is stored from a folder with the folder."""
 
-    def __init__(self, files: Files, folder: StoredFolder, unstored: Collection[tuple[int, int]]) -> None:
-        """Compare a folder with what this device stored from it.
+    def __init__(
+        self,
+        files: Files,
+        folder: StoredFolder,
+        unstored: Collection[tuple[int, int]],
+        predecessors: Collection[NodeId],
+    ) -> None:
+        """Compare a folder with what this device and its `predecessors` stored from it.
 
         `unstored` are sizes and times of files that could not be stored: one may have been renamed, so what is equal
         stays.
@@ -162,14 +181,14 @@ class FolderMirror:
         self.folder = folder
         self._files = files
         self._unstored = unstored
+        self._predecessors = predecessors
+        self._own = {files.device, *predecessors}
 
     async def shares(self) -> AsyncIterator[KeyShare]:
-        """Yield the folder's keys that only this device stored, in order; `IncompleteError` rather than a guess."""
+        """Yield the folder's keys, in order; `IncompleteError` rather than a guess."""
         self.folder.begin()
         contents = await self._files.catalog.contents()
-        stored, device = contents.scan(self.folder.prefix), self._files.device
-        own = (view async for view in stored if all(version.dot.device == device for version in view.versions))
-        async for views in abatched(own, LIST_MAX):
+        async for views in abatched(contents.scan(self.folder.prefix), LIST_MAX):
             share = await self._compare(views)
             if share.gone:
                 contents.check_whole("Nothing was taken out of the view")
@@ -183,22 +202,25 @@ class FolderMirror:
     async def _compare(self, views: Sequence[KeyView]) -> KeyShare:
         states = await self._files.workers.run(Lane.SEAL, self.folder.look_up_all, [view.key for view in views])
         missing = [
-            Origin(view.key, version_id(view.versions[0]), place)
+            (view, Origin(view.key, version_id(view.versions[0]), place))
             for view in views
             if isinstance(place := states[view.key], str) and not self._may_be_renamed(view)
         ]
-        found = await self._files.journal.came_from(missing)
-        gone, retained, now = [], [], self._files.clock.now()
-        for view in views:
+        found = await self._files.journal.came_from([origin for _, origin in missing])
+        own = {view.key for view in views if all(version.dot.device in self._own for version in view.versions)}
+        gone, retained, staying, now = [], [], {}, self._files.clock.now()
+        for view, _ in missing:
             if view.key not in found:
-                continue
-            until = max(version.retain_until for version in view.versions)
-            if until > now:
+                if view.versions[0].dot.device in self._predecessors:
+                    staying[view.key] = Staying.UNRESTORED
+            elif view.key not in own:
+                staying[view.key] = Staying.ANOTHERS
+            elif (until := max(version.retain_until for version in view.versions)) > now:
                 text = f"{view.key} is no longer at home, but retained until {rfc3339(until)}: it stays."
                 retained.append(Removed(view.key, error=RefusedError(text)))
             else:
                 gone.append(view)
-        return KeyShare(sum(state is LocalState.THERE for state in states.values()), gone, retained)
+        return KeyShare(sum(states[key] is LocalState.THERE for key in own), gone, retained, staying)
 
     def _may_be_renamed(self, view: KeyView) -> bool:
         return (view.versions[0].size, view.versions[0].mtime_ns) in self._unstored

@@ -6,13 +6,13 @@ The names last: device numbers may change with each start of a computer, and one
 from __future__ import annotations
 
 import os
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from capsa.client.files.disk_paths import part_of, status_of
+from capsa.client.files.disk_paths import name_of, part_of, status_of
 from capsa.client.files.mount_table import read_mounts, unescape
 
 _VOLUMES: Final = Path("/dev/disk/by-uuid")
@@ -96,6 +96,15 @@ class Mounts:
         elif self._below:
             system = self._below.get(f"{self._real}{path[self._start :]}", system)
         return FolderPlace(system, f"{above.path}/{part}")
+
+    def place_below(self, parts: Sequence[str]) -> FolderPlace:
+        """Return the place of the folder that these parts of a key lead to from the top."""
+        place, path = self.top, self._folder.rstrip(os.sep)
+        for part in parts:
+            path += os.sep + name_of(part)
+            found = None if self._tells else status_of(path)
+            place = self.place(place, part, path, found.st_dev if found else 0)
+        return place
 
 
 def _file_systems() -> dict[str, str]:

@@ -15,7 +15,7 @@ from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError, RefusedError
 from capsa.faces.cli.exits import Exit, exit_of
-from capsa.faces.cli.output import Json, Screen, about, describe, is_terminal, one_line
+from capsa.faces.cli.output import Json, Screen, about, and_more, describe, is_terminal, one_line
 from capsa.faces.cli.versions import show_copies
 
 if TYPE_CHECKING:
@@ -30,6 +30,14 @@ _SKIPPED: Final[Mapping[str, str]] = {
     "mount": "another file system",
 }
 """What is skipped, for people, where its name does not say it."""
+
+_STAYING: Final[Mapping[str, str]] = {
+    "unrestored": "from the computer that this one replaces, and never restored to this place. Fetch such files with "
+    "'capsa get -r', or remove them with 'capsa rm'.",
+    "another computer's": "stored by another computer of yours. If that is lost, run 'capsa recover --replaces NAME'; "
+    "else remove such files with 'capsa rm'.",
+}
+"""Why a mirror leaves files that are not in the folder."""
 
 _UNCHANGED: Final = ("unchanged", "unchanged except for its time or permissions (--new-version stores them)")
 
@@ -98,6 +106,8 @@ class PutReport(Report):
         self._other_metadata = 0
         self._skipped = 0
         self._binned = 0
+        self._staying: dict[str, tuple[str, int]] = {}
+        """By reason, the first key that a mirror leaves, and how many more."""
         self._copies: Copies | None = None
         """The fewest that any file has, the most that any wants, and the most that are offline."""
         self._away: dict[bytes, AwayLine] = {}
@@ -179,14 +189,18 @@ class PutReport(Report):
         if not (planned.what == "unchanged" and self._many):
             self._say(f"{one_line(planned.key)}: {planned.what}, {show_size(planned.size)}")
 
-    def add_afterwards(self, result: Snapshot | RemovedFile | FailedFile, *, dry_run: bool) -> None:
-        """Print a snapshot that was made, or a file that is no longer at home: it leaves the view unless retained."""
+    def add_afterwards(self, result: Snapshot | RemovedFile | FailedFile | SkippedFile, *, dry_run: bool) -> None:
+        """Print a snapshot that was made, or a file that is no longer at home: it leaves the view, or stays."""
         match result:
             case FailedFile(key, RefusedError() as error):
                 self._document({"key": key, "retained": True, "gone": True})
                 self._note(error.message)
             case FailedFile():
                 self.fail(result.key, result.error)
+            case SkippedFile(key, what):
+                self._document({"key": key, "skipped": what, "gone": True})
+                first, more = self._staying.get(what, (key, -1))
+                self._staying[what] = first, more + 1
             case RemovedFile(key, versions):
                 self._document({"key": key, "binned": versions, "gone": True})
                 self._say(f"{one_line(key)}: {'would be ' if dry_run else ''}moved to the bin, no longer at home")
@@ -200,7 +214,11 @@ class PutReport(Report):
                 self._say(f"snapshot{where}: {count_of(result.files, 'file')}, {show_size(result.size)}{lacking}")
 
     def sum_up(self) -> None:
-        """Print many files in one line, and a retention that had no effect."""
+        """Print many files in one line, a retention that had no effect, and what a mirror leaves."""
+        for what, (first, more) in self._staying.items():
+            self._screen.note(
+                f"Not in the folder, but still listed: {one_line(first)}{and_more(more)}, {_STAYING[what]}"
+            )
         if self._retained_longer:
             longer = count_of(self._retained_longer, "file is", "files are")
             self._screen.note(f"{longer} already retained for longer than you asked; this is not changed.")

@@ -1,0 +1,68 @@
+"""Note where a restore has put the files of the owner's other computers, as a put notes where it found its own.
+
+A mirror removes only files that it knows to have been in the folder (`capsa.client.puts.mirror`).
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import cache
+
+from capsa.client.batches import abatched
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.versions import version_id
+from capsa.client.gets.restore import Order, Restored, selected
+from capsa.client.puts.journal import Journal, Origin
+from capsa.client.puts.mounts import Mounts
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.ids import NodeId
+from capsa.core.messages import LIST_MAX
+from capsa.errors import CapsaError
+from capsa.runtime import Lane, Workers
+
+
+class RestoredOrigins:
+    """The notes of one restore. One that cannot be written is left out: then a mirror leaves its file."""
+
+    def __init__(self, journal: Journal, current: Contents, order: Order, home: NodeId, workers: Workers) -> None:
+        """Note only versions that are those of the `current` catalog, and that this `home` did not store."""
+        self._journal = journal
+        self._current = current
+        self._order = order
+        self._home = home
+        self._workers = workers
+        self._waiting: list[VersionEntry] = []
+
+    async def begin(self) -> None:
+        """Forget where the files were before: else those that an interrupted restore leaves out would seem deleted."""
+        wanted = (one.key async for one in selected(self._current, self._order.selection) if self._counts(one))
+        with suppress(CapsaError):
+            async for keys in abatched(wanted, LIST_MAX):
+                await self._journal.forget_origins(keys)
+
+    async def add(self, restored: Restored) -> None:
+        """Note a file that was restored, or was there already."""
+        if restored.error is None and self._counts(restored.version):
+            self._waiting.append(restored.version)
+        if len(self._waiting) == LIST_MAX:
+            await self.flush()
+
+    async def flush(self) -> None:
+        """Write what was noted."""
+        restored, self._waiting = self._waiting, []
+        with suppress(CapsaError):
+            views = await self._current.look_up_all(one.key for one in restored)
+            # A snapshot shows a version under a claim, and so an id, of its own.
+            current = [now for one in restored if (now := views[one.key].current) and now.dot == one.dot]
+            if current:
+                await self._journal.note_origins(await self._workers.run(Lane.SEAL, self._origins, current))
+
+    def _counts(self, version: VersionEntry) -> bool:
+        return version.dot.device != self._home and not version.is_folder_metadata
+
+    def _origins(self, versions: Sequence[VersionEntry]) -> list[Origin]:
+        place_below = cache(Mounts(os.fspath(self._order.target)).place_below)
+        paths = ((one, self._order.selection.place(one.key)) for one in versions)
+        return [Origin(one.key, version_id(one), place_below(path.folders).text_of(path.name)) for one, path in paths]
