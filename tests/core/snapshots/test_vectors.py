@@ -12,7 +12,7 @@ import pytest
 from capsa.core.catalog.pages import PageRef
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.snapshots.listing import pages_of
-from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
+from capsa.core.snapshots.record import InheritedRecord, SnapshotRecord, SnapshotState
 from capsa.errors import FormatError
 from tests.core.catalog.samples import version
 from tests.core.snapshots.test_listing import Listings
@@ -48,3 +48,14 @@ def test_pages_end_where_they_ever_did() -> None:
     leaves, pages = listings.shelf.drive(pages_of(root))
     assert [leaf.child.key for leaf in leaves] == VECTORS["leaves"]
     assert root is not None and root.id.hex() == VECTORS["root"] and len(pages) == VECTORS["pages"]
+
+
+def test_a_record_that_another_device_wrote_anew_names_its_maker() -> None:
+    inherited = InheritedRecord(**msgspec.structs.asdict(record()), maker=NodeId(b"\x06" * 32))
+    assert inherited.encode().hex() == VECTORS["inherited"]
+    assert SnapshotRecord.parse(bytes.fromhex(VECTORS["inherited"])) == inherited
+
+
+@pytest.mark.parametrize("maker", [b"", b"\x06" * 31, None, 6])
+def test_what_is_no_device_is_no_maker(maker) -> None:
+    assert SnapshotRecord.parse(msgspec.msgpack.encode([*msgspec.msgpack.decode(record().encode()), maker])) == record()

@@ -1,4 +1,4 @@
-"""Remove files from the catalog, into the bin, and if asked from this computer's snapshots."""
+"""Remove files from the catalog, into the bin, and if asked from snapshots."""
 
 from __future__ import annotations
 

@@ -9,10 +9,13 @@ from difflib import get_close_matches
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import PeerLine, ask_peers
+from capsa.client.catalog.current import ask_heads
 from capsa.client.members import read_roster
+from capsa.core.catalog.heads import Head
 from capsa.core.ids import format_id
 from capsa.core.members.member_list import DeviceEntry, MemberEntry, list_members
 from capsa.core.members.roster import Roster
@@ -28,7 +31,8 @@ ID_SHOWN: Final = 12
 class MemberDevice(Struct, frozen=True):
     """A device of a member, and since when it is one; `seen` is when its node last answered, None if it never did.
 
-    `state` is alive, suspect or gone, revoked, or unknown for a node that never told others of itself.
+    Another computer of this owner was also seen when it last stored something. `state` is alive, suspect or gone,
+    revoked, or unknown for a node that never told others of itself. `successor` is the id of the one that replaces it.
     """
 
     node: str
@@ -36,6 +40,7 @@ class MemberDevice(Struct, frozen=True):
     since: datetime
     seen: datetime | None
     state: str
+    successor: str | None = None
 
 
 class Member(Struct, frozen=True):
@@ -58,7 +63,14 @@ async def ask_members(connection: HomeConnection, *, revoked: bool = False) -> l
     roster = await read_roster(connection.link, connection.home.network)
     peers = {peer.node: peer for peer in await ask_peers(connection.link)}
     now = connection.clock.now()
-    return [member_of(entry, peers, now, roster) for entry in list_members(roster, revoked=revoked)]
+    heads = [Head.parse(head, connection.home.network) for head in await ask_heads(connection.link)]
+    stored = {format_id(head.device): moment(min(head.created, now)) for head in heads if head.created}
+
+    def with_stores(device: MemberDevice) -> MemberDevice:
+        return replace(device, seen=max(filter(None, (device.seen, stored.get(device.node))), default=None))
+
+    members = [member_of(entry, peers, now, roster) for entry in list_members(roster, revoked=revoked)]
+    return [replace(one, devices=tuple(map(with_stores, one.devices))) for one in members]
 
 
 def find_subjects(word: str, entries: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]) -> list[bytes]:
@@ -114,9 +126,11 @@ def device_of(device: DeviceEntry, peers: Mapping[bytes, PeerLine], now: float) 
     peer = peers.get(device.node)
     seen = moment(now - peer.seen_seconds_ago) if peer is not None and peer.seen_seconds_ago >= 0 else None
     state = "revoked" if device.revoked else peer.state if peer is not None else "unknown"
-    return MemberDevice(
-        format_id(device.node), device.name or (peer.name if peer else ""), moment(device.since), seen, state
+    name, successor = (
+        device.name or (peer.name if peer else ""),
+        format_id(device.successor) if device.successor else None,
     )
+    return MemberDevice(format_id(device.node), name, moment(device.since), seen, state, successor)
 
 
 def find_nodes(word: str, peers: Sequence[PeerLine]) -> list[PeerLine]:

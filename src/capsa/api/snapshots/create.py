@@ -21,7 +21,8 @@ from capsa.core.snapshots.selector import check_snapshot_name, means_now, select
 async def snapshot_service(connection: HomeConnection) -> AsyncIterator[SnapshotService]:
     """Wait until no other command of this home makes or forgets snapshots; yield what does so."""
     async with snapshots_turn(connection.home.root):
-        yield SnapshotService(connection.files(), HomeNotes(connection.home.root))
+        revoked = (await connection.roster()).revoked_devices(connection.home.owner)
+        yield SnapshotService(connection.files(), HomeNotes(connection.home.root), is_gone=revoked.__contains__)
 
 
 async def make_snapshot(

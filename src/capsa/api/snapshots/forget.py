@@ -23,7 +23,8 @@ from capsa.errors import NotFoundError, UsageError
 class SnapshotChoice(Struct, frozen=True):
     """The snapshots with some `ids`, or with some `names` or times; by default all.
 
-    Only those count that are of one `folder`, if it is given, and with `own` only those that this device made.
+    Only those count that are of one `folder`, if it is given, and with `own` only those of this computer and of the
+    computers that it replaces.
     """
 
     ids: Sequence[str] = ()
@@ -60,9 +61,15 @@ async def forget_snapshots(
     if not choice.ids and not choice.names and keep is None:
         raise UsageError("No snapshots were chosen.", "Name some, or give rules that say which to keep.")
     found = await find_snapshots(connection)
-    now = connection.clock.now()
-    chosen = _choose(choice, [one for one in found if not choice.own or one.device == connection.home.node], now)
-    judged = [KeptSnapshot(one, ()) for one in chosen] if keep is None else apply_rules(keep, chosen, now)
+    roster, now = await connection.roster(), connection.clock.now()
+
+    def computer(snapshot: StoredSnapshot) -> bytes:
+        return roster.successor_of(snapshot.maker)
+
+    chosen = _choose(choice, [one for one in found if not choice.own or computer(one) == connection.home.node], now)
+    judged = (
+        [KeptSnapshot(one, ()) for one in chosen] if keep is None else apply_rules(keep, chosen, now, computer=computer)
+    )
     going = [one.snapshot for one in judged if not one.reasons]
     freed = await _size_to_free(connection, going, [one for one in found if one not in going]) if measure else 0
     if going and not preview:
@@ -110,7 +117,7 @@ async def _size_to_free(
 
 
 class ShownKeys(Struct, frozen=True):
-    """The snapshots that show some keys: those of this computer, and those that another one made, the oldest first."""
+    """The snapshots that show some keys, the oldest first: those of this computer or of revoked ones, and others."""
 
     own: list[StoredSnapshot]
     others: list[StoredSnapshot]
@@ -119,18 +126,19 @@ class ShownKeys(Struct, frozen=True):
 async def find_showing(connection: HomeConnection, ranges: Sequence[KeyRange]) -> ShownKeys:
     """Return the snapshots that show any file in these ranges."""
     pages: dict[BlockId, Page] = {}
-    found = ShownKeys([], [])
-    for snapshot in await find_snapshots(connection):
+    found, snapshots = ShownKeys([], []), await find_snapshots(connection)
+    revoked = (await connection.roster()).revoked_devices(connection.home.owner) if snapshots else ()
+    for snapshot in snapshots:
         contents = open_snapshot(connection.link, snapshot, pages)
         for keys in ranges:
             if await contents.views(keys, 1):
-                (found.own if snapshot.device == connection.home.node else found.others).append(snapshot)
+                (found.own if snapshot.device in (connection.home.node, *revoked) else found.others).append(snapshot)
                 break
     return found
 
 
 async def take_out(connection: HomeConnection, ranges: Sequence[KeyRange]) -> ShownKeys:
-    """Remove files from the snapshots of this computer, and return what showed them."""
+    """Remove files from the snapshots of this computer and of revoked ones, and return what showed them."""
     async with snapshot_service(connection) as service:
         showing = await find_showing(connection, ranges)
         if showing.own:

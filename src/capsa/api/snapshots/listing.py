@@ -44,7 +44,7 @@ class Snapshot(Struct, frozen=True):
             record.prefix,
             record.files,
             record.size,
-            format_id(record.device),
+            format_id(found.maker),
             record.lacking,
             record.batch.hex(),
         )
@@ -58,7 +58,7 @@ async def find_snapshots(connection: HomeConnection) -> list[StoredSnapshot]:
     if found is None:
         found = await read_snapshots(connection.link, contents, without_lost=True)
         connection.snapshots.clear()
-        if not contents.gaps:
+        if not contents.gaps and not contents.awaited:
             connection.snapshots[state] = found
     return await recount(connection.link, found, connection.home.node)
 

@@ -111,6 +111,7 @@ class CurrentContents(Contents):
             self._note(Gap(device, reply.name))
         if not reply.own and not lost:
             self.awaited.add(device)
+            self._link.gaps.note(Gap(device, reply.name, reply.revoked))  # readers say so, even if no removal waits
         return not reply.own
 
     def _note(self, gap: Gap) -> None:
@@ -155,7 +156,7 @@ class CurrentContents(Contents):
         if not lost:
             self.awaited.add(head.device)
         if matters(revoked=reply.revoked, lost=lost, complete_missing=complete_missing):
-            self._note(Gap(head.device, reply.name))
+            self._note(Gap(head.device, reply.name, reply.revoked))
 
     async def _gather(self, roots: Sequence[PageRef]) -> dict[BlockId, bool]:
         """Have the home's node keep all pages of these trees; return those that it cannot, and if each is lost."""

@@ -8,14 +8,18 @@ from msgspec import Struct
 
 from capsa.client.catalog.current import CurrentContents, Owner
 from capsa.client.link import HomeLink
+from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
 from capsa.core.catalog.pages import Page
-from capsa.core.control.catalog import HearAll, HeardAll
+from capsa.core.control.catalog import Gather, Gathered, HearAll, HeardAll
 from capsa.core.ids import BlockId, NodeId
+from capsa.core.messages import LIST_MAX
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 ANSWERS_WANTED: Final = 3
 """If fewer members answer, these could hide the newest catalogs."""
+_OWN_FILES: Final = ".capsa-"
+"""How the keys of the small files begin that stand for snapshots."""
 _LOST: Final = (IntegrityError, NotFoundError, UnreachableError)
 
 
@@ -52,6 +56,9 @@ async def recover(link: HomeLink, owner: Owner) -> Recovered:
     contents = await CurrentContents(link, owner, [head.signed for head in heads if head not in lost], pages).read()
     fallen_back = [device for device in contents.gaps if contents.partial[device]]
     unreadable = [*(head.device for head in lost), *(device for device in contents.gaps if device not in fallen_back)]
+    records = [BlockId(entry.root) async for view in contents.scan_all(_OWN_FILES) for entry in view.snapshots]
+    for some in batched(records, LIST_MAX):  # so that snapshots are listed while the others are off
+        await link.ask(Gather(tuple(some)), Gathered)
     return Recovered(
         answered=len(heard.answered),
         others=heard.others,

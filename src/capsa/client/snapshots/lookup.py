@@ -25,7 +25,7 @@ from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
 from capsa.core.search.leaves import UnreadLeaves
 from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, layers, pages_of, spans_of, versions_on
-from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
+from capsa.core.snapshots.record import InheritedRecord, SnapshotRecord, SnapshotState, was_forgotten
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 FOLDER: Final = ".capsa-snapshots"
@@ -66,6 +66,11 @@ class StoredSnapshot(Struct, frozen=True):
     @property
     def device(self) -> NodeId:
         return self.record.device
+
+    @property
+    def maker(self) -> NodeId:
+        """Return the computer whose folder it shows; `device` is another one if that has written it anew."""
+        return self.record.maker if isinstance(self.record, InheritedRecord) else self.device
 
     @property
     def number(self) -> int:
@@ -127,9 +132,9 @@ async def read_snapshots(
     (`without_lost`), and `FormatError` for one of a later capsa. One that another device wrote is left out instead,
     and is a gap of the `contents`.
     """
-    views = [view.snapshots async for view in contents.scan_all(FOLDER + SEPARATOR) if view.snapshots]
+    views = [view async for view in contents.scan_all(FOLDER + SEPARATOR) if view.snapshots]
     records: dict[bytes, SnapshotRecord] = {}
-    for some in batched([entry for view in views for entry in view], LIST_MAX):
+    for some in batched([entry for view in views for entry in view.snapshots], LIST_MAX):
         blocks = await _fetch(link, contents, some, without_lost=without_lost)
         for entry in some:
             if entry.root not in blocks:
@@ -138,11 +143,14 @@ async def read_snapshots(
             records[entry.root] = SnapshotRecord.parse(root.inline)
     found = []
     for view in views:
-        known = [entry for entry in view if entry.root in records]
+        known = [entry for entry in view.snapshots if entry.root in records]
         if not known:
             continue
         entry, *others = sorted(known, key=lambda one: records[one.root].state, reverse=True)
-        found.append(StoredSnapshot(entry, records[entry.root], tuple(others)))
+        record = records[entry.root]
+        if record.state is SnapshotState.WHOLE and was_forgotten(record.device, view.removals, contents.roots):
+            record = replace(record, state=SnapshotState.ENDING)
+        found.append(StoredSnapshot(entry, record, tuple(others)))
     wanted = states or (SnapshotState.WHOLE,)
     return sorted(
         (one for one in found if one.record.state in wanted), key=lambda one: (one.created, one.record.number)

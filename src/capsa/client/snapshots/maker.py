@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from typing import Final
 
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
@@ -38,7 +38,7 @@ from capsa.core.control.commands import Committed
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, ends_leaf, pages_of, spans_of, versions_on
-from capsa.core.snapshots.record import BATCH_SIZE, SHARED, SnapshotRecord, SnapshotState
+from capsa.core.snapshots.record import BATCH_SIZE, SHARED, InheritedRecord, SnapshotRecord, SnapshotState
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 _CLAIMED_TOGETHER: Final = 1024
@@ -77,7 +77,7 @@ class SnapshotService:
         found = await self._find_own(contents)
         # Another device took this one for gone, and released claims.
         if marks := [one for one in found if one.record.state is SnapshotState.RELEASED]:
-            await self._claim_anew(found)
+            await self._claim_anew(found, found)
             await self._files.remove(marks)
             await self._forgetter.tidy()
             contents = await self._recorder.contents()
@@ -108,15 +108,16 @@ class SnapshotService:
         return made
 
     async def take_out(self, keys: Sequence[KeyRange], snapshots: Sequence[StoredSnapshot]) -> None:
-        """Write these snapshots of this device, and its others of the same folders, anew without some keys.
+        """Write these snapshots anew without some keys, and the others that their devices made of the same folders.
 
+        Those of another device, which must be gone for good, become this one's, under their `maker`'s name.
         Raises `UnreachableError` if one shows other files that cannot be claimed anew now.
         """
         await self._forgetter.check_whole()
         await self._forgetter.tidy()
-        found = await self._find_own(await self._recorder.contents())
-        prefixes = {one.prefix for one in snapshots}
-        await self._claim_anew([one for one in found if one.prefix in prefixes], keys)
+        found = await read_snapshots(self._recorder.link, await self._recorder.contents(), *SnapshotState)
+        series = {(one.device, one.prefix) for one in snapshots}
+        await self._claim_anew([one for one in found if (one.device, one.prefix) in series], found, keys)
         await self._forgetter.tidy()
 
     async def _write(
@@ -138,27 +139,35 @@ class SnapshotService:
                 await draft.keep(leaf)
         return replace(await draft.finish(), state=SnapshotState.WHOLE)
 
-    async def _claim_anew(self, ours: Sequence[StoredSnapshot], without: Sequence[KeyRange] = ()) -> None:
-        """Claim what these snapshots of this device show once more, `without` some keys.
+    async def _claim_anew(
+        self, some: Sequence[StoredSnapshot], found: Sequence[StoredSnapshot], without: Sequence[KeyRange] = ()
+    ) -> None:
+        """Claim what `some` of all snapshots that were `found` show once more, `without` some keys.
 
         Each snapshot is written as a new one with the same name and time, in the order in which they were made.
         """
         last: dict[str, StoredSnapshot] = {}
-        numbered = list(ours)  # two of one number would not be next to each other when one is forgotten
-        for old in sorted(ours, key=by_number):
+        here = self._recorder.owner.device
+        # Two of one number would not be next to each other when one is forgotten.
+        numbered = [one for one in found if one.device == here]
+        for old in sorted(some, key=lambda one: (one.device == here, one.device, one.number)):
             if old.record.state is not SnapshotState.WHOLE:
                 continue
             prefix = old.prefix
             record = replace(self._begin(prefix, old.name, numbered), created=old.created)
+            if old.maker != here:
+                record = InheritedRecord(**asdict(record), maker=old.maker)
             begun = await self._files.write(record)
             numbered.append(begun)
             try:
                 contents = open_snapshot(self._recorder.link, old)
                 whole = await self._write(record, contents, last.get(prefix), None, without)
             except (IntegrityError, NotFoundError):  # its own pages are gone
-                lost = replace(old.record, lacking=max(1, old.record.files))
-                await self._files.write_all([(lost, old)])
+                if old.device == here:  # another's would count as forgotten then (`was_forgotten`)
+                    await self._files.write_all([(replace(old.record, lacking=max(1, old.record.files)), old)])
                 continue
+            if old.device != here and whole.lacking and not old.record.lacking:  # this home has no copy to go by
+                raise _out_of_reach()
             written, _ = await self._files.write_all(
                 [(whole, begun), (replace(old.record, state=SnapshotState.ENDING), old)]
             )
@@ -286,11 +295,7 @@ class _Draft:
             if self._without and any(
                 request.claim in failed and request.version.claim != UNCLAIMED for request in requests
             ):
-                # The old snapshot would take the claims with it that keep these files now.
-                raise UnreachableError(
-                    "Other files of a snapshot are out of reach, and would be lost: it stays as it is.",
-                    "Run the command again when more nodes answer, or forget the snapshot.",
-                )
+                raise _out_of_reach()
         for one in waiting:
             if isinstance(one, Child):
                 self._writer.take_over(one)
@@ -300,6 +305,14 @@ class _Draft:
 
     def _new_claim(self) -> ClaimId:
         return new_claim_in(self._recorder, self._record.batch)
+
+
+def _out_of_reach() -> UnreachableError:
+    """Return why a snapshot is not written anew: the old one would take the claims with it that keep its files."""
+    return UnreachableError(
+        "Other files of a snapshot are out of reach, and would be lost: it stays as it is.",
+        "Run the command again when more nodes answer, or forget the snapshot.",
+    )
 
 
 def _last_of(found: Sequence[StoredSnapshot], prefix: str) -> StoredSnapshot | None:

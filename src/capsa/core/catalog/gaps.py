@@ -27,6 +27,7 @@ class Gap(Struct, frozen=True):
 
     device: NodeId
     name: str = ""
+    revoked: bool = False
 
     @property
     def called(self) -> str:
@@ -50,8 +51,10 @@ def describe(gaps: Iterable[Gap]) -> str:
 
 def remedy(gaps: Iterable[Gap]) -> str:
     """Return what helps."""
-    commands = join([f"'capsa revoke {format_id(gap.device)[:_ID_SHOWN]}'" for gap in gaps])
-    return f"Switch on that computer, or those with its copies. If it is lost, run {commands}."
+    commands = [f"'capsa revoke {format_id(gap.device)[:_ID_SHOWN]}'" for gap in gaps if not gap.revoked]
+    if not commands:
+        return "Try again when the computers with its copies are on."
+    return f"Switch on that computer, or those with its copies. If it is lost, run {join(commands)}."
 
 
 def incomplete(

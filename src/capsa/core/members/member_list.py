@@ -19,6 +19,7 @@ class DeviceEntry(Struct, frozen=True):
     name: str
     since: int
     revoked: bool
+    successor: NodeId | None = None
 
 
 class MemberEntry(Struct, frozen=True):
@@ -46,7 +47,10 @@ def list_members(roster: Roster, *, revoked: bool = False) -> list[MemberEntry]:
     for node, owner in {**ever.nodes, **roster.nodes}.items():
         certificate = next(each.body for each in roster.ledger.certificates[node] if each.signer == owner)
         name = certificate.name or roster.name_of(owner) or ever.name_of(owner)
-        entry = DeviceEntry(node, name, certificate.created, roster.owner_of(node) is None)
+        last = roster.successor_of(node)
+        entry = DeviceEntry(
+            node, name, certificate.created, roster.owner_of(node) is None, None if last == node else last
+        )
         devices[owner].append(entry)
     entries: dict[OwnerId, MemberEntry] = {}
     for owner in ever.members | roster.members:

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Container, Sequence
+from contextlib import suppress
 from enum import IntEnum
 from typing import Annotated, Final
 
 import msgspec
 from msgspec import Meta
 
-from capsa.core.catalog.entries import Count, Device
+from capsa.core.catalog.entries import Count, Device, RemovalEntry
 from capsa.core.catalog.pages import PageRef
 from capsa.core.encoding import decode, encode
 from capsa.core.files.names import KEY_SIZE_MAX
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.ids import Buffer
 from capsa.core.members.statements import NAME_LENGTH_MAX
+from capsa.errors import FormatError
 
 VERSION: Final = 1
 BATCH_SIZE: Final = 8
@@ -58,7 +61,31 @@ class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
     @classmethod
     def parse(cls, content: Buffer) -> SnapshotRecord:
         """Read the content of such a file; raises `FormatError`."""
+        with suppress(FormatError):
+            return decode(InheritedRecord, content, size_max=INLINE_SIZE_MAX, grows=True)
         return decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
 
     def encode(self) -> bytes:
         return encode(self)
+
+
+class InheritedRecord(SnapshotRecord, frozen=True, array_like=True, kw_only=True):
+    """A snapshot of a revoked computer, its `maker`, that `device` has written anew, and whose claims that one has."""
+
+    maker: Device
+
+
+def was_forgotten(maker: bytes, removals: Sequence[RemovalEntry], devices: Container[bytes]) -> bool:
+    """Whether another of the owner's `devices` forgot a snapshot, by the removals of the snapshot's file.
+
+    A maker that was cut off may have written the file anew meanwhile, and that version outlives the others' removals.
+    Removing the first version is no forgetting: it only ends a snapshot that seemed to be abandoned half made. Removals
+    that the joining of a fork made up are by no device.
+    """
+    rewrites = {one.dot.sequence for one in removals if one.dot.device == maker}
+    return any(
+        dot.device == maker and dot.sequence in rewrites
+        for one in removals
+        if one.dot.device != maker and one.dot.device in devices
+        for dot in one.removes
+    )

@@ -1,6 +1,6 @@
 """Say which snapshots to keep: the rules of restic's `forget`, in the calendar of this computer.
 
-The snapshots of each device and prefix are a group of their own. As with restic, an hour, a day and so on without a
+The snapshots of each computer and prefix are a group of their own. As with restic, an hour, a day and so on without a
 snapshot does not count, weeks begin on Monday, and the oldest snapshot of a group is kept while a rule has room left.
 Unlike restic:
 
@@ -87,16 +87,24 @@ def parse_keep_within(text: str) -> int:
 
 
 def apply_rules(
-    rules: KeepRules, snapshots: Sequence[S], now: float, zone: tzinfo | None = None
+    rules: KeepRules,
+    snapshots: Sequence[S],
+    now: float,
+    zone: tzinfo | None = None,
+    *,
+    computer: Callable[[S], bytes] = lambda snapshot: snapshot.device,
 ) -> tuple[KeptSnapshot[S], ...]:
-    """Return all snapshots in their order, each with the rules that keep it; `UsageError` without a sound rule."""
+    """Return all snapshots in their order, each with the rules that keep it; `UsageError` without a sound rule.
+
+    `computer` tells whose a snapshot is: those of a computer and of its successor are one series.
+    """
     if not rules:
         raise UsageError("No rule says which snapshots to keep.", "Give one, such as --keep-daily 30.")
     if (least := min(asdict(rules).values())) < 0:  # restic's -1 keeps all
         raise UsageError(f"A rule cannot keep {least} snapshots.", f"Give {KEEP_ALL} to keep all.")
     groups: defaultdict[tuple[bytes, str], list[int]] = defaultdict(list)
     for index, snapshot in enumerate(snapshots):
-        groups[snapshot.device, snapshot.prefix].append(index)
+        groups[computer(snapshot), snapshot.prefix].append(index)
     reasons: dict[int, list[str]] = {index: [] for index in range(len(snapshots))}
     for group in groups.values():
         for index in group:
@@ -142,7 +150,8 @@ def _kept_within(seconds: int, newest_first: Sequence[Dated]) -> Iterator[tuple[
         if place:
             next_one = newest_first[place - 1]
             pause = next_one.created - one.created
-            passed += 0 if pause > seconds and next_one.number == one.number + 1 else pause
+            follows = next_one.number == one.number + 1 or next_one.device != one.device
+            passed += 0 if pause > seconds and follows else pause
         if passed >= seconds:
             break
         yield place, f"within {show_seconds(seconds)}"

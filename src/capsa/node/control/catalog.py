@@ -181,13 +181,11 @@ class CatalogHandlers(Component):
     async def _tell_device(self, session: Session, message: h.TellDevice, payload: memoryview) -> Answer:
         device, chain = NodeId(message.device), self._members.chain.own
         record, earlier = self._members.record(device), self._members.earlier_heads(device)
-        certificates = self._members.roster.ledger.certificates.get(device, ())
-        names = [one.body.name for one in certificates if one.signer == self._config.owner]
-        names = [*(name for name in names if name != CHAIN_NAME), record.name if record else ""]
+        name = (record.name if record else "") or self._members.roster.device_name(device)
         while sum(len(head.signed) for head in earlier) > _HEADS_SIZE_MAX:
             del earlier[-2]  # the last one is the complete one
         return h.DeviceReport(
-            next(filter(None, names), ""),
+            "" if name == CHAIN_NAME else name,
             own=device in (self._config.node, chain.device, *chain.ended),
             revoked=self._members.roster.owner_of(device) != self._config.owner and self._members.admitted,
             earlier=tuple(head.signed for head in earlier),

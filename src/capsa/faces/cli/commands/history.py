@@ -10,8 +10,9 @@ from capsa.api.results import Version, VersionCopies, copies_of
 from capsa.core.files.names import spellings
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import show_size
+from capsa.faces.cli.commands.snapshots import names_of_devices
 from capsa.faces.cli.options import add_key
-from capsa.faces.cli.output import Json, Screen
+from capsa.faces.cli.output import Json, Screen, one_line
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import ID_SHOWN, show_mtime, show_offline, show_retention
 
@@ -34,9 +35,11 @@ async def main(options: Namespace, screen: Screen) -> None:
     key = spellings(options.key)
     async with at_home(options, keys=True, members=True) as context:
         versions = await list_versions(context, key)
-    for version, copies in versions:
+        makers = [format_id(copies.version.dot.device) for _, copies in versions]
+        names = {} if screen.json or {*makers} == {format_id(context.home.node)} else await names_of_devices(context)
+    for (version, copies), maker in zip(versions, makers, strict=True):
         screen.document(_as_json(version, copies))
-        screen.result(_as_text(version, copies))
+        screen.result(_as_text(version, copies) + (f"  from {one_line(names[maker])}" if names.get(maker) else ""))
 
 
 def _as_json(version: Version, copies: VersionCopies) -> Json:

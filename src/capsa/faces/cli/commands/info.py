@@ -11,9 +11,11 @@ from capsa.api.copies.holders import prove_file
 from capsa.api.results import copies_of
 from capsa.core.files.names import spellings
 from capsa.core.files.pages import Kind
+from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_size
+from capsa.faces.cli.commands.snapshots import names_of_devices
 from capsa.faces.cli.options import add_key
-from capsa.faces.cli.output import Screen
+from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.point_in_time import add_at, view_at
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import (
@@ -45,6 +47,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         proof = await prove_file(await view_at(options.at, context, key, screen), key)
         copies, version = proof.copies, proof.copies.version
         target = await show_target(context, version)
+        names = {} if screen.json or version.dot.device == context.home.node else await names_of_devices(context)
     fields = file_as_json(version)
     del fields["copies"]
     screen.document(
@@ -58,6 +61,8 @@ async def main(options: Namespace, screen: Screen) -> None:
     )
     what = f"{version.media_type}, {show_size(version.size)}" if version.kind is Kind.FILE else show_size_of(version)
     screen.result(f"{version.key}{target}\n  {what}, {show_mtime(version)}")
+    if name := names.get(format_id(version.dot.device)):
+        screen.result(f"  stored from {one_line(name)}")
     if version.retain_until:
         screen.result(f"  retained until {show_retention(version)}")
     blocks, durable = count_of(proof.blocks, "block"), count_of(copies.durable, "copy", "copies")

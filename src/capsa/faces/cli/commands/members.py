@@ -20,7 +20,7 @@ from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
     "Everybody stands below the member who invited them, with their devices. A device was last seen when its node "
-    "answered this one."
+    "answered this one or, if it is yours, when it last stored something."
 )
 EXAMPLES: Final = (
     ("capsa members", "see who invited whom, and everybody's devices"),
@@ -71,5 +71,7 @@ def _rows(members: Sequence[Member], here: str, now: float) -> Iterator[tuple[st
 
 def _seen(device: MemberDevice, now: float) -> str:
     if device.state == "revoked":
-        return "revoked"
-    return "online" if device.state == "alive" and device.seen else show_seen(device.seen, now)
+        return f"revoked, replaced by {device.successor[:ID_SHOWN]}" if device.successor else "revoked"
+    if device.seen is None:
+        return "not seen yet"
+    return "online" if device.state == "alive" else show_seen(device.seen, now)

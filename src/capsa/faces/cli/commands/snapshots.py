@@ -11,7 +11,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.core.files.names import spellings
-from capsa.core.ids import format_id
+from capsa.core.ids import NodeId, format_id
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.options import add_keys
@@ -45,14 +45,18 @@ async def main(options: Namespace, screen: Screen) -> None:
     for snapshot in shown:
         screen.document(snapshot_as_json(snapshot))
         screen.result(snapshot_as_text(snapshot, names))
-    if not shown:
+    if not shown and not context.link.gaps.since():
         what = f"No snapshot shows {options.prefix}." if there_are_some else "There are no snapshots yet."
         screen.note(f"{what} 'capsa snapshot' makes one.")
 
 
 async def names_of_devices(context: HomeConnection) -> dict[str, str]:
-    """Return the names of the nodes that this one knows, by their ids."""
-    return tell_apart({format_id(line.node): line.name for line in await ask_peers(context.link)})
+    """Return the names of the owner's computers, revoked ones too, by their ids."""
+    roster, owner = await context.roster(), context.home.owner
+    names = {node: roster.device_name(node) for node in roster.revoked_devices(owner)}
+    names |= {node: roster.device_name(node) for node, of in roster.nodes.items() if of == owner}
+    names |= {NodeId(line.node): line.name for line in await ask_peers(context.link) if line.owner == owner}
+    return tell_apart({format_id(node): name for node, name in names.items()})
 
 
 def tell_apart(names: Mapping[str, str]) -> dict[str, str]:
