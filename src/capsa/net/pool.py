@@ -40,7 +40,7 @@ from capsa.net.secret_choice import SecretChooser
 from capsa.net.secure import SecureChannel
 from capsa.net.session import Handler, Session
 from capsa.net.transports.table import cost_of
-from capsa.runtime import Entropy, shielded
+from capsa.runtime import Entropy, loop_time, shielded
 
 HANDSHAKE_TIMEOUT_SECONDS: Final = 10.0
 """From accepting a connection to the peer's hello."""
@@ -52,6 +52,8 @@ SESSIONS_MAX: Final = 256
 """If more are open, idle ones are closed, the longest idle first."""
 SIMULTANEOUS_SECONDS: Final = 10.0
 """Two sessions opened within this time, dialled from both sides, are simultaneous dials."""
+SHUT_OUT_SECONDS: Final = 60.0
+"""How long it counts that a member hung up; a node dials it again sooner."""
 VERSION: Final = 1
 
 SessionMaker: TypeAlias = Callable[[Callable[[ChannelOwner], Channel], Codec, Handler], Session]
@@ -117,10 +119,16 @@ class Pool(Server):
         self._joiners = AcceptLimiter()
         self._secrets = SecretChooser(authenticator, lambda secret: self._session(Role.INITIATOR, secret))
         self._memory = BulkMemory()
+        self._shut_out_until = float("-inf")
         self.sessions: Mapping[NodeId, Session] = MappingProxyType(self._sessions)
         """The session with each admitted peer."""
 
     # --- for everybody ---------------------------------------------------------------------------
+
+    @property
+    def is_shut_out(self) -> bool:
+        """Whether no member talks to this node, and one hung up once it knew who asked, as with a revoked one."""
+        return not self._sessions and loop_time() < self._shut_out_until
 
     async def listen(self, address: str) -> Listener:
         """Accept peers at `address`, until the listener is closed; raises as `Transport.listen`."""
@@ -157,7 +165,12 @@ class Pool(Server):
 
     async def _say_hello(self, session: Session, address: str, *, last: bool = False) -> Session:
         self._spawn(session)
-        reply = await session.call(self._greet(session), timeout=DIAL_TIMEOUT_SECONDS)
+        try:
+            reply = await session.call(self._greet(session), timeout=DIAL_TIMEOUT_SECONDS)
+        except LostConnectionError:
+            self._shut_out_until = loop_time() + SHUT_OUT_SECONDS
+            raise
+        self._shut_out_until = float("-inf")
         if not isinstance(reply.body, Hello):
             raise ProtocolError(f"The node at {address} did not answer the greeting.")
         if await self._secrets.renew(session, address, reply.body, seconds=DIAL_TIMEOUT_SECONDS, last=last):

@@ -71,7 +71,8 @@ class Greeted(Message, frozen=True, array_like=True):
 
     `members` counts the known nodes, this one too. `settled`: all of them are connected, or were tried in vain.
     `refusal` is what a member answered that did not admit the home. `serving` is false for a command that is the home's
-    node while it runs. `version` is the build of capsa that a node runs; empty for an older one.
+    node while it runs. `version` is the build of capsa that a node runs; empty for an older one. `shut_out`: members
+    hang up on this node, as on a revoked one.
     """
 
     code = 101
@@ -86,6 +87,7 @@ class Greeted(Message, frozen=True, array_like=True):
     serving: bool = False
     version: Text = ""
     large: bool = False
+    shut_out: bool = False
 
 
 class End(Message, frozen=True, array_like=True):

@@ -35,6 +35,10 @@ async def at_home(options: Namespace, *, keys: bool = False, members: bool = Fal
     ) as context:
         if context.home.root != root:
             remark(f"capsa: {_READ_ONLY}")
+        if context.facts.shut_out:
+            from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT  # here, since it is rarely needed
+
+            remark(f"capsa: {SHUT_OUT} {RESCUE}")
         options.gaps = context.link.gaps  # for the exit code
         async with renewing(context):
             yield context

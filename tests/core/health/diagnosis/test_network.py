@@ -52,6 +52,7 @@ def peers(*states: str, heard: bool = True) -> list[Peer]:
         (own("silent", "silent"), WARNING, "tcp://a0:1, tcp://a1:1"),
         (own("expected", "other", reachable="yes"), ERROR, "tcp://a1:1, but another program answers"),
         (check_membership(admitted=True, refusal="x"), OK, "member"),
+        (check_membership(admitted=True, refusal="", shut_out=True), ERROR, "probably revoked"),
         (check_membership(admitted=True, refusal="", left=True), WARNING, "has left the network."),
         (check_membership(admitted=False, refusal=""), WARNING, "accepted this home yet."),
         (check_membership(admitted=False, refusal="Used up."), WARNING, "(Used up)."),

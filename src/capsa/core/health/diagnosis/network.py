@@ -19,6 +19,12 @@ _PEERS = "peers"
 _MEMBERS_TO_FOLLOW: Final = 3
 _TOLD_SECONDS: Final = 30 * 86400
 
+SHUT_OUT: Final = "Members refuse this computer: it was probably revoked, and nothing that it stores reaches them."
+RESCUE: Final = (
+    "Check that with 'capsa members --all' on another computer. Before you delete this home, run 'capsa get -r . -o "
+    "rescued' here: some files may be only on this disk. To use this computer again, run 'capsa recover' in a new home."
+)
+
 
 class Peer(Struct, frozen=True):
     """Another node: its name, whether it answers, whether it ever did, and until which day it announced to be away.
@@ -181,7 +187,7 @@ def check_answers(answers: Sequence[Answer]) -> list[Finding]:
     ]
 
 
-def check_membership(*, admitted: bool, refusal: str, left: bool = False) -> Finding:
+def check_membership(*, admitted: bool, refusal: str, left: bool = False, shut_out: bool = False) -> Finding:
     """Check that this home is a member of its network."""
     if left:
         return Finding(
@@ -190,6 +196,8 @@ def check_membership(*, admitted: bool, refusal: str, left: bool = False) -> Fin
             "This computer has left the network.",
             "Its home folder can be deleted. To come back, run 'capsa recover' in a new one.",
         )
+    if shut_out:
+        return Finding("membership", Level.ERROR, SHUT_OUT, RESCUE)
     if admitted:
         return Finding("membership", Level.OK, "This home is a member of its network.")
     because = f" ({refusal.rstrip('.')})" if refusal else ""
