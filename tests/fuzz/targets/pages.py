@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
+from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -28,6 +30,7 @@ from capsa.core.files.tree import (
 from capsa.core.keys import Label
 from capsa.core.search.lines import ROW_SIZE, Part
 from capsa.core.search.sealed_index import PartRef, Table, open_part, open_table, seal_part, seal_table
+from capsa.core.snapshots.record import SnapshotRecord
 from capsa.errors import CapsaError
 from tests.core.cast import seed
 from tests.core.catalog.samples import SECRET, later, longer, removal, version
@@ -137,7 +140,18 @@ def _forms(pages: list[bytes]) -> list[bytes]:
     return [*pages, *framed, *(odd for each in framed for odd in odd_fields(each))]
 
 
+def _snapshot(data: bytes) -> None:
+    record = SnapshotRecord.parse(data)
+    assert SnapshotRecord.parse(record.encode()) == record
+
+
+def _snapshots() -> list[bytes]:
+    vectors = json.loads((Path(__file__).parents[2] / "vectors" / "snapshots.json").read_text())
+    return [bytes.fromhex(vectors[name]) for name in ("record", "inherited")]
+
+
 TARGETS: Final = [
+    Target("file of a snapshot", _snapshot, _snapshots, 500),
     Target("root of a file", _both_ways(_file_root), _file_roots, 2_000),
     Target("page of a file", _both_ways(_file_page), _file_pages, 2_000),
     Target("page of a catalog", _both_ways(_catalog_page), _catalog_pages, 2_000),

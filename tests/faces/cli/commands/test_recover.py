@@ -13,6 +13,7 @@ from capsa.core.members.cards import Contact, format_card, make_card, parse_card
 from capsa.faces.cli.demo.processes import NodeProcess, Outcome
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network, start, until_alive
+from tests.faces.cli.terminals import AtTerminal
 from tests.homes import stop_all
 from tests.node.network import noise
 
@@ -147,3 +148,33 @@ def test_a_kit_never_replaces_a_file(tmp_path: Path) -> None:
     (tmp_path / "kit.txt").write_text("mine")
     assert run(tmp_path / "ann", "kit", "-o", str(tmp_path / "kit.txt")).code == 7
     assert (tmp_path / "kit.txt").read_text() == "mine"
+
+
+@pytest.mark.full
+def test_at_a_terminal_it_asks_which_computer_is_lost_and_listings_keep_its_name(tmp_path: Path) -> None:
+    ann, ben, anew, kit = (tmp_path / name for name in ("ann", "ben", "anew", "kit"))
+    run_well(ann, "init", "--name", "Ann", "--copies", "1")
+    with start(ann):
+        run_well(ben, "join", "--name", "Ben", stdin=run_well(ann, "invite").last["invite"].encode())
+        friend = start(ben)
+        until_alive(ann, 2)
+        put(ann, tmp_path, "docs/note", b"note")
+        run_well(ann, "snapshot", "docs")
+        run_well(ann, "kit", "-o", str(kit))
+    with friend:
+        with AtTerminal(anew, "recover", "--kit", str(kit), "--name", "spare", "--no-passphrase") as terminal:
+            terminal.expect("1  Ann (")
+            terminal.expect("1 file, seen ")
+            for answer in ("2", "1"):
+                terminal.expect("Enter for none: ")
+                terminal.type(answer)
+            terminal.expect("This computer replaces Ann")
+            assert terminal.end() == 0
+        for words, name in (
+            ("snapshots", "Ann  docs"),
+            ("history docs/note", "from Ann"),
+            ("info docs/note", "stored from Ann"),
+            ("members --all", "revoked, replaced by"),
+        ):
+            with AtTerminal(anew, *words.split()) as terminal:
+                terminal.expect(name)
