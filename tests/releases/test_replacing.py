@@ -1,0 +1,36 @@
+"""A computer of a release is lost, among members of that release, and one of today replaces it."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.releases.capsas import COMMITS, FIRST, TODAY, released
+from tests.releases.test_together import mixed_network
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("release", COMMITS)
+def test_released_members_pass_on_who_replaces_whom(tmp_path, release):
+    old, docs = released(release, tmp_path / "code"), tmp_path / "docs"
+    docs.mkdir()
+    for name in "abc":
+        (docs / name).write_text(name)
+    with mixed_network(tmp_path, old, old) as network:
+        network.ask("ann", "put", "-r", docs, *([] if release == FIRST else ["--snapshot"]))
+        network.stop("ann")
+        (tmp_path / "words").write_text(network.phrase)
+        recover = ("recover", network.ask("ben", "card")["card"], "--phrase-file", tmp_path / "words")
+        network.capsas |= {"new": TODAY, "third": TODAY, "older": old}
+        lost = network.ask("new", *recover, "--name", "new", "--replaces", "Ann")["replaced"]
+
+        network.ask("new", "get", "-r", "docs", "-o", tmp_path / "back")
+        (tmp_path / "back" / "docs" / "a").unlink()
+        network.ask("new", "put", "-r", "--mirror", tmp_path / "back" / "docs")
+        network.ask("new", "rm", "--from-snapshots", "docs/b")
+
+        refused = TODAY.run(tmp_path / "third", *recover, "--replaces", lost)
+        assert (refused.code, "replaced by new" in refused.stderr) == (7, True)
+        network.ask("older", *recover)
+        assert network.has("older", "docs/c") and not network.has("older", "docs/a")
+        if release != FIRST:
+            assert [one["files"] for one in old.run(tmp_path / "older", "snapshots").documents] == [2, 2]
