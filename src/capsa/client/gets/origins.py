@@ -9,10 +9,12 @@ import os
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache
+from pathlib import Path
 
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import version_id
+from capsa.client.files.disk_paths import part_of
 from capsa.client.gets.restore import Order, Restored, selected
 from capsa.client.puts.journal import Journal, Origin
 from capsa.client.puts.mounts import Mounts
@@ -33,7 +35,7 @@ class RestoredOrigins:
         self._order = order
         self._home = home
         self._workers = workers
-        self._waiting: list[VersionEntry] = []
+        self._waiting: list[tuple[VersionEntry, Path]] = []
 
     async def begin(self) -> None:
         """Forget where the files were before: else those that an interrupted restore leaves out would seem deleted."""
@@ -44,8 +46,8 @@ class RestoredOrigins:
 
     async def add(self, restored: Restored) -> None:
         """Note a file that was restored, or was there already."""
-        if restored.error is None and self._counts(restored.version):
-            self._waiting.append(restored.version)
+        if restored.error is None and restored.path and self._counts(restored.version):
+            self._waiting.append((restored.version, restored.path))
         if len(self._waiting) == LIST_MAX:
             await self.flush()
 
@@ -53,16 +55,19 @@ class RestoredOrigins:
         """Write what was noted."""
         restored, self._waiting = self._waiting, []
         with suppress(CapsaError):
-            views = await self._current.look_up_all(one.key for one in restored)
+            views = await self._current.look_up_all(one.key for one, _ in restored)
             # A snapshot shows a version under a claim, and so an id, of its own.
-            current = [now for one in restored if (now := views[one.key].current) and now.dot == one.dot]
+            current = [(now, path) for one, path in restored if (now := views[one.key].current) and now.dot == one.dot]
             if current:
                 await self._journal.note_origins(await self._workers.run(Lane.SEAL, self._origins, current))
 
     def _counts(self, version: VersionEntry) -> bool:
         return version.dot.device != self._home and not version.is_folder_metadata
 
-    def _origins(self, versions: Sequence[VersionEntry]) -> list[Origin]:
+    def _origins(self, restored: Sequence[tuple[VersionEntry, Path]]) -> list[Origin]:
         place_below = cache(Mounts(os.fspath(self._order.target)).place_below)
-        paths = ((one, self._order.selection.place(one.key)) for one in versions)
-        return [Origin(one.key, version_id(one), place_below(path.folders).text_of(path.name)) for one, path in paths]
+        top = len(self._order.target.parts)
+        return [
+            Origin(one.key, version_id(one), place_below(path.parts[top:-1]).text_of(part_of(path.name)))
+            for one, path in restored
+        ]

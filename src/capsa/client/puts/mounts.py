@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from capsa.client.files.disk_paths import name_of, part_of, status_of
+from capsa.client.files.disk_paths import part_of, status_of
 from capsa.client.files.mount_table import read_mounts, unescape
 
 _VOLUMES: Final = Path("/dev/disk/by-uuid")
@@ -97,13 +97,13 @@ class Mounts:
             system = self._below.get(f"{self._real}{path[self._start :]}", system)
         return FolderPlace(system, f"{above.path}/{part}")
 
-    def place_below(self, parts: Sequence[str]) -> FolderPlace:
-        """Return the place of the folder that these parts of a key lead to from the top."""
+    def place_below(self, names: Sequence[str]) -> FolderPlace:
+        """Return the place of the folder that these names lead to from the top."""
         place, path = self.top, self._folder.rstrip(os.sep)
-        for part in parts:
-            path += os.sep + name_of(part)
+        for name in names:
+            path += os.sep + name
             found = None if self._tells else status_of(path)
-            place = self.place(place, part, path, found.st_dev if found else 0)
+            place = self.place(place, part_of(name), path, found.st_dev if found else 0)
         return place
 
 
