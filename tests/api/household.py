@@ -13,7 +13,7 @@ from capsa.api.keystore.unlock import unlock_with
 from capsa.api.results import RemovedFile, SkippedFile
 from capsa.client.puts.jobs import ignore_progress
 from capsa.core.members.cards import Contact, make_card
-from tests.faces.cli.inprocess import run
+from capsa.faces.cli.demo.processes import run
 from tests.node.network import live, secret_of, until
 
 
@@ -53,8 +53,9 @@ class Household:
     async def lose(self, folder):
         await self.network.down(folder)
 
-    async def command(self, folder, *words, **how):
-        return await asyncio.to_thread(run, self.network.root / folder, *words, **how)
+    async def command(self, folder, *words):
+        """Run a command in a process of its own: in this one, it would need the main thread."""
+        return await asyncio.to_thread(run, self.network.root / folder, *words, environment={"CAPSA_PASSPHRASE": ""})
 
 
 @asynccontextmanager

@@ -23,6 +23,7 @@ async def after_the_loss(tmp_path, *, replaced=True, large=False):
     async with household(tmp_path) as house:
         docs = fill(tmp_path / "old" / "docs", *NAMES)
         if large:
+            await house.network.up("cleo")
             (docs / "a").write_bytes(noise(1_500_000))
             (docs / "empty").mkdir()
             (docs / "link").symlink_to("b")
@@ -50,6 +51,7 @@ async def test_what_is_deleted_after_a_restore_leaves_the_view_and_nothing_is_st
         assert await mirror(new, docs) == (["docs/a", "docs/b"], {})
 
 
+@pytest.mark.full
 async def test_an_empty_or_half_restored_folder_removes_nothing(tmp_path):
     async with after_the_loss(tmp_path) as (house, new):
         docs = tmp_path / "new" / "docs"
@@ -61,7 +63,7 @@ async def test_an_empty_or_half_restored_folder_removes_nothing(tmp_path):
             0,
             True,
         )
-        assert (await list_snapshots(new))[-1].files == len(KEYS)
+        assert (await list_snapshots(new))[-1].size == len("".join(NAMES).encode())
         (docs / "a").unlink()
         assert await mirror(new, docs) == (["docs/a"], {"docs/é e": "unrestored"})
 

@@ -56,6 +56,7 @@ async def test_a_lost_computer_is_listed_revoked_and_replaced_once(tmp_path):
         assert {one.node: (one.state, one.successor) for one in seen_by_bob}[lost.node] == ("revoked", id_of(new))
 
 
+@pytest.mark.full
 async def test_a_computer_that_answers_stays_and_the_home_is_recovered_all_the_same(tmp_path):
     async with household(tmp_path) as house:
         words, card = phrase_of(secret_of("owner ann")), format_card(house.card)
@@ -133,6 +134,7 @@ async def test_of_two_that_replace_one_computer_at_once_one_wins_and_the_other_i
             assert (await one.roster()).successor_of(house.network.node("ann")) == behind.home.node
 
 
+@pytest.mark.full
 async def test_a_revoked_computer_that_is_found_says_so_and_gives_up_what_it_never_sent(tmp_path):
     async with household(tmp_path) as house:
         ann = await house.connect("ann")

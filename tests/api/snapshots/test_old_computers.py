@@ -51,6 +51,7 @@ async def after_the_loss(tmp_path):
         for days in (41, 40):
             await make_snapshot(replace(ann, clock=Earlier(ann.clock, days)), "docs")
         await remove(ann, "docs/gone")
+        await house.network.up("cleo")
         await house.lose("ann")
         yield house, await house.recover("new"), format_id(ann.home.node)
 
@@ -190,6 +191,7 @@ async def test_a_forgotten_snapshot_does_not_come_back_with_a_late_change_by_its
         assert await list_snapshots(new) == []
 
 
+@pytest.mark.full
 async def test_they_are_listed_while_the_others_are_off_or_said_to_be_hidden(tmp_path):
     async with household(tmp_path) as house:
         ann = await house.connect("ann")
