@@ -14,7 +14,7 @@ from capsa.api.results import RemovedFile, SkippedFile
 from capsa.client.puts.jobs import ignore_progress
 from capsa.core.members.cards import Contact, make_card
 from capsa.faces.cli.demo.processes import run
-from tests.node.network import live, secret_of, until
+from tests.node.network import live, secret_of
 
 
 class Household:
@@ -39,16 +39,8 @@ class Household:
         return await self.connect(folder)
 
     async def connect(self, folder):
-        connection = await self._stack.enter_async_context(
-            connect_home(self.network.root / folder, unlock=unlock_with(None))
-        )
-        async with self.network.client(folder) as client:
-
-            async def meets_bob():
-                return "bob" in await client.alive()
-
-            await until(meets_bob)
-        return connection
+        await self.network.acquainted(*self.network.running)
+        return await self._stack.enter_async_context(connect_home(self.network.root / folder, unlock=unlock_with(None)))
 
     async def lose(self, folder):
         await self.network.down(folder)

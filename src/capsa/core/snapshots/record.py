@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Container, Sequence
-from contextlib import suppress
 from enum import IntEnum
 from typing import Annotated, Final
 
@@ -61,9 +60,10 @@ class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
     @classmethod
     def parse(cls, content: Buffer) -> SnapshotRecord:
         """Read the content of such a file; raises `FormatError`."""
-        with suppress(FormatError):
+        try:
             return decode(InheritedRecord, content, size_max=INLINE_SIZE_MAX, grows=True)
-        return decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
+        except FormatError:
+            return decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
 
     def encode(self) -> bytes:
         return encode(self)
