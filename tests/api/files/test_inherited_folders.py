@@ -24,6 +24,7 @@ async def after_the_loss(tmp_path, *, replaced=True, large=False):
         docs = fill(tmp_path / "old" / "docs", *NAMES)
         if large:
             await house.network.up("cleo")
+            await house.connect("cleo")
             (docs / "a").write_bytes(noise(1_500_000))
             (docs / "empty").mkdir()
             (docs / "link").symlink_to("b")

@@ -52,6 +52,7 @@ async def after_the_loss(tmp_path):
             await make_snapshot(replace(ann, clock=Earlier(ann.clock, days)), "docs")
         await remove(ann, "docs/gone")
         await house.network.up("cleo")
+        await house.connect("cleo")
         await house.lose("ann")
         yield house, await house.recover("new"), format_id(ann.home.node)
 
@@ -168,6 +169,7 @@ async def test_a_forgotten_snapshot_does_not_come_back_with_a_late_change_by_its
         ann = await house.connect("ann")
         await put(ann, fill(tmp_path / "docs", "diary"), snapshot=True)
         await house.network.up("cleo")
+        await house.connect("cleo")
         new = await house.recover("new")
         for name in ("bob", "new"):
             await house.lose(name)
