@@ -7,11 +7,12 @@ from contextlib import aclosing, asynccontextmanager
 
 import pytest
 
+from capsa.api.copies.wait import wait_for_copies
 from capsa.api.members.replacement import replace_computer
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.api.snapshots.point_in_time import look_back
 from tests.api.household import fill, household, mirror, put, restore, restored
-from tests.node.network import noise
+from tests.node.network import PATIENCE_SECONDS, noise
 
 pytestmark = pytest.mark.gate
 NAMES = ("a", "b", "in/c", "in/d", "é e")
@@ -23,8 +24,6 @@ async def after_the_loss(tmp_path, *, replaced=True, large=False):
     async with household(tmp_path) as house:
         docs = fill(tmp_path / "old" / "docs", *NAMES)
         if large:
-            await house.network.up("cleo")
-            await house.connect("cleo")
             (docs / "a").write_bytes(noise(1_500_000))
             (docs / "empty").mkdir()
             (docs / "link").symlink_to("b")
@@ -33,6 +32,7 @@ async def after_the_loss(tmp_path, *, replaced=True, large=False):
         new = await house.recover("new")
         if replaced:
             await replace_computer(new, "ann")
+            assert await wait_for_copies(new, (), PATIENCE_SECONDS) == 0
         yield house, new
 
 

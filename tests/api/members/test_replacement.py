@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 import capsa
+from capsa.api.health.verdict import ask_health
 from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.members import replacement
 from capsa.api.members.replacement import list_replaceable, replace_computer
@@ -149,5 +150,7 @@ async def test_a_revoked_computer_that_is_found_says_so_and_gives_up_what_it_nev
         await until(knows)
         stored = await house.command("ann", "put", "-r", str(fill(tmp_path / "late", "note")))
         assert (stored.code, "probably revoked" in stored.stderr) == (4, True)
+        health = await ask_health(ann)
+        assert "probably revoked" in health.sentence and health.safety != "safe"
         assert (await house.command("ann", "get", "-r", ".", "-o", str(tmp_path / "rescued"))).code == 0
         assert (tmp_path / "rescued" / "late" / "note").read_text() == "note"

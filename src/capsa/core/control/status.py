@@ -142,7 +142,7 @@ class StatusReply(Message, frozen=True, array_like=True):
     `slowed`: members who asked too much of the node within a day.
     `announced` counts those of the suspect and gone nodes that had announced to be away.
     `joining`: the next command that stores something joins what another copy of this home stored; `joined` is when that
-    was done last, in Unix seconds, 0 for never.
+    was done last, in Unix seconds, 0 for never. `shut_out` is as in `Greeted`.
     """
 
     code = 129
@@ -177,6 +177,7 @@ class StatusReply(Message, frozen=True, array_like=True):
     left: bool = False
     flooding: Annotated[tuple[Text, ...], Meta(max_length=1024)] = ()
     slowed: Annotated[tuple[SlowedOwner, ...], Meta(max_length=1024)] = ()
+    shut_out: bool = False
 
 
 class Examine(Message, frozen=True, array_like=True):

@@ -16,10 +16,11 @@ from msgspec.structs import replace
 from starlette.responses import Response
 
 from capsa.api import AsyncClient
-from capsa.api.home.create import create_home, join, read_invite, recover
+from capsa.api.home.create import create_home, join, read_invite
 from capsa.api.home.recovery_phrase import entropy_of, find_phrase, unknown_places
 from capsa.api.keystore.kit import note_tried
 from capsa.api.members.invite_preview import InviteFacts, is_name_taken, try_card, try_invite
+from capsa.api.recovery import recover
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.web.endpoint import new_code
 from capsa.core.members.statements import check_name

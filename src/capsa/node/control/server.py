@@ -150,7 +150,7 @@ class CommandHandlers(Component):
             serving=self._config.serving,
             version=self._config.version,
             large=True,
-            shut_out=admitted and self._peers.pool.is_shut_out,
+            shut_out=self._peers.members.admitted and self._peers.pool.is_shut_out,
         ), ()
 
     async def _end(self, session: Session, message: c.End, payload: memoryview) -> Answer:

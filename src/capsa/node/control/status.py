@@ -98,6 +98,7 @@ class StatusHandlers(Component):
             announced=sum(line.away_until > 0 for line in lines if line.state != "alive"),
             joining=peers.members.chain.own.unsettled,
             joined=peers.members.chain.own.joined,
+            shut_out=peers.members.admitted and peers.pool.is_shut_out,
             flooding=tuple(peers.members.flooding()[:LIST_MAX]),
         ), ()
 

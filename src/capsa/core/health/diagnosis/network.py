@@ -214,7 +214,7 @@ def check_node(status: StatusReply, *, refusal: str, now: float) -> list[Finding
     full = Finding("space", Level.ERROR, "The disk is full: nothing new is stored on it.", "Free some space on it.")
     forks = max(0, status.forks - status.joining)
     return [
-        check_membership(admitted=status.admitted, refusal=refusal, left=status.left),
+        check_membership(admitted=status.admitted, refusal=refusal, left=status.left, shut_out=status.shut_out),
         check_failure(status.failure),
         *([full] if status.full else []),
         check_damage(status.damaged),

@@ -12,6 +12,7 @@ from capsa.api.home.create import is_home_of, recovering
 from capsa.api.home.folder import Home
 from capsa.api.home.recovery_phrase import read_phrase, wordlist
 from capsa.api.members.replacement import list_replaceable, replace_computer
+from capsa.api.members.revoke import revoke
 from capsa.api.members.roster import ID_SHOWN
 from capsa.api.results import RecoveredHome
 from capsa.core.keys import OwnerKeys
@@ -25,7 +26,8 @@ from capsa.faces.cli.commands.peers import show_seen
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.inputs import STDIN, read_pasted, read_text
 from capsa.faces.cli.keys.passphrases import new_passphrase
-from capsa.faces.cli.keys.prompts import ask_shown, ask_words, read_or_paste, somebody_is_there
+from capsa.faces.cli.keys.prompts import ask_shown, ask_whether, ask_words, read_or_paste, somebody_is_there
+from capsa.faces.cli.losses import warnings_of
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Screen, is_terminal, safe_line, show_name
 from capsa.faces.cli.runner import run
@@ -103,6 +105,8 @@ async def _replace(connection: HomeConnection, name: str, screen: Screen) -> str
     """Replace a computer, and return its id."""
     done = await replace_computer(connection, name)
     screen.say(f"This computer replaces {show_name(done.name, done.node)}, which is revoked.")
+    for warning in warnings_of(done.revocation.loss):
+        screen.note(warning)
     return done.node
 
 
@@ -121,9 +125,16 @@ async def _ask_which(connection: HomeConnection, screen: Screen) -> str:
     screen.flush()
     while choices and (answer := await ask_shown(question, connection.workers, instead="Give --replaces.")):
         if answer in choices:
-            return choices[answer].node
+            return choices[answer].node if await _is_meant(connection, choices[answer].node) else ""
         question = _NUMBER
     return ""
+
+
+async def _is_meant(connection: HomeConnection, node: str) -> bool:
+    """Whether revoking a computer loses nothing, or the person at the terminal wants it all the same."""
+    warnings = warnings_of((await revoke(connection, node, preview=True)).loss)
+    question = "\n".join((*warnings, "If that computer is only off, switch it on first. Replace it now? [y/N] "))
+    return not warnings or await ask_whether(question, connection.workers, instead="Give --replaces.")
 
 
 def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
