@@ -22,6 +22,7 @@ PUBLIC = {
         StoredFile TrashEntry UsedFolder Verification Version WatchedFolder create_home join recover run_node
         Drill Miss
         Computer Replacement
+        Backup Backups Restoration Resumption
     """,
     "capsa.core.claims": "ClaimPart ReleaseNote",
     "capsa.core.ids": "BlockId Buffer ClaimId NodeId OwnerId",

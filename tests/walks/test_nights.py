@@ -32,8 +32,7 @@ def test_ten_lines_store_a_folder_every_night_and_bring_a_day_back(tmp_path: Pat
             walker.type("ann", Line("capsa up", ""))
             _add(ann.folder / "home" / "capsa.toml", settings[1])
             [block] = walk("every night")
-            restart, unlock, *lines = block.lines
-            walker.type("ann", restart)
+            unlock, *lines = block.lines
             walker.type("ann", unlock)
             for _ in range(_LOOKS):  # until it is stored
                 if "1 file" in walker.run("ann", "capsa snapshots photos").shown:

@@ -49,6 +49,8 @@ if TYPE_CHECKING:
     from capsa.api.node_runner import run_node
     from capsa.api.recovery import recover
     from capsa.api.results import (
+        Backup,
+        Backups,
         Balance,
         CopiedFile,
         Copies,
@@ -72,6 +74,8 @@ if TYPE_CHECKING:
         Peer,
         RecoveredHome,
         RemovedFile,
+        Restoration,
+        Resumption,
         SkippedFile,
         StoredFile,
         TrashEntry,
@@ -92,6 +96,8 @@ __all__ = [
     "Absence",
     "AsyncClient",
     "AsyncStoredFile",
+    "Backup",
+    "Backups",
     "Balance",
     "Change",
     "Client",
@@ -142,6 +148,8 @@ __all__ = [
     "RemovedFile",
     "RepairWork",
     "Replacement",
+    "Restoration",
+    "Resumption",
     "Revocation",
     "Rotation",
     "Safety",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncIterable, AsyncIterator, Sequence
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Sequence
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
@@ -25,6 +25,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.open_home import OpenHome
 from capsa.api.publications.sharing import share
 from capsa.api.results import (
+    Backups,
     CopiedFile,
     FailedFile,
     FetchedFile,
@@ -33,6 +34,8 @@ from capsa.api.results import (
     Listing,
     OffloadedFile,
     RemovedFile,
+    Restoration,
+    Resumption,
     SkippedFile,
     StoredFile,
     TrashEntry,
@@ -41,6 +44,8 @@ from capsa.api.results import (
     file_of,
     narrow,
 )
+from capsa.api.schedule.backups import list_backups
+from capsa.api.schedule.resume import dismiss_backup, restore_backup, resume_backup
 from capsa.api.search import find
 from capsa.api.search.find import FindArguments, FoundFile
 from capsa.api.search.usage import DiskUsage, measure
@@ -378,6 +383,33 @@ class AsyncClient(OpenHome):
         """
         choice = SnapshotChoice(ids=[one.id if isinstance(one, Snapshot) else one for one in chosen])
         return (await forget_snapshots(await self._unlocked(), choice, keep, preview=preview)).forgotten
+
+    # --- backups
+
+    @may_be_incomplete
+    async def backups(self) -> Backups:
+        """Return the kept folders of all of the owner's computers; those of one that this one replaces are paused."""
+        return await list_backups(await self._unlocked())
+
+    async def restore_backup(
+        self,
+        key: str,
+        folder: str | os.PathLike[str] | None = None,
+        *,
+        progress: Callable[[Restoration], None] = lambda restoration: None,
+    ) -> Restoration:
+        """Restore the last whole backup of a paused folder, by default to its old place; nothing is overwritten."""
+        return await restore_backup(await self._unlocked(), key, folder, progress)
+
+    async def resume_backup(
+        self, key: str, folder: str | os.PathLike[str] | None = None, *, anyway: bool = False
+    ) -> Resumption:
+        """Back up a paused folder from this computer; `RefusedError` while it lacks files, unless `anyway`."""
+        return await resume_backup(await self._unlocked(), key, folder, anyway=anyway)
+
+    async def dismiss_backup(self, key: str) -> None:
+        """Stop listing a folder that a revoked computer backed up; its files and snapshots stay."""
+        await dismiss_backup(await self._unlocked(), key)
 
     # --- copies
 

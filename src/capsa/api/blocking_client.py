@@ -151,6 +151,11 @@ class Client:
     bring_back = _waits_for(AsyncClient.bring_back)
     forget_snapshots = _waits_for(AsyncClient.forget_snapshots)
 
+    backups = _waits_for(AsyncClient.backups)
+    restore_backup = _waits_for(AsyncClient.restore_backup)
+    resume_backup = _waits_for(AsyncClient.resume_backup)
+    dismiss_backup = _waits_for(AsyncClient.dismiss_backup)
+
     wait = _waits_for(AsyncClient.wait)
     verify = _waits_for(AsyncClient.verify)
     repair = _waits_for(AsyncClient.repair)

@@ -20,6 +20,7 @@ from capsa.api.home.node_factory import make_node
 from capsa.api.home.running_node import attempts, has_node
 from capsa.api.home.settings import HomeSettings, check_relay, read_settings
 from capsa.api.runtime import SystemClock, ThreadWorkers
+from capsa.api.schedule.supervisor import Supervisor
 from capsa.api.web.endpoint import save_address
 from capsa.core.drill import SAMPLE_SIZE
 from capsa.core.members.statements import check_name
@@ -130,10 +131,7 @@ async def run_home(
     """
     home = Home.open(root)
     workers = ThreadWorkers()
-    if settings.keep:
-        from capsa.api.schedule.scheduler import Scheduler  # here, since most nodes keep none
-
-        beside = (*beside, Scheduler(root, settings.keep, workers, forget=settings.forget).run)
+    beside = (*beside, Supervisor(home, settings, workers, SystemClock()).run)
     if settings.on_problem:
         from capsa.api.health.alarms import Alarms
 

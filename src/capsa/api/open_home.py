@@ -36,6 +36,7 @@ from capsa.api.results import (
     Loss,
     Peer,
 )
+from capsa.api.schedule.backups import list_backups
 from capsa.client.catalog.gaps import GapLog
 from capsa.core.keystore.kit import Kit
 from capsa.core.members.cards import format_card
@@ -162,7 +163,10 @@ class OpenHome:
 
     async def replace(self, name: str) -> Replacement:
         """Revoke a lost computer of the owner, unless it still answers, and go on with its folders on this one."""
-        return await replace_computer(await self._unlocked(), name)
+        connection = await self._unlocked()
+        replacement = await replace_computer(connection, name)
+        await list_backups(connection)  # so that `status` knows the paused ones, also with locked keys
+        return replacement
 
     async def balance(self) -> Balance:
         """Return how much this computer keeps for other owners, and they for it."""

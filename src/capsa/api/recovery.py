@@ -11,6 +11,7 @@ from capsa.api.home.folder import home_folder
 from capsa.api.home.recovery_phrase import read_phrase
 from capsa.api.members.replacement import replace_computer
 from capsa.api.results import RecoveredHome
+from capsa.api.schedule.backups import list_backups
 from capsa.core.members.cards import parse_card_or_invite
 
 
@@ -35,6 +36,7 @@ def recover(
             connection,
             found,
         ):
-            return replace(found, replaced=(await replace_computer(connection, replaces)).node) if replaces else found
+            replaced = (await replace_computer(connection, replaces)).node if replaces else ""
+            return replace(found, replaced=replaced, backups=await list_backups(connection))
 
     return run_in_thread(come_back())

@@ -226,6 +226,62 @@ class KeptFolder(Struct, frozen=True):
     slower: str = ""
 
 
+class Backup(Struct, frozen=True):
+    """A `folder` that one of the owner's computers backs up under `key`; `schedule` is empty if it is not known.
+
+    Its `state` is `here`, `elsewhere`, `paused` if this computer replaces that one, or `stopped` if that one is only
+    revoked. `files` and `size` (bytes) are those of the `last` backup. `target` is the folder's place on this computer,
+    and `refusal` says why that must be named. `problem` says that the backup failed elsewhere, or is overdue.
+    """
+
+    key: str
+    computer: str
+    device: str
+    folder: str
+    schedule: str
+    state: str
+    last: datetime | None
+    files: int
+    size: int
+    target: str
+    refusal: str
+    problem: str
+    sentence: str
+
+
+class Backups(Struct, frozen=True):
+    """The kept folders of all of the owner's computers, and by the names of the others their `on_problem`."""
+
+    folders: tuple[Backup, ...] = ()
+    on_problem: dict[str, tuple[str, ...]] = {}
+
+
+class Restoration(Struct, frozen=True):
+    """How far a `folder` is restored from the backup that was `made` at some time; sizes in bytes.
+
+    `notes` name the first of the files that `failed`, and what else the owner should know.
+    """
+
+    key: str
+    folder: str
+    made: datetime | None
+    files: int = 0
+    size: int = 0
+    files_total: int = 0
+    size_total: int = 0
+    failed: int = 0
+    notes: tuple[str, ...] = ()
+
+
+class Resumption(Struct, frozen=True):
+    """A backup that this computer has taken over; `notes` say what became of the files of an interrupted run."""
+
+    key: str
+    folder: str
+    schedule: str
+    notes: tuple[str, ...]
+
+
 class WatchedFolder(Struct, frozen=True):
     """A folder that a running `capsa put --watch` stores; `slower` as in `KeptFolder`.
 
@@ -392,6 +448,7 @@ class RecoveredHome(Struct, frozen=True):
     """A home that was recovered: `files` can be read, and `answered` of `others` other members said what they know.
 
     `warnings` say why files may be missing. `replaced` is the id of the computer that it was asked to replace.
+    `backups` are the kept folders of the owner's computers.
     """
 
     home: str
@@ -403,6 +460,7 @@ class RecoveredHome(Struct, frozen=True):
     others: int
     warnings: tuple[str, ...] = ()
     replaced: str = ""
+    backups: Backups = Backups()
 
 
 def moment_if(seconds: float) -> datetime | None:

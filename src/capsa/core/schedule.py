@@ -15,6 +15,7 @@ from capsa.core.snapshots.rules import KeepRules
 from capsa.core.text.quantities import count_of
 
 DAY: Final = 86400
+FOLDERS_MAX: Final = 100
 EVERY_SECONDS: Final = (60, 366 * DAY)
 """The shortest and the longest time between two runs."""
 QUIET_S: Final = 5.0

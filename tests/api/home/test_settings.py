@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from capsa.api.home.settings import HomeSettings, read_settings, write_settings
+from capsa.api.home.settings import HomeSettings, add_folder, read_settings, write_settings
+from capsa.core.backups import FolderRecord
 from capsa.core.files.mirror import MirrorLimit
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KEEP_ALL, KeepRules
@@ -263,3 +264,42 @@ def test_files_are_meant_from_the_home(tmp_path: Path) -> None:
     (tmp_path / "capsa.toml").write_text("tls_certificate = 'cert.pem'\ntls_key = '/etc/key.pem'\n")
     settings = read_settings(tmp_path)
     assert settings.tls == TlsFiles(certificate=str(tmp_path / "cert.pem"), key="/etc/key.pem")
+
+
+@pytest.mark.parametrize(
+    "before",
+    [
+        "# mine\r\nzone = 'attic' # upstairs",
+        "keep = [{ folder = '/a' }]  # mine\n",
+        "[[keep]]\nfolder = '/a'  # mine\n\n[forget]\nkeep_last = 3\n",
+        "keep = []  # mine\n",
+    ],
+)
+def test_a_folder_is_added_once_and_comments_stay(tmp_path: Path, before: str) -> None:
+    (tmp_path / "capsa.toml").write_text(before)
+    old = read_settings(tmp_path)
+    folder = FolderRecord('/b/"c"\\\n', "b", 5400, exclude=("x\x7f", "'"), mirror_max="400")
+    for _ in range(2):
+        new = add_folder(tmp_path, folder, KeepRules(daily=30, within=360))
+    assert new == read_settings(tmp_path) and "# mine" in (tmp_path / "capsa.toml").read_text()
+    added = FolderRule(folder.folder, "b", 5400, exclude=folder.exclude, named=True, mirror=MirrorLimit(count=400))
+    assert new.keep == (*(old.keep or ()), added)
+    assert new.forget == (old.forget if old.keep else KeepRules(daily=30, within=360))
+    write_settings(tmp_path, HomeSettings(relay=3))
+    assert (read_settings(tmp_path).relay, read_settings(tmp_path).keep) == (3, new.keep)
+
+
+@pytest.mark.parametrize(
+    "folder",
+    [
+        FolderRecord("/b", "a/b"),
+        FolderRecord("/b", "b", mirror_max="all"),
+        FolderRecord("/b", "b", exclude=("x" * 70_000,)),
+        FolderRecord("/caf\udce9", "b"),
+    ],
+)
+def test_a_folder_that_would_spoil_the_file_is_not_added(tmp_path: Path, folder: FolderRecord) -> None:
+    (tmp_path / "capsa.toml").write_text(before := "[[keep]]\nfolder = '/a'\n")
+    with pytest.raises(UsageError):
+        add_folder(tmp_path, folder, KeepRules())
+    assert (tmp_path / "capsa.toml").read_text() == before

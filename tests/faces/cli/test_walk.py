@@ -141,6 +141,7 @@ def walk_the_keys(walk: Walk, opened: tuple[str, ...]) -> None:
         ("verify", ()),
         ("repair", ()),
         ("offload", ("small",)),
+        ("resume", ()),
         ("what-if", ("Ben",)),
         ("revoke", ("Ben",)),
         ("leave", ("--yes",)),
@@ -338,6 +339,9 @@ def walk_the_way_back(walk: Walk, opened: tuple[str, ...]) -> None:
     has(walk("again", "recover", "--kit", kit, "--no-passphrase")[0], "owner node network files answered warnings")
     [third] = walk("third", "recover", card, "--phrase-file", phrase, "--name", "spare", *opened)
     has(third, "owner node files answered")
+    has(walk("again", "resume")[0], "folders on_problem")
+    walk("again", "resume", "nothing", "--restore", "--anyway", "--folder", str(walk.folder / "back"), code=3)
+    walk("again", "resume", "nothing", "--dismiss", code=3)
     [revoked] = walk("ann", "revoke", "spare", "--stolen", "--yes", *opened)
     has(revoked, "revoked name owner changed members devices told secret")
     assert (revoked["revoked"], revoked["name"]) == (third["node"], "spare")

@@ -11,6 +11,8 @@ from typing import Final
 
 import msgspec
 
+from capsa.api.home.schedule_settings import folder_table
+from capsa.core.backups import SettingsRecord, describe_backup
 from capsa.core.catalog import pages as catalog
 from capsa.core.catalog.entries import NewerEntry, RemovalEntry, order_of
 from capsa.core.encryption import pad, unseal
@@ -35,6 +37,7 @@ from capsa.errors import CapsaError
 from tests.core.cast import seed
 from tests.core.catalog.samples import SECRET, later, longer, removal, version
 from tests.core.genuine import CLAIMS, IDS, KEYS
+from tests.core.test_backups import RECORD
 from tests.fuzz.mutations import odd_fields
 from tests.fuzz.target import Target
 
@@ -134,6 +137,13 @@ def _index_parts() -> tuple[PartRef, bytes]:
     return seal_part(KEYS, _INDEX_PART)
 
 
+def _settings(data: bytes) -> None:
+    record = SettingsRecord.parse(data)
+    assert SettingsRecord.parse(record.encode()) == record
+    for folder in record.folders:
+        assert describe_backup(folder, "laptop", "paused", known=True) and folder_table(folder)
+
+
 def _forms(pages: list[bytes]) -> list[bytes]:
     """Pages as they are sealed, and what is framed in them, with odd fields, too."""
     framed = [page[_PREFIX_SIZE:][: int.from_bytes(page[:_PREFIX_SIZE], "big")] for page in pages]
@@ -155,6 +165,7 @@ TARGETS: Final = [
     Target("root of a file", _both_ways(_file_root), _file_roots, 2_000),
     Target("page of a file", _both_ways(_file_page), _file_pages, 2_000),
     Target("page of a catalog", _both_ways(_catalog_page), _catalog_pages, 2_000),
+    Target("record of settings", _settings, lambda: [RECORD.encode(), *odd_fields(RECORD.encode())], 500),
     Target("table of the index of names", _index_table, lambda: [seal_table(KEYS, _INDEX_TABLE)], 500),
     Target("part of the index of names", _index_part, lambda: [_index_parts()[1]], 500),
 ]

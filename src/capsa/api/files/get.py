@@ -130,13 +130,14 @@ async def get_folder(
     *,
     overwrite: bool,
     all_links: bool = False,
+    name: str = "",
     progress: Progress,
     begin: Callable[[str], None] = lambda key: None,
 ) -> AsyncGenerator[FetchedDetails | FailedFile, None]:
     """Fetch all that lies under a key, or a folder shared by its cap; a file that fails does not stop the rest.
 
     `all_links` also makes links that lead out of the folder, and is refused for another member's. `begin` is called
-    with the folder's key. Close the generator to end the work early.
+    with the folder's key; in `target` it has this `name`, by default its own. Close the generator to end early.
     """
     contents: Contents
     if isinstance(asked, Cap):
@@ -149,7 +150,7 @@ async def get_folder(
         raise RefusedError("Links in another member's folder may lead anywhere.", "Leave out --all-links.")
     begin(selection.key)
     done: asyncio.Queue[Restored | None] = asyncio.Queue()
-    order = Order(selection, target, overwrite, done.put_nowait, progress, all_links)
+    order = Order(selection, target, overwrite, done.put_nowait, progress, all_links, name)
     restorer = Restorer(connection.link, order, workers=connection.workers)
     origins = None if isinstance(contents, OthersContents) else await _begin_origins(connection, contents, order)
     # No task group: the caller may take each item in a task of its own.

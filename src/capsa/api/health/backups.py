@@ -8,7 +8,7 @@ from typing import Final
 
 from capsa.api.home.folder import Home
 from capsa.api.results import KeysState
-from capsa.api.schedule.status import kept_histories, read_records, watched_folders
+from capsa.api.schedule.status import kept_histories, known_backups, read_records, watched_folders
 from capsa.core.health.backups import check_backup
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.schedule import next_run_by
@@ -19,7 +19,7 @@ _LOOK_SECONDS: Final = 0.2
 
 
 def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bool) -> list[Finding]:
-    """Return the findings on all kept and watched folders. This blocks, but does not wait for a disk that hangs."""
+    """Return the findings on the folders of all computers. This blocks, but does not wait for a disk that hangs."""
     known, findings = kept_histories(home.root, now), []
     if known and not serving:
         message = f"No node runs, so {count_of(len(known), 'folder is', 'folders are')} not kept."
@@ -37,6 +37,12 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
     for one in watched_folders(home.root):
         if one.problem:
             findings.append(Finding("backup", Level.ERROR, f"{one.folder} is not being stored: {one.problem}."))
+    for other in known_backups(home.root).folders:
+        if other.problem:
+            findings.append(Finding("backup", Level.WARNING, f"{other.problem}.", "Run 'capsa status' there."))
+        elif other.state == "paused" or (other.state == "stopped" and other.schedule):
+            message = f"The backup of {other.key} from {other.computer} is {other.state}."
+            findings.append(Finding("backup", Level.WARNING, message, "'capsa resume' says how to go on."))
     return findings
 
 

@@ -14,6 +14,7 @@ from capsa.api.home.folder import Home
 from capsa.api.home.node_status import ask_care
 from capsa.api.members.network import ask_peers
 from capsa.api.results import (
+    Backup,
     Event,
     KeptFolder,
     KeysState,
@@ -24,7 +25,7 @@ from capsa.api.results import (
     named_nodes_of,
     offline_of,
 )
-from capsa.api.schedule.status import kept_folders, watched_folders
+from capsa.api.schedule.status import kept_folders, known_backups, watched_folders
 from capsa.client.catalog.current import ask_heads
 from capsa.core.control.status import AwayLine, CareReply
 from capsa.core.health.files import Safety
@@ -104,6 +105,8 @@ class Status(Struct, frozen=True):
     safety: Safety
     sentence: str
     advice: str
+    backups: tuple[Backup, ...] = ()
+    """The kept folders of the owner's other computers, as they were last seen with open keys."""
 
 
 class StatusReport(Struct, frozen=True):
@@ -166,6 +169,7 @@ def status_of(assessment: Assessment, home: Home, now: float, version: str = "")
         safety=verdict.safety,
         sentence=verdict.sentence,
         advice=verdict.advice,
+        backups=known_backups(home.root).folders,
     )
 
 

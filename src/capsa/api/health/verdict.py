@@ -15,6 +15,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
 from capsa.api.results import KeysState
+from capsa.api.schedule.backups import refresh_backups
 from capsa.client.catalog.current import ask_heads, find_missing_roots
 from capsa.client.standing import ask_standing, count_files
 from capsa.core.catalog.heads import Head
@@ -130,7 +131,9 @@ async def _count(connection: HomeConnection, patience: float | None) -> Standing
             if connection.opened is None:
                 await find_missing_roots(link, home.network, home.node)
                 return standing
-            contents = await connection.contents()
+            contents, status = await connection.contents(), await ask_status(link)
+            with suppress(CapsaError):  # then the last list holds
+                await refresh_backups(connection, contents, status.alive + status.suspect + status.gone)
             if standing and standing.is_count_due and (patience is None or standing.entries <= _QUICK_ENTRIES_MAX):
                 await count_files(link, contents, standing, home.node, connection.clock.now())
                 return await ask_standing(link)

@@ -10,16 +10,19 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import asdict
+
 from capsa.client.files.disk_paths import part_of
+from capsa.core.backups import FolderRecord
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import typed_new_key
-from capsa.core.schedule import DAY, EVERY_SECONDS, FolderRule
+from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, FolderRule
 from capsa.core.snapshots.rules import KeepRules, parse_keep_count, parse_keep_within
 from capsa.core.text.quantities import parse_duration, show_seconds
 from capsa.errors import UsageError
 
-FOLDERS_MAX: Final = 100
 _WORDS_MAX: Final = 64
+_MIRROR_MAX: Final = "10%"
 _EXAMPLES: Final = {
     "folder": '"~/Photos"',
     "key": '"photos"',
@@ -91,6 +94,33 @@ def parse_keep_rules(value: object, path: Path) -> KeepRules:
             hint = error.hint or f"Write it like {name} = {example}."
             raise UsageError(f"{name} in {path} cannot be used: {error.message}", hint) from None
     return KeepRules(**rules)
+
+
+def folder_table(folder: FolderRecord) -> dict[str, object]:
+    """Return the `[[keep]]` table of a folder, without the settings that have their default."""
+    table = {
+        "folder": folder.folder,
+        "key": folder.key,
+        "every": _duration(folder.every) if folder.at is None else "",
+        "at": "" if folder.at is None else f"{folder.at // 60:02}:{folder.at % 60:02}",
+        "watch": folder.watch,
+        "exclude": list(folder.exclude),
+        "one_file_system": folder.one_file_system,
+        "mirror": bool(folder.mirror_max),
+        "mirror_max": "" if folder.mirror_max == _MIRROR_MAX else folder.mirror_max,
+    }
+    return {name: value for name, value in table.items() if value}
+
+
+def forget_table(rules: KeepRules) -> dict[str, object]:
+    """Return the `[forget]` table of some rules."""
+    numbers = {name: number for name, number in asdict(rules).items() if number}
+    return {f"keep_{name}": _duration(number) if name == "within" else number for name, number in numbers.items()}
+
+
+def _duration(seconds: int) -> str:
+    units = ((DAY, "d"), (3600, "h"), (60, "min"), (1, "s"))
+    return next(f"{seconds // size}{unit}" for size, unit in units if seconds % size == 0)
 
 
 def _rule(table: Mapping[str, object], path: Path) -> FolderRule:
@@ -169,7 +199,7 @@ def _at(table: Mapping[str, object], path: Path) -> int | None:
 
 
 def _limit(table: Mapping[str, object], path: Path) -> MirrorLimit:
-    most = table.get("mirror_max", "10%")
+    most = table.get("mirror_max", _MIRROR_MAX)
     try:
         if isinstance(most, bool) or not isinstance(most, int | str):
             raise _error("mirror_max", path)

@@ -22,7 +22,15 @@ from capsa.api.home.addresses import (
     listen_addresses,
     peer_addresses,
 )
-from capsa.api.home.schedule_settings import check_names, parse_command, parse_folders, parse_keep_rules
+from capsa.api.home.schedule_settings import (
+    check_names,
+    folder_table,
+    forget_table,
+    parse_command,
+    parse_folders,
+    parse_keep_rules,
+)
+from capsa.core.backups import FolderRecord
 from capsa.core.members.statements import check_name
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.rules import KeepRules
@@ -61,8 +69,8 @@ _WORD_QUOTES: Final = " \t\r“”„«»"
 """What may surround a value that was copied from a word processor."""
 _HEADER: Final = """\
 # The options of the last 'capsa up'. Options on the command line replace these.
-# What you change here applies when the node starts again ('capsa restart'). Your comments stay. A missing setting has
-# its default.
+# What you change here applies when the node starts again ('capsa restart'); 'keep' and 'forget' within a minute. Your
+# comments stay. A missing setting has its default.
 """
 ABOUT: Final = {
     "listen": ("addresses to listen on; [] means none, port 0 any free port", '["tcp://0.0.0.0:4747"]'),
@@ -121,7 +129,7 @@ ABOUT: Final = {
 }
 """For each setting what it is for, and an example."""
 _OPTIONS: Final = tuple(name for name in ABOUT if name not in {"keep", "forget"})
-"""The settings that are written; people alone write the others."""
+"""The settings that are written when they change; `add_folder` adds to the others."""
 
 
 class HomeSettings(Struct, frozen=True):
@@ -192,10 +200,44 @@ def write_settings(root: Path, settings: HomeSettings) -> None:
         name: value for name in _OPTIONS if (value := getattr(settings, name)) not in {None, getattr(before, name)}
     }
     if changed or text is None:
-        try:
-            write_file(path.resolve(), _revised(_template() if text is None else text, changed).encode())
-        except OSError as error:
-            raise from_os_error(error, f"{path} cannot be written") from None
+        _write(path, _revised(_template() if text is None else text, changed))
+
+
+def add_folder(root: Path, folder: FolderRecord, forget: KeepRules, *, dry_run: bool = False) -> HomeSettings:
+    """Add a `[[keep]]` table to a home's `capsa.toml`, unless it has that folder; return the new settings.
+
+    The rules to `forget` are added only with the first folder, if there are none: they must not cost other folders
+    their snapshots. Raises `UsageError`, and writes nothing, if the file would be invalid.
+    """
+    import tomlkit  # takes 12 ms
+
+    path = root / SETTINGS_FILE
+    text = _read(path) or _template()
+    before = _parse(text, path)
+    if any((rule.key, rule.folder) == (folder.key, folder.folder) for rule in before.keep or ()):
+        return before
+    document, table = tomlkit.parse(text), folder_table(folder)
+    tables: dict[str, object] = {}
+    if forget and before.forget is None and not before.keep:
+        tables["forget"] = forget_table(forget)
+    if isinstance(listed := document.get("keep"), tomlkit.items.Array):  # written as `keep = [{…}]`
+        listed.append(table)
+    else:
+        tables["keep"] = [table]
+    text = f"{document.as_string().rstrip()}\n\n{tomlkit.dumps(tables)}"
+    if len(text.encode(errors="replace")) > _SIZE_MAX or text != text.encode(errors="replace").decode():
+        raise UsageError(f"{folder.folder} cannot be added to {path}: that would be too long, or not UTF-8.")
+    after = _parse(text, path)
+    if not dry_run:
+        _write(path, text)
+    return after
+
+
+def _write(path: Path, text: str) -> None:
+    try:
+        write_file(path.resolve(), text.encode())
+    except OSError as error:
+        raise from_os_error(error, f"{path} cannot be written") from None
 
 
 def _read(path: Path) -> str | None:

@@ -1,6 +1,7 @@
 """Folders that are backed up by themselves.
 
-Begin with `scheduler`, which runs beside the node and starts a process of `run` for each folder that is due.
+Begin with `scheduler`, which starts a process of `run` for each folder that is due; `supervisor` runs it beside the
+node. `backups` stores the schedule in the network, and `resume` takes it over on a new computer.
 
 May use, of the packages beside it: `copies`, `files`, `home`, `keystore`, `publications`, `snapshots`.
 """

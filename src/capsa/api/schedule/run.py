@@ -27,15 +27,18 @@ from capsa.api.keystore.keychain import recall_keys
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.publications.renewal import renewing
 from capsa.api.results import FailedFile, RemovedFile, StoredFile
+from capsa.api.schedule.backups import list_backups, store_settings
+from capsa.api.schedule.resume import resume_backup
 from capsa.api.schedule.settled import SettledSources, check_folder
 from capsa.api.schedule.status import as_note
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot
+from capsa.client.members import read_roster
 from capsa.client.puts.jobs import PutOptions
 from capsa.core.files.mirror import MirrorLimit
 from capsa.core.files.names import SEPARATOR
 from capsa.core.keys import OwnerKeys
-from capsa.core.schedule import Run, RunOrder
+from capsa.core.schedule import FolderRule, Run, RunOrder
 from capsa.errors import CapsaError, ChangedError, LockedError, NoSpaceError, NotFoundError, UsageError
 
 _NICENESS: Final = 10
@@ -48,17 +51,17 @@ _COPIES_S: Final = 120.0
 taken out of the view."""
 
 
-async def run_once(order: RunOrder) -> Run:
-    """Store what is new in a folder; a file that fails does not stop the others."""
+async def run_once(order: RunOrder | str) -> Run:
+    """Store what is new in a folder; given only the path of a home, store its settings."""
     try:
-        check_folder(order.rule.folder, order.history.files)
-        async with watch_node(Path(order.home)) as locked, renewing(locked):
+        if isinstance(order, RunOrder):
+            check_folder(order.rule.folder, order.history.files)
+        async with watch_node(Path(order if isinstance(order, str) else order.home)) as locked, renewing(locked):
             connection = replace(locked, opened=await _open_keys(locked))
-            done = await _keep(connection, order)
-            if order.forget and done.snapshot:
-                with suppress(CapsaError):  # the next snapshot is another chance
-                    await forget_snapshots(connection, SnapshotChoice(folder=(order.rule.key,), own=True), order.forget)
-            return done
+            if isinstance(order, RunOrder):
+                return await keep_folder(connection, order)
+            await store_settings(connection)
+            return Run()
     except LockedError:
         return Run(problem="run 'capsa unlock'", locked=True)
     except CapsaError as error:
@@ -76,10 +79,21 @@ async def _open_keys(connection: HomeConnection) -> OwnerKeys:
         return OwnerKeys.from_entropy(entropy)
 
 
+async def keep_folder(connection: HomeConnection, order: RunOrder) -> Run:
+    """Carry out one run; a file that fails does not stop the others. Raises `CapsaError` if nothing can be stored."""
+    with suppress(CapsaError):  # first, since the computer may be lost during this run; the node tries again
+        await store_settings(connection)
+    if not order.history.kept:
+        await _take_over(connection, order.rule)
+    done = await _keep(connection, order)
+    if order.forget and done.snapshot:
+        with suppress(CapsaError):  # the next snapshot is another chance
+            await forget_snapshots(connection, SnapshotChoice(folder=(order.rule.key,), own=True), order.forget)
+    return done
+
+
 async def _keep(connection: HomeConnection, order: RunOrder) -> Run:
     rule = order.rule
-    if not (order.history.kept or rule.named):
-        await _check_own(connection, rule.key)
     sources = make_sources(
         [rule.folder],
         rule.key,
@@ -139,11 +153,20 @@ async def _finish(connection: HomeConnection, sources: PutSources, mirror: Mirro
     return msgspec.structs.replace(done, snapshot=made, changed=changed, kept_back=kept_back)
 
 
+async def _take_over(connection: HomeConnection, rule: FolderRule) -> None:
+    """Before a folder's first run, raise if it would replace a paused backup, or mix with another computer's."""
+    if any((one.key, one.state) == (rule.key, "paused") for one in (await list_backups(connection)).folders):
+        await resume_backup(connection, rule.key, rule.folder)  # its table was written by hand
+    if not rule.named:
+        await _check_own(connection, rule.key)
+
+
 async def _check_own(connection: HomeConnection, key: str) -> None:
     """Raise if another device of the owner has files there: the two would add versions in turn, without end."""
-    contents, looked_at = await connection.contents(), 0
+    contents, looked_at, home = await connection.contents(), 0, connection.home
+    own = (await read_roster(connection.link, home.network)).predecessors(home.node) | {home.node}
     async for view in contents.scan(key + SEPARATOR):
-        if view.versions[0].dot.device != connection.home.node:
+        if view.versions[0].dot.device not in own:
             raise UsageError(
                 f"{key}/ has files of another device of yours.",
                 f'Give this folder a key of its own in capsa.toml, or go on there with key = "{key}".',
@@ -154,8 +177,8 @@ async def _check_own(connection: HomeConnection, key: str) -> None:
 
 
 def main() -> None:
-    """Read a `RunOrder` from stdin, and write its `Run` to stdout."""
-    order = msgspec.json.decode(sys.stdin.buffer.readline(), type=RunOrder)
+    """Read an order of `run_once` from stdin, and write its `Run` to stdout."""
+    order = msgspec.json.decode(sys.stdin.buffer.readline(), type=RunOrder | str)
     threading.Thread(target=_end_with_node, daemon=True).start()
     os.nice(_NICENESS)
     done = asyncio.run(run_once(order))

@@ -9,6 +9,7 @@ import time
 from asyncio.subprocess import Process
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import ExitStack, aclosing, asynccontextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Final, TypeAlias
 
@@ -80,7 +81,7 @@ class Scheduler:
         self._records = read_records(root)
         self._keep = keep or self._keep_in_process
         self._clock = clock or SystemClock()
-        self._unlocked = unlocked or self._are_keys_open
+        self._unlocked = unlocked or partial(are_keys_open, root)
         self._forget = forget or KeepRules()
         self._changed = {key: asyncio.Event() for key in self._rules}
         self._turn = asyncio.Lock()
@@ -185,31 +186,42 @@ class Scheduler:
                         _log.warning("%s: %s", rule.folder, describe_slower(one.slower))
                     await self._write(replace(self._records, slower={**self._records.slower, rule.key: one.slower}))
 
-    async def _are_keys_open(self) -> bool:
-        link = link_to_node(Home.open(self._root))
-        try:
-            return await ask_how_long(link) > 0
-        except CapsaError:
-            return False
-        finally:
-            link.close()
-
     async def _keep_in_process(self, rule: FolderRule, history: FolderHistory, quiet_s: float) -> Run:
         if (before := self._processes.get(rule.key)) is not None and before.returncode is None:
             return Run(problem=_STALLED)  # not even a signal ends it, and the next one would hang, too
         watched = sum(other.watch for other in self._rules.values())
         snapshot = may_snapshot(rule, history, self._clock.now(), watched=watched)
-        order = msgspec.json.encode(RunOrder(str(self._root), rule, history, quiet_s, snapshot, self._forget))
-        try:
-            process = await start_python(order, "-m", "capsa.api.schedule.run")
-        except CapsaError as error:
-            return Run(problem=error.message.rstrip("."))
-        self._processes[rule.key] = process
-        try:
-            return msgspec.json.decode(await read_result(process, _STALLED_S), type=Run)
-        except TimeoutError:
-            return Run(problem=_STALLED)
-        except msgspec.DecodeError:
-            return Run(problem=_FAILED)
-        finally:
-            await end_process(process)
+        order = RunOrder(str(self._root), rule, history, quiet_s, snapshot, self._forget)
+        return await _run_process(order, partial(self._processes.__setitem__, rule.key))
+
+
+async def are_keys_open(root: Path) -> bool:
+    """Whether the home's node keeps the owner's keys open."""
+    link = link_to_node(Home.open(root))
+    try:
+        return await ask_how_long(link) > 0
+    except CapsaError:
+        return False
+    finally:
+        link.close()
+
+
+async def store_in_process(root: Path) -> Run:
+    """Store the settings of a home's backups in the network, by a process of its own."""
+    return await _run_process(str(root), lambda process: None)
+
+
+async def _run_process(order: RunOrder | str, started: Callable[[Process], None]) -> Run:
+    try:
+        process = await start_python(msgspec.json.encode(order), "-m", "capsa.api.schedule.run")
+    except CapsaError as error:
+        return Run(problem=error.message.rstrip("."))
+    started(process)
+    try:
+        return msgspec.json.decode(await read_result(process, _STALLED_S), type=Run)
+    except TimeoutError:
+        return Run(problem=_STALLED)
+    except msgspec.DecodeError:
+        return Run(problem=_FAILED)
+    finally:
+        await end_process(process)

@@ -1,6 +1,8 @@
 """The state of scheduled and watched folders, in files of the home that `status` reads.
 
 kept.json       the last runs of the folders that `capsa.toml` names
+settings.json   the record of these folders that this computer stored in the network last
+backups.json    the folders of the owner's other computers, as they were when the keys were open last
 problems.json   what is wrong, and whether `on_problem` was told
 watches/        a file for each running `put --watch`, locked for as long as it runs
 """
@@ -13,16 +15,23 @@ import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Final, Protocol, TypeVar
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import astuple
 
-from capsa.api.results import KeptFolder, WatchedFolder, moment_if
+from capsa.api.results import Backup, KeptFolder, WatchedFolder, moment_if
+from capsa.core.backups import VERSION, FolderRecord, SettingsRecord
 from capsa.core.health.alarms import Problem, Trouble
+from capsa.core.ids import NodeId
 from capsa.core.schedule import FolderHistory, FolderRule, history_of, next_time
+from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError
 from capsa.stores.ownership import make_folder, open_or_create, write_file
+
+if TYPE_CHECKING:
+    from capsa.api.home.settings import HomeSettings
 
 T = TypeVar("T")
 
@@ -30,6 +39,8 @@ WATCHES_FOLDER: Final = "watches"
 _COMMANDS_MAX: Final = 256
 RECORDS_FILE: Final = "kept.json"
 TROUBLES_FILE: Final = "problems.json"
+_SETTINGS_FILE: Final = "settings.json"
+_BACKUPS_FILE: Final = "backups.json"
 _log = logging.getLogger(__name__)
 
 
@@ -42,6 +53,13 @@ class KeptRecords(Struct, frozen=True):
     folders: Mapping[str, FolderHistory] = {}
     slower: Mapping[str, str] = {}
     has_passphrase: bool = False
+
+
+class KnownBackups(Struct, frozen=True):
+    """Some `folders`, and a digest of the `circumstances` in which they were listed."""
+
+    folders: tuple[Backup, ...] = ()
+    circumstances: str = ""
 
 
 def read_records(root: Path) -> KeptRecords:
@@ -179,3 +197,56 @@ def watched_folders(root: Path) -> list[WatchedFolder]:
             except BlockingIOError:
                 folders += msgspec.json.decode(file.read(), type=list[WatchedFolder])
     return folders
+
+
+def settings_record(root: Path, node: NodeId, settings: HomeSettings, now: float) -> SettingsRecord:
+    """Return the record of what this computer backs up, and of its last runs."""
+    histories, home, folders = read_records(root).folders if settings.keep else {}, users_home(), []
+    for rule in settings.keep or ():
+        history, path, limit = history_of(rule, histories, now), Path(rule.folder), rule.mirror
+        folders.append(
+            FolderRecord(
+                str("~" / path.relative_to(home) if path.is_relative_to(home) else path),
+                rule.key,
+                rule.every,
+                rule.at,
+                rule.watch,
+                rule.exclude,
+                rule.one_file_system,
+                "" if limit is None else f"{limit.percent}%" if limit.count is None else str(limit.count),
+                int(history.kept),
+                bool(history.problem or history.failed),
+            )
+        )
+    forget = astuple(settings.forget or KeepRules())
+    return SettingsRecord(VERSION, node, int(now), tuple(folders), forget, settings.on_problem or ())
+
+
+def users_home() -> Path:
+    """Return the user's home directory; the root for a user who has none, as in many containers."""
+    try:
+        return Path.home()
+    except RuntimeError:
+        return Path("/")
+
+
+def noted_settings(root: Path, node: NodeId) -> SettingsRecord:
+    """Return the record that this computer stored last; an empty one if it is not known."""
+    return _read(root / _SETTINGS_FILE, SettingsRecord) or SettingsRecord(VERSION, node)
+
+
+def note_settings(root: Path, record: SettingsRecord) -> None:
+    """Save the record that the network has, as `write_records`."""
+    if record != noted_settings(root, record.device):
+        _write(root / _SETTINGS_FILE, record)
+
+
+def known_backups(root: Path) -> KnownBackups:
+    """Return the kept folders of the owner's other computers, as they were last seen with open keys."""
+    return _read(root / _BACKUPS_FILE, KnownBackups) or KnownBackups()
+
+
+def note_backups(root: Path, backups: KnownBackups) -> None:
+    """Save what `known_backups` returns, as `write_records`."""
+    if backups != known_backups(root):
+        _write(root / _BACKUPS_FILE, backups)

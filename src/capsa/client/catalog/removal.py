@@ -6,7 +6,7 @@ another device adds meanwhile are not named, and stay.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, TypeAlias
 
@@ -34,6 +34,7 @@ KEYS_MAX: Final = 4096
 VERSIONS_MAX: Final = 8192
 """Versions that are removed together; a key that has more takes several heads."""
 
+_Version: TypeAlias = str | Mapping[str, str] | None
 _Look: TypeAlias = Callable[[Contents], Awaitable[Sequence[KeyView]]]
 
 
@@ -59,9 +60,9 @@ class Remover:
         self._journal = journal
 
     async def remove(
-        self, keys: Sequence[str], version: str | None = None, expected: Expected | None = None
+        self, keys: Sequence[str], version: _Version = None, expected: Expected | None = None
     ) -> AsyncIterator[Removed]:
-        """Remove all versions of each key, or the one that `version` names; yield the outcomes in order.
+        """Remove all versions of each key, or the one that `version` names (by key); yield the outcomes in order.
 
         A key that does not hold what is `expected` when its removal is recorded fails of a `SurpriseError`.
         A key that fails (it is empty, or a version is retained) keeps all its versions, and does not stop the rest.
@@ -132,7 +133,7 @@ class _Run:
     """The removals of one command, head by head."""
 
     def __init__(
-        self, recorder: Recorder, journal: Journal, version: str | None, expected: Expected | None = None
+        self, recorder: Recorder, journal: Journal, version: _Version, expected: Expected | None = None
     ) -> None:
         self._recorder = recorder
         self._journal = journal
@@ -174,7 +175,8 @@ class _Run:
                 held = version_id(view.versions[0]) if view.versions else None
                 if self._expected is not None and not self._expected(held):
                     raise SurpriseError(view.key)
-                chosen = await _choose(transaction.before, view, self._version, self._recorder.clock.now())
+                wanted = self._version[view.key] if isinstance(self._version, Mapping) else self._version
+                chosen = await _choose(transaction.before, view, wanted, self._recorder.clock.now())
             except CapsaError as error:
                 step.failed.append(Removed(view.key, error=error))
                 continue

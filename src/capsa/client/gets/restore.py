@@ -70,6 +70,8 @@ class Order:
     progress: Progress = field(repr=False, default=ignore_progress)
     all_links: bool = False
     """Whether links are made whatever their targets are."""
+    name: str = ""
+    """What the restored folder is called on the disk, if that was chosen: then it may be there already, empty."""
 
 
 async def selected(contents: Contents, selection: Selection) -> AsyncIterator[VersionEntry]:
@@ -178,13 +180,16 @@ class Restorer:
     def _place(self, version: VersionEntry) -> RestorePath:
         """Return where a version goes, by the names on the disk, which keys may spell differently."""
         place = self._order.selection.place(version.key)
-        return RestorePath(tuple(map(name_of, place.folders)), name_of(place.name), place.inside)
+        names = [*map(name_of, (*place.folders, place.name))]
+        names[0] = self._order.name or names[0]
+        return RestorePath(tuple(names[:-1]), names[-1], place.inside)
 
     async def _begin_folder(self, folder: VersionEntry, kind: Kind) -> None:
         """Make a folder before its first file, so that its files are private from the start."""
         if kind is Kind.FILE:
             with suppress(CapsaError):  # its files will report the same error
-                await self._workers.run(Lane.DISK, self._tree.begin_folder, self._place(folder))
+                begin = partial(self._tree.begin_folder, take_empty=bool(self._order.name))
+                await self._workers.run(Lane.DISK, begin, self._place(folder))
 
     async def _finish_folders(self, folders: Sequence[VersionEntry]) -> None:
         """Set the times and permissions of folders."""

@@ -28,7 +28,7 @@ _OPEN_MAX: Final = 32
 """Folders that are kept open, for the next files in them."""
 _UNSYNCED_MAX: Final = 64
 _FOLDER: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
-_UNFINISHED: Final = 0o1700
+UNFINISHED: Final = 0o1700
 """The mode of a folder that is being restored; the sticky bit distinguishes it from a private folder."""
 _OTHER_PLACE: Final = "Use --force to replace it, or -o for another place."
 _AT_ONCE_SIZE: Final = 1024 * 1024
@@ -131,25 +131,29 @@ class TargetTree:
         self.touch(place)
         return before is None
 
-    def begin_folder(self, place: RestorePath) -> None:
-        """Make a folder, if there is none, that only its owner can use until `finish_folder`, even after a crash."""
+    def begin_folder(self, place: RestorePath, *, take_empty: bool = False) -> None:
+        """Make a folder, if there is none, that only its owner can use until `finish_folder`, even after a crash.
+
+        With `take_empty`, an empty one that is there counts as made here.
+        """
         parent = self.open(place.folders, make=True)
         try:
-            os.mkdir(place.name, _UNFINISHED & MODE_MAX, dir_fd=parent)
+            os.mkdir(place.name, UNFINISHED & MODE_MAX, dir_fd=parent)
         except FileExistsError:
-            return
+            if not take_empty or os.listdir(self.open((*place.folders, place.name))):  # noqa: PTH208 - a descriptor
+                return
         except OSError as error:
             raise _cannot(error, self.path_of(place)) from error
         self._note(place.folders, parent)
         with contextlib.suppress(PermissionError):  # some file systems have no permission bits
-            os.fchmod(self.open((*place.folders, place.name)), _UNFINISHED)
+            os.fchmod(self.open((*place.folders, place.name)), UNFINISHED)
 
     def finish_folder(self, place: RestorePath, mode: int, mtime_ns: int, *, overwrite: bool = False) -> None:
         """Set a folder's time and, if it was begun here or with `overwrite`, its permission bits."""
         folder = self.open((*place.folders, place.name))
         try:
             with contextlib.suppress(PermissionError):  # it may be another user's
-                if overwrite or stat.S_IMODE(os.fstat(folder).st_mode) == _UNFINISHED:
+                if overwrite or stat.S_IMODE(os.fstat(folder).st_mode) == UNFINISHED:
                     os.fchmod(folder, mode & MODE_MAX)
                 os.utime(folder, ns=(mtime_ns, mtime_ns))
         except OSError as error:

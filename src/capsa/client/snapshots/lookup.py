@@ -135,7 +135,7 @@ async def read_snapshots(
     views = [view async for view in contents.scan_all(FOLDER + SEPARATOR) if view.snapshots]
     records: dict[bytes, SnapshotRecord] = {}
     for some in batched([entry for view in views for entry in view.snapshots], LIST_MAX):
-        blocks = await _fetch(link, contents, some, without_lost=without_lost)
+        blocks = await fetch_small(link, contents, some, without_lost=without_lost)
         for entry in some:
             if entry.root not in blocks:
                 continue
@@ -177,7 +177,7 @@ async def versions_shown(link: HomeLink, contents: Contents, keys: Iterable[str]
         known |= unread.leaves | unread.inner
 
 
-async def _fetch(
+async def fetch_small(
     link: HomeLink, contents: Contents, entries: Sequence[VersionEntry], *, without_lost: bool
 ) -> dict[BlockId, memoryview]:
     """Return the blocks of these small files: most come together."""

@@ -13,7 +13,7 @@ from capsa.client.puts.jobs import Job
 from capsa.client.puts.journal import Journal
 from capsa.client.puts.sources import Source
 from capsa.client.snapshots.lookup import FOLDER, StoredSnapshot
-from capsa.core.catalog.entries import Entry, RemovalEntry, VersionEntry
+from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.pages import NewPage
 from capsa.core.files.names import last_part
 from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT, Kind, Root
@@ -68,9 +68,18 @@ class SnapshotFiles:
 
         Also return whether no other node may know of it yet.
         """
+        keyed = {before.entry.key if before else _key_of(record): record for record, before in records}
+        seen = {before.entry.key: before.dots for _, before in records if before}
+        new, withheld = await self.write_files({key: (one.created, one.encode()) for key, one in keyed.items()}, seen)
+        return [StoredSnapshot(new[key], record) for key, record in keyed.items() if key in new], withheld
+
+    async def write_files(
+        self, files: Mapping[str, tuple[int, bytes]], seen: Mapping[str, frozenset[Dot]]
+    ) -> tuple[dict[str, VersionEntry], bool]:
+        """Write files, each a time and its content, in place of the entries that were `seen`; as `write_all`."""
         recorder, owner = self._recorder, self._recorder.owner
-        keys = [before.entry.key if before else _key_of(record) for record, before in records]
-        roots = [_root(key, record) for key, (record, _) in zip(keys, records, strict=True)]
+        keys = list(files)
+        roots = [_root(key, *files[key]) for key in keys]
         pages = [seal_page(owner.keys.convergence, root) for root in roots]
         openings = await self._journal.open([Job(key, _unread) for key in keys], private=False)
         claimed = zip(pages, openings, strict=True)
@@ -95,8 +104,6 @@ class SnapshotFiles:
             for key, root, page, opening in zip(keys, roots, pages, openings, strict=True)
         ]
 
-        seen = {key: before.dots for key, (_, before) in zip(keys, records, strict=True) if before}
-
         async def add(transaction: CatalogTransaction) -> tuple[dict[str, VersionEntry], bool]:
             there = await _there(transaction, keys)
             claims = {entry.claim: entry for some in there.values() for entry in some}
@@ -114,10 +121,7 @@ class SnapshotFiles:
         unused = [entry.claim for entry in entries if entry.key not in new]
         if unused:
             await recorder.release(unused)
-        written = [
-            StoredSnapshot(new[key], record) for key, (record, _) in zip(keys, records, strict=True) if key in new
-        ]
-        return written, withheld
+        return new, withheld
 
     async def remove(self, snapshots: Sequence[StoredSnapshot]) -> None:
         """Remove the files of snapshots from the catalog, unless they changed since; a repeat does nothing."""
@@ -155,8 +159,8 @@ def _key_of(record: SnapshotRecord) -> str:
     return f"{FOLDER}/{format_id(record.device)[:8]}/{moment}-{record.batch.hex()[:8]}"
 
 
-def _root(key: str, record: SnapshotRecord) -> Root:
-    return inline_root(Metadata(last_part(key), MEDIA_TYPE_SNAPSHOT, record.created * 10**9, _MODE), record.encode())
+def _root(key: str, created: int, content: bytes) -> Root:
+    return inline_root(Metadata(last_part(key), MEDIA_TYPE_SNAPSHOT, created * 10**9, _MODE), content)
 
 
 def _unread() -> Source:

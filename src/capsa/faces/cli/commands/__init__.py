@@ -14,6 +14,7 @@ PURPOSES: Final = {
         "join": "join a network with an invite",
         "invite": "make an invite for one person",
         "recover": "get your files back on a new computer",
+        "resume": "restore the folders of a lost computer, and resume their backups",
         "demo": "show a whole network on this computer, in a minute",
     },
     "files": {

@@ -14,7 +14,8 @@ from capsa.api.home.recovery_phrase import read_phrase, wordlist
 from capsa.api.members.replacement import list_replaceable, replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.members.roster import ID_SHOWN
-from capsa.api.results import RecoveredHome
+from capsa.api.results import Backups, RecoveredHome
+from capsa.api.schedule.backups import list_backups
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import ContactCard, parse_card_or_invite
@@ -23,6 +24,7 @@ from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError
 from capsa.faces.cli.commands.init import ids_of, show_ids
 from capsa.faces.cli.commands.peers import show_seen
+from capsa.faces.cli.commands.resume import backup_lines
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.inputs import STDIN, read_pasted, read_text
 from capsa.faces.cli.keys.passphrases import new_passphrase
@@ -86,19 +88,28 @@ async def _recover(
         screen.result(f"answered {home.answered} of {home.others} other members")
         for warning in home.warnings:
             screen.note(warning)
-        replaced = None
+        replaced, backups = None, Backups()
         try:
             name = await _ask_which(connection, screen) if replaces is None else replaces
             replaced = await _replace(connection, name, screen) if name else None
+            backups = await _name_backups(connection, screen)
         finally:  # the home is recovered all the same
             found = {"files": home.files, "answered": home.answered, "warnings": home.warnings}
-            screen.document({**ids_of(home), **found, "replaced": replaced})
+            screen.document({**ids_of(home), **found, "replaced": replaced, "backups": backups})
     screen.say("\nList your files with 'capsa ls', and fetch them with 'capsa get'. Start the node with 'capsa up'.")
 
 
 async def _replace_at_home(options: Namespace, screen: Screen) -> None:
     async with at_home(options, keys=True, members=True) as connection:
-        screen.document({"replaced": await _replace(connection, options.replaces, screen)})
+        replaced = await _replace(connection, options.replaces, screen)
+        screen.document({"replaced": replaced, "backups": await _name_backups(connection, screen)})
+
+
+async def _name_backups(connection: HomeConnection, screen: Screen) -> Backups:
+    backups = await list_backups(connection)
+    for line in backup_lines(backups):
+        screen.result(f"backup   {line}")
+    return backups
 
 
 async def _replace(connection: HomeConnection, name: str, screen: Screen) -> str:

@@ -28,7 +28,7 @@ _NODES_SHOWN: Final = 3
 _FIELDS: Final = (
     "node owner network running admitted listening blocks bytes left peers underreplicated repair distrusted missed "
     "offline damaged disk_failure bin scrub reachable waits_for keys health reasons as_of refusing version files kept "
-    "watched slowed copied"
+    "watched slowed copied backups"
 )
 
 EXAMPLES: Final = (
@@ -87,6 +87,7 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
         ("reachable", _reachable(status)),
         ("keys", _keys(report.keys)),
         *(("keeps", _kept(folder)) for folder in status.kept),
+        *(("backup", safe_line(backup.sentence)) for backup in status.backups),
         *(("watches", _watched(folder)) for folder in status.watched),
         ("copied", describe_copies(joining=status.copied.joining, joined=joined, now=status.as_of.timestamp())),
         ("listens", ", ".join(map(safe_line, status.listening)) or "nowhere"),

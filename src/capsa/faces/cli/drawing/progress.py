@@ -79,6 +79,11 @@ class Progress(AbstractContextManager["Progress"]):
         self._done += size
         self._draw()
 
+    def set(self, done: int, total: int, files: int) -> None:
+        """Show bytes and files that the work counts by itself."""
+        self._done, self._total, self._files = done, total, files
+        self._draw()
+
     def begin(self, name: str) -> None:
         """Show the name of the file that is worked on. From any thread."""
         self._current = safe_line(name)

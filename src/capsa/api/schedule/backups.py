@@ -1,0 +1,195 @@
+"""The kept folders of all of the owner's computers: store this computer's in the network, and list all."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from shlex import quote
+from typing import Final
+
+from blake3 import blake3
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.folder import Home
+from capsa.api.home.settings import read_settings, settings_or_defaults
+from capsa.api.results import Backup, Backups, moment_if
+from capsa.api.schedule.status import (
+    KnownBackups,
+    known_backups,
+    note_backups,
+    note_settings,
+    read_records,
+    settings_record,
+    users_home,
+)
+from capsa.api.snapshots.listing import find_snapshots
+from capsa.api.snapshots.notes import snapshots_turn
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.files.disk_paths import name_of
+from capsa.client.members import read_roster
+from capsa.client.snapshots.lookup import StoredSnapshot, by_number
+from capsa.client.snapshots.settings import read_settings_records, write_settings_record
+from capsa.core.backups import (
+    SETTLED_MAX,
+    VERSION,
+    FolderRecord,
+    SettingsRecord,
+    describe_backup,
+    describe_problem,
+    describe_schedule,
+    is_delicate,
+    is_outdated,
+    mark_of,
+)
+from capsa.core.files.names import is_sound, last_part
+from capsa.core.ids import NodeId, format_id
+from capsa.core.members.roster import Roster
+from capsa.core.schedule import FOLDERS_MAX
+
+SETTINGS_LOCK: Final = "settings.lock"
+
+
+class FoundBackup(Struct, frozen=True):
+    """A kept folder, the `record` of its computer, and the `snapshots` that runs made of it, the newest first."""
+
+    shown: Backup
+    folder: FolderRecord
+    record: SettingsRecord
+    snapshots: Sequence[StoredSnapshot]
+
+
+async def store_settings(connection: HomeConnection, settled: Sequence[bytes] = ()) -> None:
+    """Store what this computer backs up, unless the network has that; add marks of folders that are `settled`."""
+    root, node = connection.home.root, connection.home.node
+    async with snapshots_turn(root, SETTINGS_LOCK):
+        records = await read_settings_records(connection.link, await connection.contents(), frozenset({node}))
+        stored = records.get(node, SettingsRecord(VERSION, node))
+        marks = tuple(dict.fromkeys((*stored.settled, *settled)))[-SETTLED_MAX:]
+        current = replace(settings_record(root, node, read_settings(root), connection.clock.now()), settled=marks)
+        if is_outdated(stored, current):
+            await write_settings_record(connection.files(), stored := current)
+        note_settings(root, stored)
+
+
+async def list_backups(connection: HomeConnection) -> Backups:
+    """Return the kept folders of all of the owner's computers, and what the others run on a problem."""
+    return (await find_backups(connection))[0]
+
+
+async def refresh_backups(connection: HomeConnection, contents: CurrentContents, nodes: int) -> None:
+    """Bring `known_backups` up to date, for those who ask often; the network has so many `nodes`.
+
+    They are listed each hour, and when another computer wrote, a node went, or this one began to keep a folder.
+    """
+    root, node = connection.home.root, connection.home.node
+    heads = sorted(head.digest for head in contents.newest.values() if head.device != node)
+    kept = sorted(key for key, history in read_records(root).folders.items() if history.kept)
+    circumstances = blake3(ascii((heads, nodes, kept, connection.clock.now() // 3600)).encode()).hexdigest()
+    if circumstances != known_backups(root).circumstances:
+        await find_backups(connection, circumstances)
+
+
+async def find_backups(connection: HomeConnection, circumstances: str = "") -> tuple[Backups, list[FoundBackup]]:
+    """Return what `list_backups` does, and the records behind it. Notes the folders for `known_backups`."""
+    home, contents, now = connection.home, await connection.contents(), connection.clock.now()
+    roster = await read_roster(connection.link, home.network)
+    devices = roster.revoked_devices(home.owner) | {node for node, owner in roster.nodes.items() if owner == home.owner}
+    records = await read_settings_records(connection.link, contents, devices)
+    settled = {mark for record in records.values() for mark in record.settled}
+    records[home.node] = settings_record(home.root, home.node, settings_or_defaults(home.root), now)
+    snapshots = [one for one in await find_snapshots(connection) if not one.name and is_sound(one.prefix)]
+    records |= {device: _guessed(device, snapshots) for device in devices - records.keys()}
+    computers = _Computers(home, roster, records, snapshots, now)
+    newest_first = sorted(records.values(), key=lambda record: (-record.written, record.device))
+    found = [
+        one
+        for record in newest_first
+        for one in computers.backups_of(record)
+        if mark_of(record.device, one.shown.key) not in settled
+    ]
+    found.sort(key=lambda one: one.shown.key)
+    if not contents.gaps:
+        note_backups(
+            home.root, KnownBackups(tuple(one.shown for one in found if one.shown.state != "here"), circumstances)
+        )
+    others = [record for record in reversed(newest_first) if record.on_problem and record.device != home.node]
+    commands = {computers.name_of(record.device): record.on_problem for record in others}
+    return Backups(tuple(one.shown for one in found), commands), found
+
+
+def _guessed(device: NodeId, snapshots: Sequence[StoredSnapshot]) -> SettingsRecord:
+    """Return a record, never `written`, of the folders that a computer made snapshots of: capsa 0.2.0 stores none."""
+    keys = list(dict.fromkeys(one.prefix for one in reversed(snapshots) if one.device == device))[:FOLDERS_MAX]
+    folders = tuple(FolderRecord(f"~/{name_of(last_part(key))}", key) for key in keys)
+    return SettingsRecord(VERSION, device, folders=folders)
+
+
+class _Computers(Struct, frozen=True):
+    """The owner's computers as this `home` sees them `now`, with their records and their snapshots without a name."""
+
+    home: Home
+    roster: Roster
+    records: Mapping[NodeId, SettingsRecord]
+    snapshots: Sequence[StoredSnapshot]
+    now: float
+
+    def name_of(self, device: NodeId) -> str:
+        return self.roster.device_name(device) or format_id(device)[:12]
+
+    def backups_of(self, record: SettingsRecord) -> Iterator[FoundBackup]:
+        """Yield the folders of one computer; of a revoked one, those that no other has gone on with."""
+        device, here, living = record.device, self.home.node, self.roster.nodes
+        computer, successor, known = self.name_of(device), self.roster.successor_of(device), bool(record.written)
+        state = "here" if device == here else "elsewhere" if device in living else "stopped"
+        state = "paused" if state == "stopped" and successor == here else state
+        heirs = {"paused": [here], "stopped": [node for node in self.records if node in living]}.get(state, [])
+        continued = {one.key for node in heirs for one in self.records[node].folders if one.kept}
+        places = {one.key: one.folder for one in self.records[here].folders}
+        snapshots = self._snapshots_of(device)
+        for folder in (one for one in record.folders if one.key not in continued):
+            made = [one for one in snapshots if one.prefix == folder.key]
+            last, place = made[0].record if made else None, places.get(folder.key, folder.folder)
+            target = users_home() / place[1:].lstrip("/") if place.startswith("~") else Path(place)
+            next_name = self.name_of(successor) if successor in living else ""
+            shown = Backup(
+                key=folder.key,
+                computer=computer,
+                device=format_id(device),
+                folder=folder.folder,
+                schedule=describe_schedule(folder) if known else "",
+                state=state,
+                last=moment_if(max(folder.kept if device in living else 0, last.created if last else 0)),
+                files=last.files if last else 0,
+                size=last.size if last else 0,
+                target=str(target),
+                refusal=_refusal(folder.key, target, self.home.root) if state == "paused" else "",
+                problem=describe_problem(folder, record.written, computer, self.now) if state == "elsewhere" else "",
+                sentence=describe_backup(folder, computer, state, known=known, successor=next_name),
+            )
+            yield FoundBackup(shown, folder, record, made)
+
+    def _snapshots_of(self, device: NodeId) -> list[StoredSnapshot]:
+        """Return those of a computer, then those of its predecessors; its own by number, whatever its clock did."""
+        before = self.roster.predecessors(device)
+        own = sorted((one for one in self.snapshots if one.device == device), key=by_number)
+        return [*(one for one in self.snapshots if one.device in before), *own][::-1]
+
+
+def _refusal(key: str, target: Path, root: Path) -> str:
+    """Say why a path that a record names is used only if the user names it, too; nothing if it may be used."""
+    path, home = without_links(target), without_links(users_home())
+    if is_delicate(str(path), str(home), str(without_links(root))):
+        why = f"{target} may hold programs or secrets, so capsa does not choose it by itself"
+    elif not path.is_relative_to(home) and not os.path.isdir(path.parent):  # noqa: PTH112 - it never raises
+        why = f"There is no folder {target.parent} here; its disk may not be mounted"
+    else:
+        return ""
+    return f"{why}. Name the place: capsa resume {quote(key)} --restore --folder PATH"
+
+
+def without_links(path: Path) -> Path:
+    """Return where a path leads; unlike `Path.resolve`, this does not raise if links go round."""
+    return Path(os.path.realpath(path))

@@ -1,0 +1,277 @@
+"""Take over a paused backup from a computer that this one replaces: restore its folder and resume it, or dismiss it."""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from contextlib import aclosing, suppress
+from dataclasses import replace as with_fields
+from itertools import pairwise
+from pathlib import Path
+from shlex import quote
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.api.files.get import get_folder
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_status
+from capsa.api.home.schedule_settings import forget_table
+from capsa.api.home.settings import add_folder
+from capsa.api.results import FailedFile, Restoration, Resumption, moment_if
+from capsa.api.schedule.backups import (
+    SETTINGS_LOCK,
+    FoundBackup,
+    find_backups,
+    list_backups,
+    store_settings,
+    without_links,
+)
+from capsa.api.snapshots.create import make_snapshot
+from capsa.api.snapshots.notes import snapshots_turn
+from capsa.client.batches import abatched
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.versions import version_id
+from capsa.client.copies.verification import CopyVerifier
+from capsa.client.files.disk_paths import name_of
+from capsa.client.gets.restore import selected
+from capsa.client.gets.target_tree import UNFINISHED
+from capsa.client.members import read_roster
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
+from capsa.core.backups import describe_schedule, mark_of
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.names import SEPARATOR, spellings
+from capsa.core.files.pages import Kind
+from capsa.core.files.restore_paths import Selection
+from capsa.core.messages import LIST_MAX
+from capsa.core.snapshots.differences import Differences
+from capsa.core.snapshots.moments import show_moment
+from capsa.core.snapshots.rules import KeepRules
+from capsa.core.text.quantities import count_of
+from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, RefusedError, UnreachableError, UsageError
+from capsa.runtime import Lane
+
+INTERRUPTED: Final = "interrupted"
+"""The name of the snapshot that keeps what was stored after the last whole backup: no rule forgets it."""
+_NAMED_MAX: Final = 10
+_COARSE_NS: Final = 2 * 10**9
+"""Some file systems keep times only to two seconds."""
+
+
+async def restore_backup(
+    connection: HomeConnection,
+    key: str,
+    folder: str | os.PathLike[str] | None = None,
+    progress: Callable[[Restoration], None] = lambda restoration: None,
+) -> Restoration:
+    """Restore the last whole backup of a paused folder, by default to its old place; a repeat continues.
+
+    Nothing that is there is overwritten, and a file that fails does not stop the rest.
+    """
+    backup = (await _find(connection, key, "paused"))[0]
+    key, place = backup.shown.key, _place(backup, folder)
+    snapshot = await _last_whole(connection, backup.snapshots)
+    contents = await _contents(connection, snapshot)
+    done = Restoration(key, str(place), moment_if(snapshot.created if snapshot else 0))
+    files = size = 0
+    async for version in selected(contents, Selection(key)):
+        files, size = files + (not version.is_folder_metadata), size + version.size
+    done = replace(done, files_total=files, size_total=size, notes=_choice_notes(backup, snapshot))
+
+    def count(size: int, files: int = 0) -> None:
+        nonlocal done
+        progress(done := replace(done, size=min(done.size + size, done.size_total), files=done.files + files))
+
+    count(0)
+    if not files:
+        return done
+    real, shown = without_links(place), with_fields(connection, view=contents)
+    results = get_folder(shown, (key,), real.parent, name=real.name, overwrite=False, all_links=True, progress=count)
+    async with aclosing(results):
+        async for result in results:
+            if isinstance(result, FailedFile):
+                named = (f"{result.key} is not restored: {result.error.message}",) if done.failed < _NAMED_MAX else ()
+                done = replace(done, failed=done.failed + 1, notes=(*done.notes, *named))
+            count(0, not isinstance(result, FailedFile))
+    return done
+
+
+async def resume_backup(
+    connection: HomeConnection, key: str, folder: str | os.PathLike[str] | None = None, *, anyway: bool = False
+) -> Resumption:
+    """Back up a paused folder from this computer as before, by default from its old place.
+
+    Raises `RefusedError`, with nothing changed, while the folder lacks files of its last whole backup, unless it is to
+    be resumed `anyway`.
+    """
+    found = await _find(connection, key, "paused")
+    backup, root = found[0], connection.home.root
+    key, place = backup.shown.key, _place(backup, folder)
+    snapshot = await _last_whole(connection, backup.snapshots)
+    whole = await _contents(connection, snapshot)
+    later = await _find_later(connection, key, whole if snapshot else None, await connection.contents())
+    if not anyway:
+        await _check_restored(connection, whole, key, place, () if snapshot else later.lost)
+    rule, rules = replace(backup.folder, folder=str(place)), KeepRules(*backup.record.forget)
+    add_folder(root, rule, rules, dry_run=True)
+    notes = await _drop_lost(connection, later)
+    if snapshot and later.readable:
+        await make_snapshot(connection, key, INTERRUPTED)
+        notes.append(
+            f"The snapshot '{INTERRUPTED}' keeps {count_of(later.readable, 'file')} stored after the last whole backup:"
+            f" capsa get -r {quote(key)} --at {INTERRUPTED} -o FOLDER"
+        )
+    async with snapshots_turn(root, SETTINGS_LOCK):
+        used = add_folder(root, rule, rules).forget
+    if rules:
+        table = ", ".join(f"{name} = {value}" for name, value in forget_table(rules).items())
+        fate = (
+            "hold here, too" if rules == used else "are not used, since this computer has rules or folders of its own"
+        )
+        notes.append(f"The [forget] rules of {backup.shown.computer} {fate}: {table}.")
+    await _settle(connection, found)
+    return Resumption(key, str(place), describe_schedule(backup.folder), tuple(notes))
+
+
+async def dismiss_backup(connection: HomeConnection, key: str) -> None:
+    """Stop offering a folder that a revoked computer backed up; its files and snapshots stay."""
+    await _settle(connection, await _find(connection, key, "paused", "stopped"))
+
+
+async def _find(connection: HomeConnection, key: str, *states: str) -> list[FoundBackup]:
+    """Return the backups under a key that are in these states, that of the newest record first."""
+    keys = spellings(key.removesuffix(SEPARATOR))
+    named = [one for one in (await find_backups(connection))[1] if one.shown.key in keys]
+    if found := [one for one in named if one.shown.state in states]:
+        return found
+    if not named:
+        raise NotFoundError(f"No backup called {key} is paused.", "'capsa resume' lists them.")
+    if any(one.shown.state == "here" for one in named):
+        raise RefusedError(f"This computer backs up {key} already.", "'capsa status' shows when it did so last.")
+    computer = named[0].shown.computer
+    raise RefusedError(
+        f"{key} is a backup of {computer}, which this computer has not replaced.",
+        f"If that one is lost, run 'capsa recover --replaces {quote(computer)}'.",
+    )
+
+
+async def _settle(connection: HomeConnection, found: Sequence[FoundBackup]) -> None:
+    await store_settings(connection, [mark_of(one.record.device, one.shown.key) for one in found])
+    await list_backups(connection)  # for `status` with locked keys
+
+
+def _place(backup: FoundBackup, folder: str | os.PathLike[str] | None) -> Path:
+    if folder is None and backup.shown.refusal:
+        raise RefusedError(backup.shown.refusal)
+    place = Path(os.path.abspath(backup.shown.target if folder is None else folder))  # noqa: PTH100 - links stay
+    if folder == "" or not place.name:
+        raise UsageError(f"{backup.shown.key} needs a folder of its own.", "Name one with --folder.")
+    return place
+
+
+async def _contents(connection: HomeConnection, snapshot: StoredSnapshot | None) -> Contents:
+    """Return what a snapshot shows; without one, what the first run had stored."""
+    return open_snapshot(connection.link, snapshot) if snapshot else await connection.contents()
+
+
+async def _last_whole(connection: HomeConnection, snapshots: Sequence[StoredSnapshot]) -> StoredSnapshot | None:
+    """Return the newest snapshot whose new files can be read: a run does not wait long for their copies."""
+    for snapshot, earlier in pairwise(snapshots):
+        before, after = (open_snapshot(connection.link, one) for one in (earlier, snapshot))
+        try:
+            if not snapshot.record.lacking or not (await _find_later(connection, snapshot.prefix, before, after)).lost:
+                return snapshot
+        except LostConnectionError:
+            raise
+        except (IntegrityError, NotFoundError, UnreachableError):  # its list of files has no copy, either
+            continue
+    return snapshots[-1] if snapshots else None
+
+
+def _choice_notes(backup: FoundBackup, snapshot: StoredSnapshot | None) -> tuple[str, ...]:
+    if snapshot is None:
+        return (f"{backup.shown.computer} never finished a backup of {backup.shown.key}: files may be missing.",)
+    if snapshot is backup.snapshots[0]:
+        return ()
+    newest, used = show_moment(backup.snapshots[0].created), show_moment(snapshot.created)
+    return (f"The backup of {newest} has files that no computer that answers has; that of {used} is used.",)
+
+
+class _Later(Struct):
+    """What was stored after some moment: how many files are `readable`, and the ids of `lost` versions by their keys.
+
+    These are lost for `certain` if all members answered.
+    """
+
+    readable: int
+    lost: dict[str, str]
+    certain: bool = False
+
+
+async def _find_later(connection: HomeConnection, key: str, before: Contents | None, after: Contents) -> _Later:
+    roots = [*before.roots.values()] if before else []
+    differences = Differences(roots, [*after.roots.values()], KeyRange.under(key + SEPARATOR))
+    later, verifier = _Later(0, {}), CopyVerifier(connection.link)
+
+    async def versions() -> AsyncIterator[VersionEntry]:
+        while (found := await after.drive(differences.next_one())) is not None:
+            if found.after is not None:
+                later.lost[found.key] = version_id(found.after)
+                yield found.after
+
+    async for verified in verifier.verify(versions()):
+        if not verified.lost and verified.copies.durable > verified.copies.offline:
+            later.readable += 1
+            del later.lost[verified.key]
+    if later.lost and not verifier.away:
+        roster = await read_roster(connection.link, connection.home.network)
+        later.certain = (await ask_status(connection.link)).alive >= len(roster.nodes) - 1
+    return later
+
+
+async def _drop_lost(connection: HomeConnection, later: _Later) -> list[str]:
+    """Remove versions that never reached another computer, since no snapshot would be whole with them; tell of them."""
+    if not later.lost:
+        return []
+    keys = list(later.lost)
+    names = ", ".join(keys[:_NAMED_MAX]) + (", …" if len(keys) > _NAMED_MAX else "")
+    files = f"{count_of(len(keys), 'new or changed file')} of the last run"
+    if not later.certain:
+        return [f"No computer that answers has {files}: {names}. When all answer, run 'capsa verify'."]
+    async for _ in connection.files().remover.remove(keys, later.lost):
+        pass
+    return [f"Lost, since they had reached no other computer: {files}: {names}."]
+
+
+async def _check_restored(
+    connection: HomeConnection, contents: Contents, key: str, place: Path, lost: Collection[str]
+) -> None:
+    """Raise `RefusedError` if the folder lacks files of the `contents` that are not `lost`."""
+    real, count, first = without_links(place), 0, ""
+
+    def lacking(versions: Sequence[VersionEntry]) -> list[str]:
+        paths = (real.joinpath(*map(name_of, one.key[len(key) :].split(SEPARATOR))) for one in versions)
+        return [one.key for one, path in zip(versions, paths, strict=True) if one.key not in lost and _lacks(path, one)]
+
+    async for some in abatched(selected(contents, Selection(key)), LIST_MAX):
+        keys = await connection.workers.run(Lane.SEAL, lacking, some)
+        count, first = count + len(keys), first or next(iter(keys), "")
+    if count:
+        raise RefusedError(
+            f"{place} lacks {count_of(count, 'file')} of its backup, such as {first}.",
+            f"Restore them with 'capsa resume {quote(key)} --restore', or add --anyway if that is meant.",
+        )
+
+
+def _lacks(path: Path, version: VersionEntry) -> bool:
+    """Whether a file is missing, emptied or older than the stored one; one that was changed since is not."""
+    with suppress(OSError):
+        found = path.lstat()
+        if version.kind is Kind.FOLDER:
+            return stat.S_IMODE(found.st_mode) == UNFINISHED
+        is_older = found.st_mtime_ns < version.mtime_ns - _COARSE_NS
+        return version.kind is Kind.FILE and (is_older or found.st_size == 0 < version.size)
+    return not version.is_folder_metadata  # its files are counted

@@ -1,0 +1,76 @@
+"""Follow `capsa.toml` beside a running node: keep the folders that it names, and store these settings in the network.
+
+The scheduler is loaded when it is needed, since most nodes keep no folder.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import replace
+
+from capsa.api.home.folder import Home
+from capsa.api.home.settings import HomeSettings, read_settings
+from capsa.api.schedule.status import noted_settings, settings_record
+from capsa.core.backups import is_outdated
+from capsa.core.schedule import Pace, Run
+from capsa.errors import CapsaError
+from capsa.runtime import Clock, Lane, Workers, flat_task_group
+
+LOOK_S: Final = 10.0
+_log = logging.getLogger(__name__)
+
+
+class Supervisor:
+    """Runs the scheduler of a home, anew whenever its kept folders or its rules of forgetting change."""
+
+    def __init__(self, home: Home, settings: HomeSettings, workers: Workers, clock: Clock) -> None:
+        self._home = home
+        self._settings = settings
+        self._workers = workers
+        self._clock = clock
+
+    async def run(self) -> None:
+        """Follow the settings until cancelled. While the file is invalid, the last valid ones hold."""
+        async with flat_task_group() as group:
+            group.create_task(self._store_settings())
+            while True:
+                used = self._settings
+                keeping = group.create_task(self._keep(used))
+                while (self._settings.keep, self._settings.forget) == (used.keep, used.forget):
+                    await asyncio.sleep(LOOK_S)
+                    with suppress(CapsaError):
+                        self._settings = await self._workers.run(Lane.DISK, read_settings, self._home.root)
+                keeping.cancel()
+                await asyncio.wait([keeping])
+
+    async def _keep(self, settings: HomeSettings) -> None:
+        if settings.keep:
+            from capsa.api.schedule.scheduler import Scheduler
+
+            await Scheduler(self._home.root, settings.keep, self._workers, forget=settings.forget).run()
+
+    async def _store_settings(self) -> None:
+        """Store the settings when the network has older ones; after a failure, ever less often."""
+        loop, root, pace, last = asyncio.get_running_loop(), self._home.root, Pace(), Run()
+        while True:
+            await asyncio.sleep(LOOK_S)
+            if not await self._workers.run(Lane.DISK, self._is_outdated):
+                pace = Pace()
+                continue
+            from capsa.api.schedule.scheduler import are_keys_open, store_in_process
+
+            if loop.time() >= pace.rest_until or (last.locked and await are_keys_open(root)):
+                before, last = last, await store_in_process(root)
+                pace = pace.failed(loop.time())  # also if it worked: its note may not have been written
+                if last.problem and last.problem != before.problem:
+                    _log.warning("the settings of backups are not stored in the network yet: %s", last.problem)
+
+    def _is_outdated(self) -> bool:
+        root, node = self._home.root, self._home.node
+        stored = noted_settings(root, node)
+        current = settings_record(root, node, self._settings, self._clock.now())
+        return is_outdated(stored, replace(current, settled=stored.settled))

@@ -1,0 +1,60 @@
+"""Read and write the small files in which the owner's computers record what they back up.
+
+They have the media type of snapshots, which no command lists or changes, and lie where none looks for snapshots.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.link import HomeLink
+from capsa.client.puts.file_writer import Files
+from capsa.client.snapshots.lookup import fetch_small
+from capsa.client.snapshots.recorder import SnapshotFiles
+from capsa.core.backups import SettingsRecord
+from capsa.core.batches import batched
+from capsa.core.encryption import unseal
+from capsa.core.files.names import SEPARATOR
+from capsa.core.files.pages import INLINE_SIZE_MAX, parse_root
+from capsa.core.ids import BlockId, NodeId, format_id
+from capsa.core.keys import Label
+from capsa.core.messages import LIST_MAX
+from capsa.errors import FormatError, IntegrityError, RefusedError
+
+_PREFIX: Final = ".capsa-settings" + SEPARATOR
+
+
+async def read_settings_records(
+    link: HomeLink, contents: Contents, devices: frozenset[NodeId]
+) -> dict[NodeId, SettingsRecord]:
+    """Return the records of these devices, without those that are lost or invalid.
+
+    One that cannot be read now is a gap of the `contents`, or raises `UnreachableError`, as for snapshots.
+    """
+    keys = {_key_of(device): device for device in devices}
+    views = await contents.look_up_all(keys)
+    records: dict[NodeId, SettingsRecord] = {}
+    for some in batched([view.snapshots[0] for view in views.values() if view.snapshots], LIST_MAX):
+        blocks = await fetch_small(link, contents, some, without_lost=True)
+        for entry in (one for one in some if one.root in blocks):
+            with suppress(FormatError, IntegrityError):
+                root = parse_root(unseal(entry.root_key, Label.SEAL_PAGE, blocks[BlockId(entry.root)]))
+                if (record := SettingsRecord.parse(root.inline)).device == keys[entry.key]:
+                    records[record.device] = record
+    return records
+
+
+async def write_settings_record(files: Files, record: SettingsRecord) -> None:
+    """Write a record in place of the earlier ones of its device; `RefusedError` if it is too long."""
+    key, content = _key_of(record.device), record.encode()
+    if len(content) > INLINE_SIZE_MAX:
+        raise RefusedError("capsa.toml is too long to be stored.", "Move patterns of 'exclude' to .capsaignore files.")
+    earlier = frozenset(entry.dot for entry in (await (await files.catalog.contents()).look_up(key)).snapshots)
+    writer = SnapshotFiles(files.recorder, files.journal)
+    await writer.write_files({key: (record.written, content)}, {key: earlier} if earlier else {})
+
+
+def _key_of(device: NodeId) -> str:
+    return _PREFIX + format_id(device)

@@ -1,0 +1,148 @@
+"""The record in which a computer tells its owner's others what it backs up, and what these make of it.
+
+A record is input from outside: a thief of the owner's keys may have written it.
+"""
+
+from __future__ import annotations
+
+from shlex import quote
+from typing import Annotated, Final, TypeAlias
+
+import msgspec
+from blake3 import blake3
+from msgspec import Meta
+from msgspec.structs import replace
+
+from capsa.core.catalog.entries import Count, Device
+from capsa.core.encoding import decode, encode
+from capsa.core.files.names import is_sound
+from capsa.core.files.pages import INLINE_SIZE_MAX
+from capsa.core.ids import Buffer
+from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX
+from capsa.core.text.quantities import count_of
+from capsa.errors import FormatError
+
+VERSION: Final = 1
+SETTLED_MAX: Final = 500
+_MARK_SIZE: Final = 8
+_FAILURE_LAG_S: Final = 3600
+_RUN_LAG_S: Final = 6 * 3600
+"""A record tells of failures, and of runs, so much later at most: each one makes the catalog grow."""
+_NIGHT: Final = 6 * 60
+_UNITS: Final = ((DAY, "day"), (3600, "hour"), (60, "minute"), (1, "second"))
+_SYSTEM: Final = frozenset(
+    "applications bin boot dev etc lib lib32 lib64 library opt private proc root run sbin system sys usr var".split()  # noqa: SIM905
+)
+
+Mark: TypeAlias = Annotated[bytes, Meta(min_length=_MARK_SIZE, max_length=_MARK_SIZE)]
+
+
+class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
+    """A `[[keep]]` table, as `FolderRule`; `~` stands for the home directory, `mirror_max` is empty without a mirror.
+
+    Its last run began at `kept` (Unix seconds; 0: never), and may have `failed`.
+    """
+
+    folder: Annotated[str, Meta(max_length=4096)]
+    key: str
+    every: Annotated[int, Meta(ge=EVERY_SECONDS[0], le=EVERY_SECONDS[1])] = DAY
+    at: Annotated[int, Meta(ge=0, lt=24 * 60)] | None = None
+    watch: bool = False
+    exclude: tuple[str, ...] = ()
+    one_file_system: bool = False
+    mirror_max: Annotated[str, Meta(max_length=20)] = ""
+    kept: Count = 0
+    failed: bool = False
+
+
+class SettingsRecord(msgspec.Struct, frozen=True, array_like=True):
+    """What a `device` backs up, as it was `written` (Unix seconds). Grows.
+
+    `forget` has the numbers of `KeepRules`. `settled` marks the folders of others that it resumed or dismissed.
+    """
+
+    version: Annotated[int, Meta(ge=VERSION, le=VERSION)]
+    device: Device
+    written: Count = 0
+    folders: Annotated[tuple[FolderRecord, ...], Meta(max_length=FOLDERS_MAX)] = ()
+    forget: Annotated[tuple[Count, ...], Meta(min_length=7, max_length=7)] = (0,) * 7
+    on_problem: Annotated[tuple[str, ...], Meta(max_length=64)] = ()
+    settled: Annotated[tuple[Mark, ...], Meta(max_length=SETTLED_MAX)] = ()
+
+    @classmethod
+    def parse(cls, content: Buffer) -> SettingsRecord:
+        """Read the content of such a file; raises `FormatError`."""
+        record = decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
+        for one in record.folders:
+            if not is_sound(one.key) or "\0" in one.folder or not f"{one.folder}/".startswith(("/", "~/")):
+                raise FormatError("A stored schedule has an invalid name or path.")
+        return record
+
+    def encode(self) -> bytes:
+        return encode(self)
+
+
+def mark_of(device: bytes, key: str) -> bytes:
+    """Return what stands for one folder of one computer among those that are `settled`."""
+    return blake3(device + key.encode()).digest(_MARK_SIZE)
+
+
+def is_outdated(stored: SettingsRecord, current: SettingsRecord) -> bool:
+    """Whether a record is to be written anew: at once if settings changed, else seldom."""
+
+    def settings(record: SettingsRecord) -> SettingsRecord:
+        return replace(record, written=0, folders=tuple(replace(one, kept=0, failed=False) for one in record.folders))
+
+    if settings(stored) != settings(current):
+        return True
+    same_failures = [one.failed for one in stored.folders] == [one.failed for one in current.folders]
+    lag = _RUN_LAG_S if same_failures else _FAILURE_LAG_S
+    return stored.folders != current.folders and not 0 <= current.written - stored.written < lag
+
+
+def describe_schedule(folder: FolderRecord) -> str:
+    """Say when a folder is backed up: `every night at 03:00`, `every 12 hours`."""
+    if folder.watch:
+        return "after every change"
+    if folder.at is not None:
+        return f"every {'night' if folder.at < _NIGHT else 'day'} at {folder.at // 60:02}:{folder.at % 60:02}"
+    size, unit = next(pair for pair in _UNITS if folder.every % pair[0] == 0)
+    return f"every {unit if folder.every == size else count_of(folder.every // size, unit)}"
+
+
+def describe_backup(folder: FolderRecord, computer: str, state: str, *, known: bool, successor: str = "") -> str:
+    """Say how a folder is or was backed up, and what to do; `state` as in `capsa.api.Backup`.
+
+    Without a record, schedule and path are not `known`. `successor` names another computer that replaced that one.
+    """
+    how = f"backed up {describe_schedule(folder)} from {folder.folder}" if known else "in snapshots made"
+    if state in ("here", "elsewhere"):
+        return f"{folder.key} is {how} on {'this computer' if state == 'here' else computer}"
+    if state == "paused":
+        then = f"restore it, then resume: capsa resume {quote(folder.key)} --restore{'' if known else ' --folder PATH'}"
+    else:
+        then = f"it is paused on {successor}" if successor else f"to go on: capsa recover --replaces {quote(computer)}"
+    return f"{folder.key} {'was' if known else 'is'} {how} on {computer}; {then}"
+
+
+def describe_problem(folder: FolderRecord, written: int, computer: str, now: float) -> str:
+    """Say that another computer's backup failed or is overdue, by its record; a day is granted."""
+    if folder.failed:
+        return f"The backup of {folder.key} failed on {computer}"
+    since = folder.kept or written
+    if since and now >= since + (folder.every if folder.at is None else DAY) + DAY:
+        return f"{computer} has not backed up {folder.key} for {count_of(int(now - since) // DAY, 'day')}"
+    return ""
+
+
+def is_delicate(path: str, home: str, own: str) -> bool:
+    """Whether files at a path may be run or trusted, or are secrets: then a record alone must not choose it.
+
+    `home` is the user's home directory, `own` capsa's home. All are absolute, without links. Case is ignored.
+    """
+    there, users, capsas = (f"{one.casefold().rstrip('/')}/" for one in (path, home, own))
+    if users.startswith(there) or capsas.startswith(there) or there.startswith(capsas):
+        return True
+    is_users = users != "/" and there.startswith(users)
+    parts = there.removeprefix(users if is_users else "/").split("/")
+    return parts[0] in ({"bin", "library"} if is_users else _SYSTEM) or any(part.startswith(".") for part in parts)

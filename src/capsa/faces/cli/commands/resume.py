@@ -1,0 +1,99 @@
+"""`resume`: take over the backups of a computer that this one replaces."""
+
+from __future__ import annotations
+
+import json
+import time
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from capsa.api.home.builds import this_build
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import Backups, Restoration
+from capsa.api.schedule.backups import list_backups
+from capsa.api.schedule.resume import dismiss_backup, restore_backup, resume_backup
+from capsa.core.snapshots.moments import show_moment
+from capsa.core.text.quantities import count_of, show_size
+from capsa.errors import UsageError
+from capsa.faces.cli.drawing.progress import Progress
+from capsa.faces.cli.options import add_keys, expanded
+from capsa.faces.cli.output import Screen, safe_line
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "After 'capsa recover --replaces', the scheduled backups of the lost computer are paused. Without KEY, lists those "
+    "of all your computers. --restore first restores the last whole backup, and overwrites nothing; run it again to "
+    "continue. A backup is not resumed while its folder lacks files."
+)
+EXAMPLES: Final = (
+    ("capsa resume", "list the scheduled backups, and see which are paused"),
+    ("capsa resume documents --restore", "restore a folder to its old place, and back it up as before"),
+    ("capsa resume documents --restore --folder ~/Papers", "the same in another place"),
+    ("capsa resume music --dismiss", "do not back it up here; its files stay stored"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("key", nargs="?", metavar="KEY", help="a paused backup; default: list all")
+    parser.add_argument("--restore", action="store_true", help="first restore the folder from its last whole backup")
+    parser.add_argument("--folder", type=expanded, metavar="PATH", help="the folder here; default: its old place")
+    parser.add_argument("--anyway", action="store_true", help="resume although the folder lacks files")
+    parser.add_argument("--dismiss", action="store_true", help="do not resume it, and stop listing it")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """List the backups, or restore, resume or dismiss one."""
+    resumes = options.restore or options.anyway or options.folder is not None
+    if options.key is None and (resumes or options.dismiss):
+        raise UsageError("No backup was named.", "'capsa resume' lists them.")
+    if options.dismiss and resumes:
+        raise UsageError("--dismiss neither restores nor resumes.", "Leave out the other options.")
+    async with at_home(options, keys=True, members=True) as connection:
+        if options.key is None:
+            screen.document(backups := await list_backups(connection))
+            screen.result("\n".join(backup_lines(backups)) or "None of your computers has scheduled backups.")
+        elif options.dismiss:
+            await dismiss_backup(connection, options.key)
+            screen.document({"key": options.key, "dismissed": True})
+            screen.say(safe_line(f"{options.key} is not backed up here. Its files and snapshots stay."))
+        else:
+            if options.restore:
+                await _restore(connection, options, screen)
+            await _resume(connection, options, screen)
+
+
+def backup_lines(backups: Backups) -> list[str]:
+    """Name each kept folder, and each command that another computer ran on a problem."""
+    lines = [backup.sentence for backup in backups.folders]
+    for computer, words in backups.on_problem.items():
+        lines.append(f"{computer} has on_problem = {json.dumps(words)}. Copy it to capsa.toml only if you know it.")
+    return [safe_line(line) for line in lines]
+
+
+async def _restore(connection: HomeConnection, options: Namespace, screen: Screen) -> None:
+    with Progress(screen, "restore", None, time.monotonic) as progress:
+
+        def show(state: Restoration) -> None:
+            progress.set(state.size, state.size_total, state.files)
+
+        progress.begin(options.key)
+        async with progress.watching(connection):
+            done = await restore_backup(connection, options.key, options.folder, show)
+    screen.document(done)
+    made = f", as of {show_moment(done.made.timestamp())}" if done.made else ""
+    files = f"{done.files:,} of {count_of(done.files_total, 'file')}"
+    screen.say(safe_line(f"{done.folder}: restored {files}, {show_size(done.size)}{made}"))
+    for note in done.notes:
+        screen.note(safe_line(note))
+
+
+async def _resume(connection: HomeConnection, options: Namespace, screen: Screen) -> None:
+    screen.document(done := await resume_backup(connection, options.key, options.folder, anyway=options.anyway))
+    screen.say(safe_line(f"{done.key} is backed up {done.schedule} from {done.folder}."))
+    for note in done.notes:
+        screen.note(safe_line(note))
+    if not connection.facts.serving:
+        screen.note("Backups need a running node: start it with 'capsa up'.")
+    elif connection.facts.version != str(this_build()):
+        screen.note("Another version of capsa runs the node: run 'capsa restart'.")

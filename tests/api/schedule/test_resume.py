@@ -1,0 +1,401 @@
+"""A computer with kept folders is lost, and another takes its place. Ben, who has the copies, runs in this process."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import stat
+from contextlib import asynccontextmanager, suppress
+
+import pytest
+
+import capsa
+from capsa.api.home.connection import connect_home
+from capsa.api.home.settings import read_settings
+from capsa.api.keystore.unlock import unlock_with
+from capsa.api.schedule import run, supervisor
+from capsa.api.schedule.backups import store_settings
+from capsa.api.schedule.status import known_backups, noted_settings
+from capsa.client.snapshots.recorder import SnapshotFiles
+from capsa.core.ids import format_id
+from capsa.core.schedule import FolderHistory, RunOrder
+from capsa.core.snapshots.rules import KeepRules
+from capsa.errors import NotFoundError, RefusedError, UsageError
+
+pytestmark = pytest.mark.full
+
+NIGHTLY = """
+on_problem = ["/bin/tell-me", "backup"]
+[forget]
+keep_daily = 30
+keep_within = "2d"
+[[keep]]
+folder = "~/Documents"
+key = "documents"
+at = "03:00"
+exclude = ["*.tmp", 'a "b"']
+mirror = true
+mirror_max = "30%"
+"""
+
+
+class Computer:
+    """One of Ann's computers: a home directory, and capsa's home in it."""
+
+    def __init__(self, house, name):
+        self.house, self.name = house, name
+        self.user = house.folder / name
+        self.root, self.documents = self.user / ".capsa", self.user / "Documents"
+        self.user.mkdir()
+
+    def sit_down(self):
+        self.house.monkeypatch.setenv("HOME", str(self.user))
+
+    def client(self):
+        self.sit_down()
+        return capsa.AsyncClient(self.root)
+
+    def connected(self):
+        self.sit_down()
+        return connect_home(self.root, unlock=unlock_with(None), settle=5.0)
+
+    def set(self, settings):
+        (self.root / "capsa.toml").write_text(settings)
+
+    def write(self, **files):
+        self.documents.mkdir(exist_ok=True)
+        for name, content in files.items():
+            (self.documents / name).write_bytes(content)
+
+    async def night(self, history=None):
+        async with self.connected() as connection:
+            settings = read_settings(self.root)
+            order = RunOrder(str(self.root), settings.keep[0], history or FolderHistory(), 0.0, True, KeepRules())
+            return await run.keep_folder(connection, order)
+
+
+class House:
+    def __init__(self, folder, monkeypatch):
+        self.folder, self.monkeypatch = folder, monkeypatch
+        self.ben = folder / "ben"
+
+    async def invite(self):
+        async with capsa.AsyncClient(self.ben) as ben:
+            return (await ben.invite()).invite
+
+    async def first(self, settings=NIGHTLY):
+        laptop = Computer(self, "laptop")
+        self.phrase = (await asyncio.to_thread(capsa.join, await self.invite(), laptop.root, name="laptop")).phrase
+        laptop.set(settings)
+        return laptop
+
+    async def next(self, name, replaces=""):
+        new = Computer(self, name)
+        new.sit_down()
+        card = await self.invite()
+        new.recovered = await asyncio.to_thread(
+            capsa.recover, self.phrase, card, new.root, name=name, replaces=replaces
+        )
+        return new
+
+
+@asynccontextmanager
+async def running(root, **options):
+    ready = asyncio.Event()
+    node = asyncio.create_task(capsa.run_node(root, ready=lambda _: ready.set(), lan=False, **options))
+    try:
+        await asyncio.wait([node, waiting := asyncio.create_task(ready.wait())], return_when=asyncio.FIRST_COMPLETED)
+        waiting.cancel()
+        yield
+    finally:
+        node.cancel()
+        with suppress(asyncio.CancelledError):
+            await node
+
+
+@pytest.fixture
+async def house(tmp_path, monkeypatch):
+    house = House(tmp_path, monkeypatch)
+    capsa.create_home(house.ben, name="Ben", copies=1)
+    async with running(house.ben, listen=["tcp://127.0.0.1:0"], capacity="100MB"):
+        yield house
+
+
+async def until(holds):
+    async with asyncio.timeout(60):
+        while not await holds():  # noqa: ASYNC110 - another process makes it true
+            await asyncio.sleep(0.05)
+
+
+def tree(folder):
+    """All that a restore must bring back."""
+    found = {}
+    for path in (folder, *folder.rglob("*")):
+        status = path.lstat()
+        content = path.readlink() if path.is_symlink() else path.read_bytes() if path.is_file() else None
+        found[str(path.relative_to(folder))] = (stat.filemode(status.st_mode), status.st_mtime_ns, content)
+    return found
+
+
+async def keys(client):
+    return [file.key.removeprefix("documents/") async for file in client.ls()]
+
+
+async def test_a_folder_comes_back_paused_then_whole_and_its_next_backup_follows_it(house):
+    laptop = await house.first()
+    laptop.write(letter=b"Dear Ben", film=os.urandom(1_200_000), draft=b"x", nothing=b"")
+    (laptop.documents / "empty").mkdir(0o750)
+    (laptop.documents / "closed").mkdir()
+    (laptop.documents / "closed" / os.fsdecode(b"caf\xe9")).write_text("in a folder that cannot be written")
+    (laptop.documents / "closed").chmod(0o555)
+    (laptop.documents / "outside").symlink_to("/nowhere/at/all")
+    (laptop.documents / "letter").chmod(0o600)
+    laptop.documents.chmod(0o710)
+    await laptop.night()
+
+    new = await house.next("new", "laptop")
+    [paused] = new.recovered.backups.folders
+    assert (paused.state, paused.computer, paused.target, paused.files) == ("paused", "laptop", str(new.documents), 7)
+    assert paused.sentence.startswith(
+        "documents was backed up every night at 03:00 from ~/Documents on laptop; restore"
+    )
+    assert new.recovered.backups.on_problem == {"laptop": ("/bin/tell-me", "backup")}
+    assert known_backups(new.root).folders == (paused,)
+    new.set("# mine\nzone = 'attic'  # upstairs")
+    new.documents.mkdir()  # as a new system has it
+    async with new.client() as client:
+        status = await client.status()
+        assert status.backups == (paused,) and "The backup of documents from laptop is paused." in status.sentence
+        with pytest.raises(RefusedError, match="lacks 7 files"):
+            await client.resume_backup("documents")
+        assert read_settings(new.root).keep is None
+        steps = []
+        done = await client.restore_backup("documents", progress=steps.append)
+        assert tree(new.documents) == tree(laptop.documents)
+        assert (steps[0].files, steps[0].files_total, steps[-1]) == (0, 7, done)
+        assert (done.files, done.size, done.failed, done.notes) == (7, done.size_total, 0, ())
+        assert await client.restore_backup("documents") == done
+        await client.resume_backup("documents")
+        assert [one.state for one in (await client.backups()).folders] == ["here"]
+    assert not known_backups(new.root).folders
+    assert (new.root / "capsa.toml").read_text().startswith("# mine\nzone = 'attic'  # upstairs\n")
+    now = read_settings(new.root)
+    before = read_settings(laptop.root)  # in which ~ is the new home directory
+    assert (now.keep, now.forget, now.on_problem) == (before.keep, before.forget, None)
+
+    (new.documents / "draft").unlink()
+    new.write(letter=b"Dear Cleo")
+    assert not (await new.night()).kept_back
+    async with new.client() as client:
+        assert "draft" not in await keys(client)
+        assert [len(await client.history(f"documents/{name}")) for name in ("film", "letter")] == [1, 2]
+
+
+async def test_the_run_in_which_the_computer_was_lost_is_not_restored_and_not_lost(house):
+    laptop = await house.first()
+    laptop.write(letter=b"Monday", plan=b"Monday", note=b"Monday")
+    await laptop.night()
+    monday = tree(laptop.documents)
+    async with laptop.client() as client:
+        await client.write("documents/letter", b"Tuesday", new_version=True)
+        await client.write("documents/new", b"Tuesday")
+        await client.write("documents/plan", b"never copied", new_version=True, copies=0)
+        await client.write("documents/sub/only here", os.urandom(200_000), copies=0)
+
+    new = await house.next("new", "laptop")
+    async with new.client() as client:
+        await client.restore_backup("documents")
+        assert tree(new.documents) == monday
+        lost, kept, _ = (await client.resume_backup("documents")).notes
+        assert lost.startswith("Lost") and "documents/plan, documents/sub/only here" in lost
+        assert "keeps 2 files" in kept
+    (new.documents / "note").unlink()
+    assert not (await new.night()).kept_back
+    async with new.client() as client:
+        assert await keys(client) == ["letter", "new", "plan"]
+        assert await client.read("documents/letter") == b"Monday"
+        assert [await client.read(f"documents/{name}", at="interrupted") for name in ("letter", "new")] == [
+            b"Tuesday"
+        ] * 2
+
+
+async def test_files_are_not_given_up_while_a_member_may_have_them(house):
+    laptop = await house.first()
+    laptop.write(letter=b"Monday")
+    await laptop.night()
+    await asyncio.to_thread(capsa.join, await house.invite(), house.folder / "cleo", name="Cleo")  # and is off since
+    async with laptop.client() as client:
+        await client.write("documents/new", b"Tuesday", copies=0)
+    new = await house.next("new", "laptop")
+    async with new.client() as client:
+        await client.restore_backup("documents")
+        assert "No computer that answers has" in (await client.resume_backup("documents")).notes[0]
+        assert await keys(client) == ["letter", "new"]
+
+
+async def test_a_snapshot_whose_files_were_still_being_copied_is_not_the_last_whole_one(house):
+    laptop = await house.first()
+    laptop.write(letter=b"Monday")
+    await laptop.night()
+    monday = tree(laptop.documents)
+    async with laptop.client() as client:
+        await client.write("documents/film", os.urandom(200_000), copies=0)
+        await client.write("documents/note", b"Tuesday", copies=2)  # there is only one other computer
+        assert (await client.snapshot("documents")).lacking
+    new = await house.next("new", "laptop")
+    async with new.client() as client:
+        done = await client.restore_backup("documents")
+    assert tree(new.documents) == monday
+    assert not done.failed and "is used" in done.notes[0]
+
+
+async def test_a_computer_that_is_lost_in_its_first_night_is_covered(house, monkeypatch):
+    laptop = await house.first()
+    laptop.write(letter=b"Monday")
+
+    async def lost(connection, *_):
+        raise OSError("lost")
+
+    with monkeypatch.context() as patch, pytest.raises(OSError, match="lost"):
+        patch.setattr(run, "_finish", lost)
+        await laptop.night()
+    async with laptop.client() as client:
+        await client.wait()
+    new = await house.next("new", "laptop")
+    async with new.client() as client:
+        done = await client.restore_backup("documents")
+        assert (done.files, done.made) == (1, None) and "never finished" in done.notes[0]
+        await client.resume_backup("documents")
+
+
+async def test_what_is_there_stays_and_an_older_or_emptied_file_is_no_restored_one(house):
+    laptop = await house.first()
+    laptop.write(edited=b"stored", older=b"stored", emptied=b"stored")
+    await laptop.night()
+    new = await house.next("new", "laptop")
+    new.write(edited=b"written here since", older=b"from an old disk", emptied=b"")
+    os.utime(new.documents / "older", (1e9, 1e9))
+    async with new.client() as client:
+        assert (await client.restore_backup("documents")).failed == 3
+        assert (new.documents / "older").read_bytes() == b"from an old disk"
+        with pytest.raises(RefusedError, match="lacks 2 files"):
+            await client.resume_backup("documents")
+        await client.resume_backup("documents", anyway=True)
+        with pytest.raises(RefusedError, match="already"):
+            await client.restore_backup("documents")
+
+
+async def test_a_table_that_is_written_by_hand_waits_for_the_restore(house):
+    laptop = await house.first()
+    laptop.write(letter=b"Monday", plan=b"Monday")
+    await laptop.night()
+    new = await house.next("new", "laptop")
+    new.set("[[keep]]\nfolder = '~/documents'\nmirror = true\n")
+    (new.user / "documents").mkdir()
+    with pytest.raises(RefusedError, match="lacks 2 files"):
+        await new.night()
+    async with new.client() as client:
+        assert (await client.restore_backup("documents")).folder == str(new.user / "documents")
+    assert (await new.night()).files == 2
+    assert not known_backups(new.root).folders and read_settings(new.root).forget is None
+
+
+async def test_the_third_computer_is_offered_what_the_second_left_paused(house):
+    names = ("dismissed", "left", "resumed", "stopped")
+    laptop = await house.first("".join(f"[[keep]]\nfolder = '~/{name}'\n" for name in names))
+    async with laptop.connected() as connection:
+        await store_settings(connection)
+    second = await house.next("second", "laptop")
+    async with second.client() as client:
+        await client.dismiss_backup("dismissed")
+        await client.resume_backup("stopped")
+        second.set("")
+        await client.resume_backup("resumed", second.user / "moved")
+    third = await house.next("third", "second")
+    offered = [(one.key, one.computer, one.folder, one.state) for one in third.recovered.backups.folders]
+    assert offered == [("left", "laptop", "~/left", "paused"), ("resumed", "second", "~/moved", "paused")]
+
+
+async def test_another_computer_sees_the_folders_and_takes_none(house):
+    laptop = await house.first()
+    async with laptop.connected() as connection:
+        await store_settings(connection)
+    desktop = await house.next("desktop")
+    assert [one.state for one in desktop.recovered.backups.folders] == ["elsewhere"]
+    async with desktop.client() as client:
+        assert not await keys(client) and not (await client.usage()).total.files and not await client.snapshots()
+        record = f".capsa-settings/{desktop.recovered.backups.folders[0].device}"
+        for touch in (client.remove(record), client.move(record, "mine"), client.copy(record, "mine")):
+            with pytest.raises(NotFoundError):
+                await touch
+        await client.write(record, b"a file of the same name")
+        await client.remove(".", recursive=True)
+        for take in (client.restore_backup, client.resume_backup, client.dismiss_backup):
+            with pytest.raises(RefusedError, match="has not replaced"):
+                await take("documents")
+        await client.revoke("laptop")
+        assert [one.state for one in (await client.status()).backups] == ["stopped"]
+        await client.dismiss_backup("documents")
+        assert not (await client.backups()).folders
+
+
+@pytest.mark.parametrize("path", ["~/.ssh", "~/link", "~/no/../.capsa/keys", "/no such disk/photos"])
+async def test_a_record_alone_does_not_choose_a_delicate_place(house, path):
+    laptop = await house.first(f"[[keep]]\nfolder = '{path}'\nkey = 'documents'\n")
+    async with laptop.connected() as connection:
+        await store_settings(connection)
+    async with laptop.client() as client:
+        await client.write("documents/planted", b"x")
+    new = await house.next("new", "laptop")
+    (new.user / "link").symlink_to(new.user / ".config")
+    async with new.client() as client:
+        for take in (client.restore_backup, client.resume_backup):
+            with pytest.raises(RefusedError, match="--folder PATH"):
+                await take("documents")
+        with pytest.raises(UsageError):
+            await client.restore_backup("documents", "")
+        await client.restore_backup("documents", new.user / ".chosen")
+    assert (new.user / ".chosen" / "planted").exists()
+
+
+async def test_without_a_readable_record_the_snapshots_name_the_folders(house):
+    laptop = await house.first("")
+    laptop.write(letter=b"Monday")
+    async with laptop.client() as client:
+        assert [one async for one in client.put_folder(laptop.documents, "work/documents", snapshot=True)]
+    async with laptop.connected() as connection:
+        files, key = connection.files(), f".capsa-settings/{format_id(connection.home.node)}"
+        await SnapshotFiles(files.recorder, files.journal).write_files({key: (1, b"\x92\x02no record")}, {})
+    new = await house.next("new", "laptop")
+    [paused] = new.recovered.backups.folders
+    assert (paused.key, paused.schedule, paused.target) == ("work/documents", "", str(new.user / "documents"))
+    async with new.client() as client:
+        await client.restore_backup("work/documents", new.documents)
+        await client.resume_backup("work/documents", new.documents)
+    assert tree(new.documents) == tree(laptop.documents)
+    assert read_settings(new.root).keep[0].mirror is None
+
+
+async def test_a_running_node_follows_its_settings_and_stores_them(house, monkeypatch):
+    monkeypatch.setattr(supervisor, "LOOK_S", 0.05)
+    laptop = await house.first("")
+    laptop.write(letter=b"Monday")
+    async with laptop.client() as client:
+        node = (await client.status()).node
+    laptop.sit_down()
+    async with running(laptop.root, listen=[], capacity=0), laptop.client() as client:
+
+        async def is_stored():
+            return (await client.status()).kept[0].last
+
+        async def is_taken_out():
+            return not noted_settings(laptop.root, b"").folders
+
+        laptop.set("[[keep]]\nfolder = '~/Documents'\n")
+        await until(is_stored)
+        assert format_id(noted_settings(laptop.root, b"").device) == node
+        laptop.set("")
+        await until(is_taken_out)
+    shutil.rmtree(laptop.root)
+    assert not (await house.next("new", "laptop")).recovered.backups.folders

@@ -1,0 +1,120 @@
+"""The record of a computer's backups: its frozen form, and what is decided by it."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from capsa.core.backups import (
+    FolderRecord,
+    SettingsRecord,
+    describe_problem,
+    describe_schedule,
+    is_delicate,
+    is_outdated,
+    mark_of,
+)
+from capsa.errors import FormatError
+
+VECTORS = json.loads((Path(__file__).parents[1] / "vectors" / "settings.json").read_text())
+NOW, HOUR, DAY = 1_797_000_000, 3600, 86400
+DOCUMENTS = FolderRecord("~/Documents", "documents", DAY, 180, False, ("*.tmp",), True, "10%", NOW - 60)
+RECORD = SettingsRecord(
+    1,
+    b"\x01" * 32,
+    NOW,
+    (DOCUMENTS, FolderRecord("/mnt/films", "tv/films", HOUR, watch=True, failed=True)),
+    (0, 0, 30, 0, 12, 0, 0),
+    ("/bin/tell-me", "backup"),
+    (mark_of(b"\x02" * 32, "music"),),
+)
+
+
+def test_a_record_is_written_and_read_as_ever():
+    assert RECORD.encode().hex() == VECTORS["record"]
+    assert SettingsRecord.parse(bytes.fromhex(VECTORS["record"])) == RECORD
+
+
+def test_a_record_of_a_later_capsa_is_read_as_far_as_it_is_understood():
+    longer = [*msgspec.msgpack.decode(RECORD.encode()), "more"]
+    longer[3][0].append(["before", "after"])
+    assert SettingsRecord.parse(msgspec.msgpack.encode(longer)) == RECORD
+
+
+@pytest.mark.parametrize("vector", VECTORS["fails"], ids=lambda vector: vector["why"])
+def test_what_is_no_record_is_refused(vector):
+    with pytest.raises(FormatError):
+        SettingsRecord.parse(bytes.fromhex(vector["record"]))
+
+
+def test_a_record_has_at_most_a_hundred_folders():
+    assert SettingsRecord.parse(replace(RECORD, folders=(DOCUMENTS,) * 100).encode())
+    with pytest.raises(FormatError):
+        SettingsRecord.parse(replace(RECORD, folders=(DOCUMENTS,) * 101).encode())
+
+
+@pytest.mark.parametrize(
+    ("change", "later", "outdated"),
+    [
+        ({}, 400 * DAY, False),
+        ({"exclude": ()}, 0, True),
+        ({"kept": NOW + 60}, 5 * HOUR, False),
+        ({"kept": NOW + 60}, 6 * HOUR, True),
+        ({"kept": NOW - DAY}, -DAY, True),
+        ({"failed": True}, 60, False),
+        ({"failed": True}, HOUR, True),
+    ],
+)
+def test_settings_are_stored_at_once_and_runs_seldom(change, later, outdated):
+    stored = replace(RECORD, folders=(DOCUMENTS,))
+    assert (
+        is_outdated(stored, replace(stored, written=NOW + later, folders=(replace(DOCUMENTS, **change),))) is outdated
+    )
+
+
+@pytest.mark.parametrize(
+    ("fields", "words"),
+    [
+        ({}, "every day"),
+        ({"at": 180}, "every night at 03:00"),
+        ({"at": 750}, "every day at 12:30"),
+        ({"every": 12 * HOUR}, "every 12 hours"),
+        ({"every": 90}, "every 90 seconds"),
+        ({"watch": True}, "after every change"),
+    ],
+)
+def test_a_schedule_in_words(fields, words):
+    assert describe_schedule(FolderRecord("/a", "a", **fields)) == words
+
+
+@pytest.mark.parametrize(
+    ("fields", "days", "words"),
+    [
+        ({"kept": NOW}, 1.9, ""),
+        ({"kept": NOW}, 2, "laptop has not backed up a for 2 days"),
+        ({"kept": NOW, "every": 7 * DAY}, 7.9, ""),
+        ({"kept": NOW}, -30, ""),
+        ({}, 3, "laptop has not backed up a for 3 days"),
+        ({"kept": NOW, "failed": True}, 0, "The backup of a failed on laptop"),
+    ],
+)
+def test_what_another_computer_makes_of_a_record(fields, days, words):
+    assert describe_problem(FolderRecord("/a", "a", **fields), NOW, "laptop", NOW + days * DAY) == words
+
+
+@pytest.mark.parametrize(
+    ("path", "home", "delicate"),
+    [
+        *((path, "/home/ann", False) for path in ("/home/ann/Documents", "/home/ann/etc", "/mnt/disk/photos")),
+        *((path, "/home/ann", True) for path in ("/", "/home", "/home/ann", "/etc/cron.d", "/srv/capsa/keys", "/srv")),
+        *((f"/home/ann/{path}", "/home/ann", True) for path in (".ssh", "work/.git/hooks", "bin", "LIBRARY/Agents")),
+        ("/root/Documents", "/root", False),
+        ("/etc/cron.d", "/", True),
+    ],
+)
+def test_places_that_a_record_alone_may_not_choose(path, home, delicate):
+    assert is_delicate(path, home, "/srv/capsa") is delicate

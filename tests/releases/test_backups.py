@@ -1,0 +1,46 @@
+"""A released computer beside one that stores its schedule in the network, and as the one that is lost."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from tests.homes import stop_all
+from tests.releases.capsas import COMMITS, FIRST, TODAY, released, until
+from tests.releases.test_together import Network, make_file
+
+
+@pytest.mark.big
+@pytest.mark.parametrize("release", COMMITS)
+def test_a_released_computer_bears_the_record_and_its_own_folders_are_offered(tmp_path, release):
+    old, network = released(release, tmp_path / "code"), Network(tmp_path)
+    for name in ("letters", "photos"):
+        (tmp_path / name).mkdir()
+        make_file(tmp_path / name / "one", 1, 1000)
+    try:
+        network.capsas |= {"ann": old, "desktop": TODAY}
+        (tmp_path / "phrase").write_text(network.ask("ann", "init", "--name", "Ann", "--copies", "1")["phrase"])
+        network.up("ann")
+        network.join("ben", old, host="ann")
+        card = network.ask("ben", "card")["card"]
+        network.ask("desktop", "recover", card, "--phrase-file", tmp_path / "phrase", "--name", "desktop")
+        (tmp_path / "desktop" / "capsa.toml").write_text(f"[[keep]]\nfolder = '{tmp_path / 'letters'}'\n")
+        network.up("desktop")
+        until(partial(network.has, "ann", "letters/one"), "the desktop's backup")
+        network.ask("ann", "verify")
+        network.ask("ann", "get", "-r", ".", "-o", tmp_path / "all")
+        if release == FIRST:  # it has no snapshots, and lists their files
+            return
+        assert [path.name for path in (tmp_path / "all").iterdir()] == ["letters"]
+        network.ask("ann", "rm", "-r", ".", "--yes")
+        network.ask("ann", "put", "-r", tmp_path / "photos", "--snapshot")
+        network.ask("ann", "snapshots")
+        network.stop("ann")
+        until(lambda: not TODAY.run(tmp_path / "desktop", "recover", "--replaces", "Ann").code, "Ann to be silent")
+        offered = [(one["key"], one["state"]) for one in network.ask("desktop", "resume")["folders"]]
+        assert offered == [("letters", "here"), ("photos", "paused")]
+        network.ask("desktop", "resume", "photos", "--restore", "--folder", tmp_path / "pictures")
+        assert (tmp_path / "pictures" / "one").read_bytes() == (tmp_path / "photos" / "one").read_bytes()
+    finally:
+        stop_all(list(network.nodes.values()))
