@@ -131,14 +131,15 @@ async def run_home(
     """
     home = Home.open(root)
     workers = ThreadWorkers()
-    beside = (*beside, Supervisor(home, settings, workers, SystemClock()).run)
+    supervisor = Supervisor(home, settings, workers, SystemClock())
+    beside = (*beside, supervisor.run)
     if settings.on_problem:
         from capsa.api.health.alarms import Alarms
 
         beside = (*beside, Alarms(root, settings.on_problem, workers).run)
     if size := SAMPLE_SIZE if settings.drill is None else settings.drill:
         share = (settings.repair_share or REPAIR_PERCENT) / 100
-        beside = (*beside, lambda: drill_when_due(root, SystemClock(), size, share, lambda: False))
+        beside = (*beside, lambda: drill_when_due(root, SystemClock(), size, share, supervisor.is_backing_up))
     try:
         async with _locked(home, waiting, until_exit=until_exit):
             node = make_node(home, workers, settings)

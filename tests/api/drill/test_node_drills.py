@@ -10,9 +10,15 @@ import pytest
 import capsa
 from capsa.api.drill import scheduler
 from capsa.api.drill.record import read_drills
+from capsa.api.home.folder import Home
+from capsa.api.home.settings import HomeSettings
 from capsa.api.keystore import keychain
 from capsa.api.keystore.unlock import change_passphrase
-from capsa.api.runtime import ThreadWorkers
+from capsa.api.runtime import SystemClock, ThreadWorkers
+from capsa.api.schedule.scheduler import Scheduler
+from capsa.api.schedule.supervisor import Supervisor
+from capsa.core.schedule import FolderRule
+from tests.api.schedule.test_scheduler import AtOnce
 from tests.node.network import live, secret_of, until, write
 
 
@@ -47,3 +53,26 @@ async def test_a_node_drills_once_its_keys_are_open(tmp_path, monkeypatch, caplo
         node = group.create_task(capsa.run_node(ann.root, faces=[story], **where))
         await done.wait()
         node.cancel()
+
+
+async def test_a_backup_is_known_to_run_until_it_ends_however_that_is(tmp_path, monkeypatch):
+    begun, end = asyncio.Event(), asyncio.Event()
+
+    async def keep(*_):
+        begun.set()
+        await end.wait()
+        raise RuntimeError
+
+    async def has_ended():
+        return not supervisor.is_backing_up()
+
+    monkeypatch.setattr(Scheduler, "_keep_in_process", keep)
+    settings = HomeSettings(keep=(FolderRule(str(tmp_path), "photos"),))
+    supervisor = Supervisor(Home(tmp_path, b"", b"", b"", "ann"), settings, AtOnce(), SystemClock())
+    async with asyncio.TaskGroup() as group:
+        running = group.create_task(supervisor.run())
+        await begun.wait()
+        assert supervisor.is_backing_up()
+        end.set()
+        await until(has_ended)
+        running.cancel()

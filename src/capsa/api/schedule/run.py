@@ -23,8 +23,7 @@ from capsa.api.files.after_put import finish_put
 from capsa.api.files.put import put_sources
 from capsa.api.files.sources import PutSources, make_sources
 from capsa.api.home.connection import HomeConnection, watch_node
-from capsa.api.keystore.keychain import recall_keys
-from capsa.api.keystore.unlock import unlock_with
+from capsa.api.keystore.unlock import open_unattended
 from capsa.api.publications.renewal import renewing
 from capsa.api.results import FailedFile, RemovedFile, StoredFile
 from capsa.api.schedule.backups import list_backups, store_settings
@@ -37,7 +36,6 @@ from capsa.client.members import read_roster
 from capsa.client.puts.jobs import PutOptions
 from capsa.core.files.mirror import MirrorLimit
 from capsa.core.files.names import SEPARATOR
-from capsa.core.keys import OwnerKeys
 from capsa.core.schedule import FolderRule, Run, RunOrder
 from capsa.errors import CapsaError, ChangedError, LockedError, NoSpaceError, NotFoundError, UsageError
 
@@ -57,7 +55,7 @@ async def run_once(order: RunOrder | str) -> Run:
         if isinstance(order, RunOrder):
             check_folder(order.rule.folder, order.history.files)
         async with watch_node(Path(order if isinstance(order, str) else order.home)) as locked, renewing(locked):
-            connection = replace(locked, opened=await _open_keys(locked))
+            connection = replace(locked, opened=await open_unattended(locked))
             if isinstance(order, RunOrder):
                 return await keep_folder(connection, order)
             await store_settings(connection)
@@ -66,17 +64,6 @@ async def run_once(order: RunOrder | str) -> Run:
         return Run(problem="run 'capsa unlock'", locked=True)
     except CapsaError as error:
         return Run(problem=as_note(f"{error.message} {error.hint}".strip()))
-
-
-async def _open_keys(connection: HomeConnection) -> OwnerKeys:
-    """Return the owner's keys, from the keychain if nothing else opens them; `LockedError` if that does not either."""
-    try:
-        return await unlock_with(None)(connection.home, connection.link)
-    except LockedError:
-        entropy = await asyncio.to_thread(recall_keys, connection.home)
-        if entropy is None:
-            raise
-        return OwnerKeys.from_entropy(entropy)
 
 
 async def keep_folder(connection: HomeConnection, order: RunOrder) -> Run:

@@ -87,6 +87,8 @@ class Scheduler:
         self._turn = asyncio.Lock()
         self._writing = asyncio.Lock()
         self._processes: dict[str, Process] = {}
+        self.running: set[str] = set()
+        """The keys of the folders that are being stored."""
 
     async def run(self) -> None:
         """Keep the folders until cancelled. A failure ends neither the node nor the runs of any folder."""
@@ -153,7 +155,11 @@ class Scheduler:
         self._paces[rule.key] = pace.begun()
         begun = replace(history, changed=True)  # if this node ends meanwhile, the next one does not know what changed
         await self._remember(rule.key, begun)
-        done = await self._keep(rule, history, pace.quiet_s(began))
+        self.running.add(rule.key)
+        try:
+            done = await self._keep(rule, history, pace.quiet_s(began))
+        finally:
+            self.running.discard(rule.key)
         pace, now = self._paces[rule.key], loop.time()
         self._paces[rule.key] = pace.failed(now) if done.problem else pace.ended(began, now, busy=done.busy > 0)
         await self._remember(rule.key, done.after(begun, at))

@@ -32,6 +32,11 @@ class Supervisor:
         self._settings = settings
         self._workers = workers
         self._clock = clock
+        self._running: set[str] = set()
+
+    def is_backing_up(self) -> bool:
+        """Whether a folder is being stored just now."""
+        return bool(self._running)
 
     async def run(self) -> None:
         """Follow the settings until cancelled. While the file is invalid, the last valid ones hold."""
@@ -51,7 +56,9 @@ class Supervisor:
         if settings.keep:
             from capsa.api.schedule.scheduler import Scheduler
 
-            await Scheduler(self._home.root, settings.keep, self._workers, forget=settings.forget).run()
+            scheduler = Scheduler(self._home.root, settings.keep, self._workers, forget=settings.forget)
+            self._running = scheduler.running
+            await scheduler.run()
 
     async def _store_settings(self) -> None:
         """Store the settings when the network has older ones; after a failure, ever less often."""

@@ -29,6 +29,7 @@ from capsa.core.catalog.view import KeyView
 from capsa.core.control.catalog import HeardElsewhere, HearElsewhere
 from capsa.core.control.status import Unfinished, UnfinishedReply
 from capsa.core.drill import NAMED_MAX, SAMPLE_SIZE, Drill, Miss, Outcome, Sample, mark_of
+from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import CHUNK_SIZE, Kind, Root
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, format_id
 from capsa.core.snapshots.listing import pages_of, versions_on
@@ -173,12 +174,13 @@ class Trial:
         missing = await self._others.gather(BlockId(entry.root) for entry in records)
         for entry in records:
             if entry.root in missing and await self._is_kept(entry):
-                name = entry.key.removeprefix(f"{FOLDER}/")
-                self._miss(Miss("", await self._why(lost=missing[BlockId(entry.root)]), name))
+                folder, _, name = entry.key.partition(SEPARATOR)
+                reason = await self._why(lost=missing[BlockId(entry.root)])
+                self._miss(Miss("", reason, name) if folder == FOLDER else Miss(entry.key, reason))
         last: dict[tuple[NodeId, str], PageRef | None] = {}
         for snapshot in await read_snapshots(self._others, there, without_lost=True):
             name = self._snapshots[snapshot.entry] = snapshot.name or rfc3339(snapshot.created)
-            series = snapshot.device, snapshot.prefix
+            series = snapshot.maker, snapshot.prefix
             try:
                 async for version in self._only_in(snapshot.record.listing, last.get(series), there):
                     yield version, snapshot.entry
