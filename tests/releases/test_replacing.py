@@ -23,6 +23,7 @@ def test_released_members_pass_on_who_replaces_whom(tmp_path, release):
         network.capsas |= {"new": TODAY, "third": TODAY, "older": old}
         lost = network.ask("new", *recover, "--name", "new", "--replaces", "Ann")["replaced"]
 
+        network.ask("new", "wait")
         network.ask("new", "get", "-r", "docs", "-o", tmp_path / "back")
         (tmp_path / "back" / "docs" / "a").unlink()
         network.ask("new", "put", "-r", "--mirror", tmp_path / "back" / "docs")
