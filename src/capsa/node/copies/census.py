@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import AsyncIterator, Mapping, Sequence, Set
+from collections.abc import AsyncIterator, Sequence, Set
 from contextlib import asynccontextmanager
 from typing import Final
 
@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from capsa.core.batches import batched
 from capsa.core.copies.grades import Grade, grade_other, rest_after
-from capsa.core.copies.holder_status import ClaimRange, HolderStatus, bits_of
+from capsa.core.copies.holder_status import ClaimRange, bits_of
 from capsa.core.copies.inventories import unpack_sums
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.members.features import SUMS
@@ -46,7 +46,7 @@ _ASKED: Final = "SELECT ranges.* FROM carray(?1) AS asked CROSS JOIN ranges ON c
 
 
 class Fault(Struct, frozen=True):
-    """A run of claims of a part that are not safe, the copies that they want, and its holders in words."""
+    """Claims of a part that are not safe: their worst grade, the copies that they want, and the holders in words."""
 
     part: bytes
     grade: Grade
@@ -55,13 +55,14 @@ class Fault(Struct, frozen=True):
 
 
 class _Part(Struct):
-    """A claim part: the `runs` of its blocks that are claimed, without so many `released` claims.
+    """A claim part. Blocks are bits, by their index.
 
-    By node: the blocks that it `held`, as bits by index, and its sum of them at that time.
+    By the copies that they want: the blocks that are `claimed`, without so many `released` claims. By node: the blocks
+    that it `held`, and its sum of them at that time.
     """
 
     home: NodeId
-    runs: list[ClaimRange] = field(default_factory=list)
+    claimed: dict[int, int] = field(default_factory=dict)
     released: int = -1
     held: dict[NodeId, int] = field(default_factory=dict)
     sums: dict[NodeId, int | None] = field(default_factory=dict)
@@ -137,18 +138,20 @@ class Census(Component):
         return len(self._parts)
 
     def faults(self) -> list[Fault]:
-        """Return the runs of claims that are not safe."""
-        statuses = self._peers.liveness.holders()
-        return [
-            Fault(digest, grade, run.copies, _describe(part.held, statuses))
-            for digest, part in sorted(self._parts.items())
-            for run in part.runs
-            if (grade := grade_other(run, part.held, statuses, home=part.home, me=self._config.node))
-        ]
+        """Return what is not safe. The claims of a part that want the same copies are graded as one."""
+        statuses, faults = self._peers.liveness.holders(), []
+        for digest, part in sorted(self._parts.items()):
+            for copies, claimed in part.claimed.items():
+                held = {node: bits | ~claimed for node, bits in part.held.items()}
+                together = ClaimRange(ClaimId(b""), 0, claimed.bit_length(), copies)
+                if grade := grade_other(together, held, statuses, home=part.home, me=self._config.node):
+                    holders = (f"{node.hex()} {statuses.get(node)} {bits:x}" for node, bits in sorted(held.items()))
+                    faults.append(Fault(digest, grade, copies, " ".join(holders)))
+        return faults
 
     def keepers(self) -> set[NodeId]:
         """Return the nodes that have some of the blocks."""
-        return {node for part in self._parts.values() for node, bits in part.held.items() if bits and part.runs}
+        return {node for part in self._parts.values() for node, bits in part.held.items() if bits and part.claimed}
 
     async def grade(self, claims: Sequence[bytes]) -> dict[bytes, tuple[Grade, int]]:
         """Return the grade, and the number of known blocks, of those of these claims that are watched."""
@@ -220,14 +223,15 @@ class Census(Component):
         if (part := await self._storage.readable_part(digest)) is None or part.home == self._config.node:
             self._parts.pop(digest, None)
             return
-        claims, first = [], 0
+        lines, claimed, first = [], dict[int, int](), 0
         for item in part.items:
             if item.claim not in released:
-                claims.append(ClaimRange(item.claim, first, len(item.ids), item.copies))
+                lines.append((item.claim, digest, first, len(item.ids), item.copies))
+                claimed[item.copies] = claimed.get(item.copies, 0) | ((1 << len(item.ids)) - 1) << first
             first += len(item.ids)
         if known is None:
-            await self._on_disk(self._index, [(one.claim, digest, one.first, one.blocks, one.copies) for one in claims])
-        self._parts[digest] = replace(known or _Part(part.home), runs=_join(claims), released=len(released))
+            await self._on_disk(self._index, lines)
+        self._parts[digest] = replace(known or _Part(part.home), claimed=claimed, released=len(released))
 
     def _index(self, lines: Sequence[Sequence[apsw.SQLiteValue]]) -> None:
         if (ranges := self._ranges) is None:
@@ -289,18 +293,3 @@ async def _patiently(node: NodeId) -> AsyncIterator[None]:
             yield
     except (CapsaError, TimeoutError) as error:
         _log.debug("node %s did not say what it has of other computers: %s", node.hex()[:8], error)
-
-
-def _join(claims: Sequence[ClaimRange]) -> list[ClaimRange]:
-    """Make one range of neighbours that want the same copies: it has the grade of the worst."""
-    runs: list[ClaimRange] = []
-    for one in claims:
-        if runs and (runs[-1].first + runs[-1].blocks, runs[-1].copies) == (one.first, one.copies):
-            runs[-1] = replace(runs[-1], blocks=runs[-1].blocks + one.blocks)
-        else:
-            runs.append(one)
-    return runs
-
-
-def _describe(held: Mapping[NodeId, int], statuses: Mapping[NodeId, HolderStatus]) -> str:
-    return " ".join(f"{node.hex()} {statuses.get(node)} {bits:x}" for node, bits in sorted(held.items()))
