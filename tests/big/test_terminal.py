@@ -136,7 +136,7 @@ def test_what_is_told_of_the_network_and_of_a_file(network: Network, room: Path,
         assert matches(window.run("capsa put sea.jpg --new-version"), rf"sea.jpg: 2.0 MB in {SECONDS}, 3 copies")
         told = whole(window.run("capsa peers")).told
         assert [line.split()[0] for line in told[::2]] == ["Ann", "Ben", "Cleo", "Eve"]
-        assert whole(window.run("capsa status")).told[0] == "ok"
+        assert whole(window.run("capsa status")).told[0].startswith("ok: ")
         assert " 2.0 MB  " in whole(window.run("capsa ls sea"))
         told = whole(window.run("capsa info sea.jpg")).told
         assert told[0] == "sea.jpg"

@@ -42,7 +42,7 @@ def test_a_film_is_stored_found_shared_and_plays_on_without_its_owner(tmp_path: 
         _join(ben, "Ben", ann.get_by_label("The invite", exact=True).input_value())
         ann.get_by_label("A photo").set_input_files({"name": "us.jpg", "mimeType": "image/jpeg", "buffer": b"us"})
         health = ann.locator(".health")
-        expect(health).to_contain_text("until another person joins: send an invite", timeout=START_MS)
+        expect(health).to_contain_text("until another computer joins. Invite a person", timeout=START_MS)
         ann.get_by_role("button", name="Invite another person").click()
         _, cleo = open_home("Cleo", PHONE)
         _join(cleo, "Cleo", ann.get_by_label("The invite", exact=True).input_value())

@@ -20,7 +20,7 @@ HOUR, DAY = 3600, 86400
 ANN = b"Ann"
 MARKS = Marks(b"heads", b"faults", b"knowledge")
 INVITE = "Invite a person who will keep copies for you."
-UNLOCK = "Run 'capsa unlock' to have the files counted."
+UNLOCK = "Run 'capsa unlock', then 'capsa doctor' to count the files."
 
 
 def named(*names):

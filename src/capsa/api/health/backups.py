@@ -24,6 +24,8 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
     if known and not serving:
         message = f"No node runs, so {count_of(len(known), 'folder is', 'folders are')} not kept."
         findings.append(Finding("backup", Level.ERROR, message, "Start one with 'capsa up'."))
+    if not known and read_records(home.root).folders:
+        findings += _check_settings(home)
     until = math.inf
     if known and keys is not None and keys.passphrase and not read_records(home.root).has_passphrase:
         from capsa.api.keystore.keychain import recall_keys  # here, since few homes need it
@@ -44,6 +46,17 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
             message = f"The backup of {other.key} from {other.computer} is {other.state}."
             findings.append(Finding("backup", Level.WARNING, message, "'capsa resume' says how to go on."))
     return findings
+
+
+def _check_settings(home: Home) -> list[Finding]:
+    """Check that the folders of a home that had some are not merely hidden by a mistake in its settings."""
+    from capsa.api.home.settings import read_settings  # here, as in `kept_histories`
+
+    try:
+        read_settings(home.root)
+    except CapsaError as error:
+        return [Finding("backup", Level.ERROR, f"Backups cannot be checked: {error.message}", error.hint)]
+    return []
 
 
 def _look_at(folder: str, files: int) -> str:

@@ -20,7 +20,7 @@ _RESTING_SECONDS: Final = 3 * 86400
 """For how long computers that are off are no cause for alarm: people are away at weekends."""
 _PLURALS: Final = {"is": "are", "has": "have"}
 _INVITE: Final = "Invite a person who will keep copies for you."
-_UNLOCK: Final = "Run 'capsa unlock' to have the files counted."
+_UNLOCK: Final = "Run 'capsa unlock', then 'capsa doctor' to count the files."
 
 
 class Safety(StrEnum):

@@ -53,7 +53,7 @@ export function showUploads(corner) {
     if (heard.textContent !== head.textContent && !more) heard.textContent = head.textContent;
     told.textContent = problem ? [problem.message, problem.hint].join(" ")
       : away ? "Waits for the node on this computer."
-      : paused ? "Paused." : more ? [speed(rate), left(total, rate), failed.length && `${failed.length} not stored`].filter(Boolean).join(" · ") : failed.length || !queue.short ? "" : "Their copies are being made on the others' computers.";
+      : paused ? "Paused." : more ? [speed(rate), left(total, rate), failed.length && `${failed.length} not stored`].filter(Boolean).join(" · ") : failed.length || !queue.short ? "" : "The top of the page says whether they have all their copies.";
     told.className = problem ? "bad" : "quiet";
     bar.hidden = !more;
     bar.value = (queue.bytes ? queue.sent / queue.bytes : queue.done / queue.files) || 0;

@@ -1,0 +1,57 @@
+"""The sentence at the top is never green while files are on their way, names a failing backup, and is calm at night."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+
+import pytest
+from playwright.sync_api import expect
+
+from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from tests.browser.conftest import check_accessible
+from tests.faces.http.conftest import Site
+
+pytestmark = pytest.mark.big
+_DROP = """async () => {
+  const { queue } = await import("/uploads.js");
+  queue.add([{ key: "new.txt", file: new File(["new"], "new.txt") }]);
+  return document.querySelector(".health").dataset.safety;
+}"""
+
+
+@pytest.fixture
+def partner():
+    """What ends Ben's node."""
+    with ExitStack() as stack:
+        yield stack
+
+
+@pytest.fixture
+def site(tmp_path, partner):
+    ann, ben = tmp_path / "ann", tmp_path / "ben"
+    run_well(ann, "init", "--no-passphrase", "--name", "Ann", "--copies", "1")
+    with NodeProcess.started(ann, "--listen", "tcp://127.0.0.1:0", "--http", "127.0.0.1:0") as node:
+        run_well(ben, "join", "--no-passphrase", "--name", "Ben", stdin=run_well(ann, "invite").last["invite"].encode())
+        partner.enter_context(NodeProcess.started(ben, "--listen", "none", "--http", "off"))
+        yield Site(ann, str(node.http))
+
+
+def test_the_sentence_follows_uploads_backups_and_the_partner(site, partner, open_page, tmp_path):
+    site.file("PUT", "old.txt", b"old")
+    page = open_page()
+    health = page.locator(".health")
+    expect(health).to_have_text("Your file is safe at Ben's.", timeout=60_000)
+    assert page.evaluate(_DROP) == "working"  # before the node has heard of it
+    expect(health).to_have_text("Your 2 files are safe at Ben's.", timeout=60_000)
+
+    (site.home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{tmp_path / "Pictures"}"\n')
+    expect(health).to_have_attribute("data-safety", "risk", timeout=60_000)
+    expect(health).to_contain_text("Pictures")
+    check_accessible(page)
+    (site.home / "capsa.toml").write_text("")
+
+    partner.close()
+    expect(health).to_contain_text("Ben's computer has been off since", timeout=60_000)
+    site.file("PUT", "late.txt", b"late")
+    expect(health).to_contain_text("One new file waits for it.", timeout=60_000)
+    expect(health).to_have_attribute("data-safety", "working")
