@@ -44,6 +44,9 @@ def test_the_sentence_follows_uploads_backups_and_the_partner(site, partner, ope
     assert page.evaluate(_DROP) == "working"  # before the node has heard of it
     expect(health).to_have_text("Your 2 files are safe at Ben's.", timeout=60_000)
 
+    run_well(site.home, "drill")
+    expect(health).to_contain_text("A trial recovery passed on", timeout=60_000)
+
     (site.home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{tmp_path / "Pictures"}"\n')
     expect(health).to_have_attribute("data-safety", "risk", timeout=60_000)
     expect(health).to_contain_text("Pictures")

@@ -11,9 +11,11 @@ from contextlib import ExitStack, closing
 import pytest
 
 import capsa
+from capsa.api.drill.record import change_drills
 from capsa.api.health.alarms import Alarms
 from capsa.api.runtime import ThreadWorkers
 from capsa.api.schedule.status import write_troubles
+from capsa.core.drill import DrillHistory
 from capsa.core.health.alarms import Problem, Trouble
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import run, run_well
@@ -76,4 +78,28 @@ def test_in_each_situation(tmp_path):
             (ann / "capsa.toml").write_text(f'[[keep]]\nfolder = "{pictures}"\n')
             assert agree(site, "risk", "Pictures") == "degraded"
             (ann / "capsa.toml").write_text("")
+            change_drills(
+                ann, lambda _: DrillHistory(86400, 2 * 86400, "1 of 2 files did not come back", tried=time.time())
+            )
+            assert agree(site, "risk", "The recovery drill of 1970-01-03 failed: 1 of 2") == "degraded"
+            assert run_well(ann, "status").last["drilled"] == "1970-01-02T00:00:00Z"
+            run_well(ann, "drill")
         assert agree(site, "working", "Ben's computer has been off since") == "alone"
+
+
+def test_a_recovered_home_is_green_though_its_keys_are_locked(tmp_path):
+    ann, ben, new = tmp_path / "ann", tmp_path / "ben", tmp_path / "new"
+    phrase = capsa.create_home(ann, name="Ann", copies=1).phrase
+    with ExitStack() as nodes:
+        with start(ann):
+            run_well(ben, "join", run_well(ann, "invite").last["invite"], "--name", "Ben")
+            nodes.enter_context(start(ben))
+            until_alive(ann, 2)
+            run_well(ann, "put", __file__)
+        capsa.recover(phrase, run_well(ben, "card").last["card"], new, passphrase="correct horse")
+        nodes.enter_context(start(new))
+        end = time.monotonic() + PATIENCE_SECONDS
+        while (status := run_well(new, "status").last)["files"]["safety"] != "safe":
+            assert time.monotonic() < end, status
+            time.sleep(0.3)
+        assert (status["keys"], status["files"]["sentence"]) == ("locked", "Your file is safe at Ben's.")

@@ -23,7 +23,7 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
     known, findings = kept_histories(home.root, now), []
     if known and not serving:
         message = f"No node runs, so {count_of(len(known), 'folder is', 'folders are')} not kept."
-        findings.append(Finding("backup", Level.ERROR, message, "Start one with 'capsa up'."))
+        findings.append(Finding("backup", Level.ERROR, message, "Start the node with 'capsa up'."))
     if not known and read_records(home.root).folders:
         findings += _check_settings(home)
     until = math.inf

@@ -107,6 +107,8 @@ class Status(Struct, frozen=True):
     advice: str
     backups: tuple[Backup, ...] = ()
     """The kept folders of the owner's other computers, as they were last seen with open keys."""
+    drilled: datetime | None = None
+    """When a drill passed last."""
 
 
 class StatusReport(Struct, frozen=True):
@@ -170,6 +172,7 @@ def status_of(assessment: Assessment, home: Home, now: float, version: str = "")
         sentence=verdict.sentence,
         advice=verdict.advice,
         backups=known_backups(home.root).folders,
+        drilled=assessment.drilled,
     )
 
 

@@ -5,21 +5,24 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from dataclasses import replace
+from datetime import datetime
 from functools import partial
 from typing import Final
 
 from msgspec import Struct
 
+from capsa.api.drill.record import read_drills
 from capsa.api.health.backups import check_backups
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
-from capsa.api.results import KeysState
+from capsa.api.results import KeysState, moment_if
 from capsa.api.schedule.backups import refresh_backups
 from capsa.client.catalog.current import ask_heads, find_missing_roots
 from capsa.client.standing import ask_standing, count_files
 from capsa.core.catalog.heads import Head
 from capsa.core.copies.grades import Grade, Standing
+from capsa.core.health.backups import check_drills
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_gaps
 from capsa.core.health.files import FileFacts, Safety, weigh
@@ -56,6 +59,8 @@ class Health(Struct, frozen=True):
     others: int
     answering: int
     advice: str = ""
+    drilled: datetime | None = None
+    """When a drill passed last."""
 
 
 class Assessment(Struct, frozen=True):
@@ -64,6 +69,7 @@ class Assessment(Struct, frozen=True):
     verdict: Verdict
     facts: FileFacts
     keys: KeysState | None = None
+    drilled: datetime | None = None
 
 
 async def ask_health(connection: HomeConnection) -> Health:
@@ -88,6 +94,7 @@ async def ask_health(connection: HomeConnection) -> Health:
         facts.others,
         facts.status.alive,
         verdict.advice,
+        assessment.drilled,
     )
 
 
@@ -114,11 +121,12 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
         keys = await look_at_keys(connection)
     check = partial(check_backups, home, keys, now, serving=status.serving)
     findings += await connection.workers.run(Lane.DISK, check)
+    findings += check_drills(drills := read_drills(home.root))
     peers = await ask_peers(link) if status.suspect or status.gone else ()
     silent = tuple(line for line in peers if line.state != "alive")
     facts = FileFacts(status, standing, home.owner, silent, locked=connection.opened is None)
     verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal), moment(now).astimezone())
-    return Assessment(verdict, facts, keys)
+    return Assessment(verdict, facts, keys, moment_if(drills.passed))
 
 
 async def _count(connection: HomeConnection, patience: float | None) -> Standing | None:

@@ -10,7 +10,7 @@ import os
 import shutil
 from collections.abc import AsyncIterator, Coroutine
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -18,11 +18,13 @@ from typing import Any, Final, TypeVar
 from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder
 from capsa.api.home.recovery_phrase import phrase_of
+from capsa.api.home.running_node import attempts
 from capsa.api.results import NewHome, RecoveredHome
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.client.catalog.recovery import ANSWERS_WANTED, Recovered
 from capsa.client.catalog.recovery import recover as recover_catalogs
 from capsa.client.link import HomeLink
+from capsa.client.standing import ask_standing, count_files
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.ids import NetworkId, format_id
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
@@ -33,7 +35,7 @@ from capsa.core.members.roster import Roster
 from capsa.core.signatures import encode_signed
 from capsa.core.text.quantities import count_of
 from capsa.core.text.times import rfc3339
-from capsa.errors import RefusedError, UnreachableError, UsageError
+from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
 
 T = TypeVar("T")
 
@@ -46,6 +48,7 @@ _STANDING_SECONDS: Final = 15.0
 """Within which a member that is up says whether the owner is one, too: dialling alone may take ten."""
 _STANDING_AFTER_REFUSAL_SECONDS: Final = 2.0
 """Another member may know what one that refuses does not know yet."""
+_COUNT_SECONDS: Final = 20.0
 _POLL_SECONDS: Final = 0.05
 _FALLEN_BACK: Final = "The newest list of files from {} is not available; the last complete one is used."
 _UNREADABLE: Final = "The list of files from {} is not available now; try again when more nodes are online."
@@ -248,11 +251,24 @@ async def recovering(
             met = True  # from now on the home is good for something
             warnings = _warnings(recovered, await connection.roster())
             counts = recovered.keys, recovered.answered, recovered.others
+            if passphrase:
+                await _count_once(connection)
             yield connection, RecoveredHome(*_ids(connection.home), *counts, warnings)
     except BaseException:
         if fresh and not met:
             _remove_what_is_new(root, before)
         raise
+
+
+async def _count_once(connection: HomeConnection) -> None:
+    """Count the files while the keys are open, if that is quick: without a count, locked keys give no green verdict."""
+    with suppress(CapsaError, TimeoutError):
+        async with asyncio.timeout(_COUNT_SECONDS):
+            async for _ in attempts(None, _POLL_SECONDS):
+                if not (standing := await ask_standing(connection.link)).searching:
+                    break
+            contents = await connection.contents()
+            await count_files(connection.link, contents, standing, connection.home.node, connection.clock.now())
 
 
 def _warnings(recovered: Recovered, roster: Roster) -> tuple[str, ...]:

@@ -30,6 +30,8 @@ class Problem(StrEnum):
     """Files lack copies on other computers."""
     BACKUP = "backup"
     """A folder was not stored for too long."""
+    DRILL = "drill"
+    """A trial recovery failed."""
 
 
 _GRACE: Final[Mapping[Problem, tuple[float, float]]] = {
@@ -38,6 +40,7 @@ _GRACE: Final[Mapping[Problem, tuple[float, float]]] = {
     Problem.DAMAGE: (_DAY, _HOUR),
     Problem.COPIES: (3 * _DAY, 2 * _HOUR),  # others are away at weekends
     Problem.BACKUP: (2 * _DAY, _HOUR),
+    Problem.DRILL: (0.0, 0.0),
 }
 """How long each must last, and for how much of that the node must have run: most problems end by themselves."""
 

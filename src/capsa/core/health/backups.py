@@ -1,11 +1,21 @@
-"""Judge the backups of a folder: whether they are overdue, have failed, or are bound to fail."""
+"""Judge backups: those of a folder may be overdue, have failed or be bound to fail, and a drill may have failed."""
 
 from __future__ import annotations
 
 import math
 
+from capsa.core.drill import DrillHistory
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.schedule import FolderHistory, FolderRule, describe_failures, describe_gap, is_overdue, next_run_by
+from capsa.core.text.times import rfc3339
+
+
+def check_drills(history: DrillHistory) -> list[Finding]:
+    """Report a drill that failed. That there was none yet is no fault."""
+    if not history.problem:
+        return []
+    message = f"The recovery drill of {rfc3339(history.failed)[:10]} failed: {history.problem}."
+    return [Finding("drill", Level.ERROR, message, "Run 'capsa drill' to see what is missing.")]
 
 
 def check_backup(
@@ -20,7 +30,9 @@ def check_backup(
         return Finding("backup", Level.ERROR, f"{failures}.")
     bound = f"The next backup of {rule.key} will fail"
     if unreadable:
-        return Finding("backup", Level.ERROR, f"{bound}: {unreadable}", "Bring it back, or take it out of capsa.toml.")
+        return Finding(
+            "backup", Level.ERROR, f"{bound}: {unreadable}", "Bring the folder back, or take it out of capsa.toml."
+        )
     if open_until <= max(now, next_run_by(rule, history)):
         level, when = (Level.ERROR, "are locked") if open_until <= now else (Level.WARNING, "will be locked by then")
         remedy = "Run 'capsa unlock --for 30d', or 'capsa unlock --keychain'."

@@ -26,6 +26,7 @@ _PROBLEMS: Final = {
     "blocks": Problem.DAMAGE,
     "kept": Problem.DAMAGE,
     "backup": Problem.BACKUP,
+    "drill": Problem.DRILL,
 }
 """The findings that `on_problem` is told of, by their names."""
 

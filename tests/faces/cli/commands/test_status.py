@@ -151,7 +151,7 @@ def test_the_verdict_comes_first_and_then_what_to_do() -> None:
     assert lines_of(replace(FINE, full=True), CARED, OPEN, 80)[:3] == [
         "degraded: The disk is full: nothing new is stored on it. Your files are safe on",
         "  other computers.",
-        "  to do      Free some space on it.",
+        "  to do      Free some disk space.",
     ]
 
 
@@ -181,7 +181,7 @@ def test_how_the_store_is_cared_for(changes: dict[str, object], line: str) -> No
 
 @pytest.mark.gate
 def test_a_home_whose_node_does_not_run_keeps_no_folders(alone: Capsa, tmp_path: Path) -> None:
-    reason = "No node runs, so 1 folder is not kept. Start one with 'capsa up'."
+    reason = "No node runs, so 1 folder is not kept. Start the node with 'capsa up'."
     assert reason not in alone("status")[1][-1]["reasons"]
     (alone.home / "capsa.toml").write_text(f'[[keep]]\nfolder = "{tmp_path}"\n')
     assert reason in alone("status")[1][-1]["reasons"]

@@ -211,7 +211,7 @@ def check_membership(*, admitted: bool, refusal: str, left: bool = False, shut_o
 
 def check_node(status: StatusReply, *, refusal: str, now: float) -> list[Finding]:
     """Check all that a node says of itself and of other members, but for the copies of files."""
-    full = Finding("space", Level.ERROR, "The disk is full: nothing new is stored on it.", "Free some space on it.")
+    full = Finding("space", Level.ERROR, "The disk is full: nothing new is stored on it.", "Free some disk space.")
     forks = max(0, status.forks - status.joining)
     return [
         check_membership(admitted=status.admitted, refusal=refusal, left=status.left, shut_out=status.shut_out),

@@ -28,7 +28,7 @@ _NODES_SHOWN: Final = 3
 _FIELDS: Final = (
     "node owner network running admitted listening blocks bytes left peers underreplicated repair distrusted missed "
     "offline damaged disk_failure bin scrub reachable waits_for keys health reasons as_of refusing version files kept "
-    "watched slowed copied backups"
+    "watched slowed copied backups drilled"
 )
 
 EXAMPLES: Final = (
@@ -89,6 +89,7 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
         *(("keeps", _kept(folder)) for folder in status.kept),
         *(("backup", safe_line(backup.sentence)) for backup in status.backups),
         *(("watches", _watched(folder)) for folder in status.watched),
+        ("drill", f"passed {rfc3339(status.drilled.timestamp())}" if status.drilled else ""),
         ("copied", describe_copies(joining=status.copied.joining, joined=joined, now=status.as_of.timestamp())),
         ("listens", ", ".join(map(safe_line, status.listening)) or "nowhere"),
         ("distrusts", _nodes(status.distrusted)),

@@ -5,6 +5,7 @@ import { h } from "./dom.js";
 import { follow } from "./events.js";
 import { icon } from "./icons.js";
 import { queue } from "./uploads.js";
+import { day } from "./words.js";
 
 const LOOKS = {
   safe: ["good", "check"],
@@ -50,11 +51,12 @@ export function showHealth(place) {
     const uploading = (queue.left || heard !== stored) && ["safe", "empty"].includes(told.safety);
     const { safety, sentence, advice } = uploading ? UPLOADING : told;
     const text = advice ? `${sentence} ${advice}` : sentence;
-    if (shown === safety + text) return;
-    shown = safety + text;
+    if (shown === safety + text + told.drilled) return;
+    shown = safety + text + told.drilled;
+    const drill = told.drilled && safety === "safe" && h("small", { class: "quiet" }, ` A trial recovery passed on ${day(told.drilled)}.`);
     const [look, picture] = LOOKS[safety] ?? LOOKS.risk;
     place.replaceChildren(...(sentence
-      ? [h("a", { class: `health ${look}`, href: "#/network/", "data-safety": safety }, icon(picture), h("span", {}, text))]
+      ? [h("a", { class: `health ${look}`, href: "#/network/", "data-safety": safety }, icon(picture), h("span", {}, text, drill))]
       : []));
   }
 
