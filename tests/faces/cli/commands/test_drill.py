@@ -78,7 +78,9 @@ def test_a_drill_passes_then_finds_a_holder_off_a_kit_outdated_and_a_copy_rotted
             until_alive(ann, 2)
             run_well(ann, "put", "-r", str(folder), "--snapshot")
             run_well(ann, "kit")
+            assert run_well(ann, "status").last["drilled"] is None
             passed = run_well(ann, "drill").last
+            drilled = run_well(ann, "status").last["drilled"]
             assert (passed["outcome"], passed["files"], passed["snapshots"]) == ("passed", 3, 1)
             assert passed["kit"] == "reachable"
         off = run(ann, "drill")
@@ -93,6 +95,11 @@ def test_a_drill_passes_then_finds_a_holder_off_a_kit_outdated_and_a_copy_rotted
             lost = run(ann, "drill", "--all")
             assert (lost.code, lost.last["kit"]) == (5, "outdated")
             assert lost.documents[0] == {"key": "things/film", "reason": "lost", "snapshot": ""}
+            status = run_well(ann, "status").last
+            assert (status["health"], status["drilled"]) == ("degraded", drilled)
+            assert "failed: 1 file did not come back" in " ".join(status["reasons"])
             run_well(ann, "repair")
             with capsa.Client(ann) as home:
                 assert home.drill().outcome == "passed"
+                assert home.health().drilled
+                assert "drill" not in home.health().sentence
