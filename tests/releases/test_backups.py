@@ -28,12 +28,12 @@ def test_a_released_computer_bears_the_record_and_its_own_folders_are_offered(tm
         (tmp_path / "desktop" / "capsa.toml").write_text(f"[[keep]]\nfolder = '{tmp_path / 'letters'}'\n")
         network.up("desktop")
         until(partial(network.has, "ann", "letters/one"), "the desktop's backup")
-        network.ask("ann", "verify")
         network.ask("ann", "get", "-r", ".", "-o", tmp_path / "all")
         if release == FIRST:  # it has no snapshots, and lists their files
             return
         assert [path.name for path in (tmp_path / "all").iterdir()] == ["letters"]
-        network.ask("ann", "rm", "-r", ".", "--yes")
+        network.ask("ann", "verify")
+        network.ask("ann", "rm", "-r", ".")
         network.ask("ann", "put", "-r", tmp_path / "photos", "--snapshot")
         network.ask("ann", "snapshots")
         network.stop("ann")

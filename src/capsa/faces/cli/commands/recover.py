@@ -109,6 +109,8 @@ async def _name_backups(connection: HomeConnection, screen: Screen) -> Backups:
     backups = await list_backups(connection)
     for line in backup_lines(backups):
         screen.result(f"backup   {line}")
+    if any(one.state == "elsewhere" for one in backups.folders):
+        screen.note("If a computer is lost, 'capsa recover --replaces NAME' lets its backups go on here.")
     return backups
 
 
