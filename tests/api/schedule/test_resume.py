@@ -16,7 +16,7 @@ from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.schedule import run, supervisor
 from capsa.api.schedule.backups import store_settings
-from capsa.api.schedule.status import known_backups, noted_settings
+from capsa.api.schedule.status import KeptRecords, known_backups, noted_settings, write_records
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.ids import format_id
 from capsa.core.schedule import FolderHistory, RunOrder
@@ -90,12 +90,12 @@ class House:
         laptop.set(settings)
         return laptop
 
-    async def next(self, name, replaces=""):
+    async def next(self, name, replaces="", **options):
         new = Computer(self, name)
         new.sit_down()
         card = await self.invite()
         new.recovered = await asyncio.to_thread(
-            capsa.recover, self.phrase, card, new.root, name=name, replaces=replaces
+            capsa.recover, self.phrase, card, new.root, name=name, replaces=replaces, **options
         )
         return new
 
@@ -175,7 +175,11 @@ async def test_a_folder_comes_back_paused_then_whole_and_its_next_backup_follows
         assert tree(new.documents) == tree(laptop.documents)
         assert (steps[0].files, steps[0].files_total, steps[-1]) == (0, 7, done)
         assert (done.files, done.size, done.failed, done.notes) == (7, done.size_total, 0, ())
+        (new.documents / "closed").chmod(0o700)
+        next((new.documents / "closed").iterdir()).unlink()  # as if it had been out of reach
+        (new.documents / "closed").chmod(0o500)
         assert await client.restore_backup("documents") == done
+        assert tree(new.documents) == tree(laptop.documents)
         await client.resume_backup("documents")
         assert [one.state for one in (await client.backups()).folders] == ["here"]
     assert not known_backups(new.root).folders
@@ -293,10 +297,11 @@ async def test_a_table_that_is_written_by_hand_waits_for_the_restore(house):
     new = await house.next("new", "laptop")
     new.set("[[keep]]\nfolder = '~/documents'\nmirror = true\n")
     (new.user / "documents").mkdir()
-    with pytest.raises(RefusedError, match="lacks 2 files"):
+    with pytest.raises(RefusedError, match="is paused"):
         await new.night()
     async with new.client() as client:
         assert (await client.restore_backup("documents")).folder == str(new.user / "documents")
+        await client.resume_backup("documents")
     assert (await new.night()).files == 2
     assert not known_backups(new.root).folders and read_settings(new.root).forget is None
 
@@ -338,6 +343,18 @@ async def test_another_computer_sees_the_folders_and_takes_none(house):
         assert [one.state for one in (await client.status()).backups] == ["stopped"]
         await client.dismiss_backup("documents")
         assert not (await client.backups()).folders
+
+
+async def test_status_tells_of_a_failure_elsewhere_also_once_the_keys_are_locked(house):
+    laptop = await house.first()
+    failed = FolderHistory(folder=str(laptop.documents), problem="its disk is gone")
+    write_records(laptop.root, KeptRecords({"documents": failed}))
+    async with laptop.connected() as connection:
+        await store_settings(connection)
+    desktop = await house.next("desktop", passphrase="correct horse battery")
+    async with desktop.client() as client:
+        assert (await client.keys()).passphrase
+        assert "The backup of documents failed on laptop." in (await client.status()).sentence
 
 
 @pytest.mark.parametrize("path", ["~/.ssh", "~/link", "~/no/../.capsa/keys", "/no such disk/photos"])

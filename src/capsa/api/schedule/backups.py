@@ -49,7 +49,9 @@ from capsa.core.ids import NodeId, format_id
 from capsa.core.members.roster import Roster
 from capsa.core.schedule import FOLDERS_MAX
 
-SETTINGS_LOCK: Final = "settings.lock"
+RESUME_LOCK: Final = "resume.lock"
+"""Held while a folder is in `capsa.toml` and still counts as paused."""
+_SETTINGS_LOCK: Final = "settings.lock"
 
 
 class FoundBackup(Struct, frozen=True):
@@ -64,7 +66,7 @@ class FoundBackup(Struct, frozen=True):
 async def store_settings(connection: HomeConnection, settled: Sequence[bytes] = ()) -> None:
     """Store what this computer backs up, unless the network has that; add marks of folders that are `settled`."""
     root, node = connection.home.root, connection.home.node
-    async with snapshots_turn(root, SETTINGS_LOCK):
+    async with snapshots_turn(root, _SETTINGS_LOCK):
         records = await read_settings_records(connection.link, await connection.contents(), frozenset({node}))
         stored = records.get(node, SettingsRecord(VERSION, node))
         marks = tuple(dict.fromkeys((*stored.settled, *settled)))[-SETTLED_MAX:]

@@ -22,7 +22,7 @@ from capsa.api.home.schedule_settings import forget_table
 from capsa.api.home.settings import add_folder
 from capsa.api.results import FailedFile, Restoration, Resumption, moment_if
 from capsa.api.schedule.backups import (
-    SETTINGS_LOCK,
+    RESUME_LOCK,
     FoundBackup,
     find_backups,
     list_backups,
@@ -124,15 +124,15 @@ async def resume_backup(
             f"The snapshot '{INTERRUPTED}' keeps {count_of(later.readable, 'file')} stored after the last whole backup:"
             f" capsa get -r {quote(key)} --at {INTERRUPTED} -o FOLDER"
         )
-    async with snapshots_turn(root, SETTINGS_LOCK):
+    async with snapshots_turn(root, RESUME_LOCK):
         used = add_folder(root, rule, rules).forget
+        await _settle(connection, found)
     if rules:
         table = ", ".join(f"{name} = {value}" for name, value in forget_table(rules).items())
         fate = (
             "hold here, too" if rules == used else "are not used, since this computer has rules or folders of its own"
         )
         notes.append(f"The [forget] rules of {backup.shown.computer} {fate}: {table}.")
-    await _settle(connection, found)
     return Resumption(key, str(place), describe_schedule(backup.folder), tuple(notes))
 
 
@@ -238,12 +238,12 @@ async def _drop_lost(connection: HomeConnection, later: _Later) -> list[str]:
         return []
     keys = list(later.lost)
     names = ", ".join(keys[:_NAMED_MAX]) + (", …" if len(keys) > _NAMED_MAX else "")
-    files = f"{count_of(len(keys), 'new or changed file')} of the last run"
+    files = f"{count_of(len(keys), 'file')} that the last run stored"
     if not later.certain:
-        return [f"No computer that answers has {files}: {names}. When all answer, run 'capsa verify'."]
+        return [f"No computer that answers has {files} ({names}). When all answer, run 'capsa verify'."]
     async for _ in connection.files().remover.remove(keys, later.lost):
         pass
-    return [f"Lost, since they had reached no other computer: {files}: {names}."]
+    return [f"Lost with the computer: {files} ({names}). Earlier versions stay."]
 
 
 async def _check_restored(

@@ -14,6 +14,7 @@ import time
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
+from shlex import quote
 from typing import Final
 
 import msgspec
@@ -26,18 +27,18 @@ from capsa.api.home.connection import HomeConnection, watch_node
 from capsa.api.keystore.unlock import open_unattended
 from capsa.api.publications.renewal import renewing
 from capsa.api.results import FailedFile, RemovedFile, StoredFile
-from capsa.api.schedule.backups import list_backups, store_settings
-from capsa.api.schedule.resume import resume_backup
+from capsa.api.schedule.backups import RESUME_LOCK, list_backups, store_settings
 from capsa.api.schedule.settled import SettledSources, check_folder
 from capsa.api.schedule.status import as_note
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot
+from capsa.api.snapshots.notes import snapshots_turn
 from capsa.client.members import read_roster
 from capsa.client.puts.jobs import PutOptions
 from capsa.core.files.mirror import MirrorLimit
 from capsa.core.files.names import SEPARATOR
 from capsa.core.schedule import FolderRule, Run, RunOrder
-from capsa.errors import CapsaError, ChangedError, LockedError, NoSpaceError, NotFoundError, UsageError
+from capsa.errors import CapsaError, ChangedError, LockedError, NoSpaceError, NotFoundError, RefusedError, UsageError
 
 _NICENESS: Final = 10
 _KEYS_LOOKED_AT: Final = 100
@@ -71,7 +72,7 @@ async def keep_folder(connection: HomeConnection, order: RunOrder) -> Run:
     with suppress(CapsaError):  # first, since the computer may be lost during this run; the node tries again
         await store_settings(connection)
     if not order.history.kept:
-        await _take_over(connection, order.rule)
+        await _check_first_run(connection, order.rule)
     done = await _keep(connection, order)
     if order.forget and done.snapshot:
         with suppress(CapsaError):  # the next snapshot is another chance
@@ -140,10 +141,12 @@ async def _finish(connection: HomeConnection, sources: PutSources, mirror: Mirro
     return msgspec.structs.replace(done, snapshot=made, changed=changed, kept_back=kept_back)
 
 
-async def _take_over(connection: HomeConnection, rule: FolderRule) -> None:
-    """Before a folder's first run, raise if it would replace a paused backup, or mix with another computer's."""
-    if any((one.key, one.state) == (rule.key, "paused") for one in (await list_backups(connection)).folders):
-        await resume_backup(connection, rule.key, rule.folder)  # its table was written by hand
+async def _check_first_run(connection: HomeConnection, rule: FolderRule) -> None:
+    """Raise if a folder would replace a paused backup, or mix with another computer's."""
+    async with snapshots_turn(connection.home.root, RESUME_LOCK):
+        backups = await list_backups(connection)
+    if any((one.key, one.state) == (rule.key, "paused") for one in backups.folders):  # its table was written by hand
+        raise RefusedError(f"The backup of {rule.key} is paused.", f"Run 'capsa resume {quote(rule.key)}'.")
     if not rule.named:
         await _check_own(connection, rule.key)
 

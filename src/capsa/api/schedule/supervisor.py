@@ -70,11 +70,16 @@ class Supervisor:
                 continue
             from capsa.api.schedule.scheduler import are_keys_open, store_in_process
 
-            if loop.time() >= pace.rest_until or (last.locked and await are_keys_open(root)):
-                before, last = last, await store_in_process(root)
-                pace = pace.failed(loop.time())  # also if it worked: its note may not have been written
-                if last.problem and last.problem != before.problem:
-                    _log.warning("the settings of backups are not stored in the network yet: %s", last.problem)
+            before = last
+            try:
+                if loop.time() < pace.rest_until and not (last.locked and await are_keys_open(root)):
+                    continue
+                last = await store_in_process(root)
+            except Exception as error:  # noqa: BLE001 - it must not end the node
+                last = Run(problem=str(error))
+            pace = pace.failed(loop.time())  # also if it worked: its note may not have been written
+            if last.problem and last.problem != before.problem:
+                _log.warning("the settings of backups are not stored in the network yet: %s", last.problem)
 
     def _is_outdated(self) -> bool:
         root, node = self._home.root, self._home.node

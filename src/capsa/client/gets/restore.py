@@ -71,7 +71,7 @@ class Order:
     all_links: bool = False
     """Whether links are made whatever their targets are."""
     name: str = ""
-    """What the restored folder is called on the disk, if that was chosen: then it may be there already, empty."""
+    """What the restored folder is called on the disk, if that was chosen; then empty folders get their modes, too."""
 
 
 async def selected(contents: Contents, selection: Selection) -> AsyncIterator[VersionEntry]:
@@ -188,7 +188,7 @@ class Restorer:
         """Make a folder before its first file, so that its files are private from the start."""
         if kind is Kind.FILE:
             with suppress(CapsaError):  # its files will report the same error
-                begin = partial(self._tree.begin_folder, take_empty=bool(self._order.name))
+                begin = partial(self._tree.begin_folder, adopt=bool(self._order.name))
                 await self._workers.run(Lane.DISK, begin, self._place(folder))
 
     async def _finish_folders(self, folders: Sequence[VersionEntry]) -> None:

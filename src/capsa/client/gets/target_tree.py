@@ -131,16 +131,17 @@ class TargetTree:
         self.touch(place)
         return before is None
 
-    def begin_folder(self, place: RestorePath, *, take_empty: bool = False) -> None:
+    def begin_folder(self, place: RestorePath, *, adopt: bool = False) -> None:
         """Make a folder, if there is none, that only its owner can use until `finish_folder`, even after a crash.
 
-        With `take_empty`, an empty one that is there counts as made here.
+        With `adopt`, one that is there counts as made here if it is empty, or read-only as a restore may have left it.
         """
         parent = self.open(place.folders, make=True)
         try:
             os.mkdir(place.name, UNFINISHED & MODE_MAX, dir_fd=parent)
         except FileExistsError:
-            if not take_empty or os.listdir(self.open((*place.folders, place.name))):  # noqa: PTH208 - a descriptor
+            there = self.open((*place.folders, place.name)) if adopt else None
+            if there is None or (os.fstat(there).st_mode & stat.S_IWUSR and os.listdir(there)):  # noqa: PTH208
                 return
         except OSError as error:
             raise _cannot(error, self.path_of(place)) from error
