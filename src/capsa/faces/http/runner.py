@@ -18,6 +18,7 @@ from capsa.errors import IncompleteError
 from capsa.faces.http.app import make_app
 from capsa.faces.http.phones import Phones
 from capsa.faces.http.protocol import BoundedProtocol
+from capsa.faces.http.restorations import Restorations
 from capsa.faces.http.upload_sessions import Uploads
 
 CONNECTIONS_MAX = 256
@@ -49,11 +50,14 @@ async def serve(
         site = make_app(root, client, uploads, codes)
         phones = Phones(root, tasks, lambda door: answer(site, door.listener, door.tls, end_seconds))
         site.app.state.phones = phones
+        site.app.state.restorations = restorations = Restorations(client)
+        restoring = tasks.create_task(restorations.run())
         try:
             await answer(site, listener, tls, end_seconds)
         finally:
             phones.close()
             storing.cancel()
+            restoring.cancel()
 
 
 async def answer(

@@ -23,8 +23,12 @@ export async function request(path, options = {}) {
   }
 }
 
-const open = (passphrase) =>
-  send("/unlock", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ passphrase }) });
+const open = (passphrase, more = {}) =>
+  send("/unlock", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ passphrase, ...more }) });
+
+// Ask for the passphrase, and have the node keep the keys open for as long as it can; throws if the person gives up.
+export const unlockForLong = () =>
+  unlock((passphrase) => open(passphrase, { for: "30d" }), null, "Keep your keys open", "30 days, or until capsa restarts");
 
 async function send(path, options) {
   let response;

@@ -4,6 +4,7 @@ import { takeDrops } from "./choosing.js";
 import { h } from "./dom.js";
 import * as files from "./files.js";
 import { showHealth } from "./health.js";
+import * as homecoming from "./homecoming.js";
 import { icon } from "./icons.js";
 import * as network from "./network.js";
 import * as past from "./past.js";
@@ -15,7 +16,7 @@ import * as welcome from "./welcome.js";
 // Each view has a `title` and an `icon` for the navigation, unless it is `hidden` there, and `show(place, main)`, which
 // fills its own element `main` and may return what ends the view. With `move(place)`, it may go there by itself. One that
 // is a `part` of another is not named there.
-const VIEWS = { files, past, removed, network, welcome };
+const VIEWS = { files, past, removed, network, welcome, homecoming };
 
 let end = () => {};
 let view = files;
@@ -65,6 +66,7 @@ addEventListener("hashchange", async () => {
 document.querySelector(".skip").addEventListener("click", () => document.getElementById("main").focus());
 show();
 showHealth(document.getElementById("standing"));
+homecoming.showOffer(document.getElementById("offer"));
 showUploads(document.getElementById("corner"));
 takeDrops(files.folder);
 

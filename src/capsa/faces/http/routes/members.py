@@ -12,7 +12,7 @@ from capsa.api.members.roster import Member
 from capsa.api.results import Invitation
 from capsa.faces.http.operations import Call, Confidential, Routes
 
-_Id: TypeAlias = Annotated[str, Meta(pattern="^[a-z2-7]{52}$")]
+Id: TypeAlias = Annotated[str, Meta(pattern="^[a-z2-7]{52}$")]
 _PREVIEW: Final = "/api/v1/revocations/preview"
 _ABSENCE: Final = "/api/v1/absence"
 
@@ -37,7 +37,7 @@ class Subject(Struct, frozen=True):
     With `now`, the answer comes at once, without the `loss`.
     """
 
-    id: _Id
+    id: Id
     with_invitees: bool = False
     now: bool = False
 
@@ -49,8 +49,8 @@ class Revoking(Struct, frozen=True):
     done if more than `lose` files and versions may be lost nevertheless.
     """
 
-    id: _Id
-    devices: tuple[_Id, ...]
+    id: Id
+    devices: tuple[Id, ...]
     with_invitees: bool = False
     stolen: bool = False
     now: bool = False

@@ -1,0 +1,95 @@
+"""Routes for the day after a loss: replace the lost computer, and bring its folders back. None names a local path."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.members.replacement import Computer, Replacement
+from capsa.api.results import Backups, Resumption
+from capsa.faces.http.operations import Call, Routes
+from capsa.faces.http.restorations import Restorations, RestoreJob
+from capsa.faces.http.routes.members import Id
+
+_RESTORATIONS: Final = "/api/v1/restorations"
+
+routes = Routes()
+
+
+class Computers(Struct, frozen=True):
+    """The owner's other computers that nothing has replaced."""
+
+    computers: tuple[Computer, ...]
+
+
+class LostComputer(Struct, frozen=True):
+    """A computer of the owner, by its whole id."""
+
+    id: Id
+
+
+class Folder(Struct, frozen=True):
+    """A backed-up folder, by its key."""
+
+    key: str
+
+
+class Resuming(Struct, frozen=True):
+    """A backed-up folder, by its key; `anyway`: although files are missing in it."""
+
+    key: str
+    anyway: bool = False
+
+
+class RestoreJobs(Struct, frozen=True):
+    """The last job of each folder, since the node started."""
+
+    restorations: tuple[RestoreJob, ...]
+
+
+@routes.add("GET", "/api/v1/replaceable")
+async def get_replaceable(call: Call) -> Computers:
+    """List computers to replace."""
+    return Computers(tuple(await call.client.replaceable()))
+
+
+@routes.add("POST", "/api/v1/replacements")
+async def replace_computer(call: Call, body: LostComputer) -> Replacement:
+    """Replace a lost computer."""
+    return await call.client.replace(body.id)
+
+
+@routes.add("GET", "/api/v1/backups")
+async def get_backups(call: Call) -> Backups:
+    """List the owner's backed-up folders."""
+    return await call.client.backups()
+
+
+@routes.add("POST", _RESTORATIONS, status=202)
+async def restore_backup(call: Call, body: Folder) -> RestoreJob:
+    """Restore a paused folder, then resume its backup."""
+    return await _restorations(call).begin(body.key)
+
+
+@routes.add("GET", _RESTORATIONS)
+async def get_restorations(call: Call) -> RestoreJobs:
+    """Tell how far folders are restored."""
+    return RestoreJobs(tuple(_restorations(call).jobs.values()))
+
+
+@routes.add("POST", "/api/v1/backups/resume")
+async def resume_backup(call: Call, body: Resuming) -> Resumption:
+    """Resume a paused backup."""
+    return await call.client.resume_backup(body.key, anyway=body.anyway)
+
+
+@routes.add("POST", "/api/v1/backups/dismiss")
+async def dismiss_backup(call: Call, body: Folder) -> None:
+    """Give up a paused backup."""
+    await call.client.dismiss_backup(body.key)
+
+
+def _restorations(call: Call) -> Restorations:
+    restorations: Restorations = call.request.app.state.restorations
+    return restorations

@@ -1,0 +1,74 @@
+"""Folders that the page brings back: each once at a time, and a failure ends only its own job."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from capsa.api.results import Restoration, Resumption
+from capsa.errors import NotFoundError, RefusedError
+from capsa.faces.http.restorations import Restorations
+
+
+class Home:
+    """Has paused folders; each restore waits half way until it may go on."""
+
+    def __init__(self, **failures: Exception) -> None:
+        self.failures, self.restored = failures, []
+        self.half_way, self.go_on, self.resumed = asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+    async def backups(self):
+        states = {"letters": "paused", "photos": "paused", "music": "elsewhere"}
+        return SimpleNamespace(folders=[SimpleNamespace(key=key, state=state) for key, state in states.items()])
+
+    async def restore_backup(self, key, progress):
+        self.restored.append(key)
+        progress(Restoration(key, "/here", None, files=1))
+        self.half_way.set()
+        await self.go_on.wait()
+        return Restoration(key, "/here", None, files=2, notes=("Restored.",))
+
+    async def resume_backup(self, key):
+        if key in self.failures:
+            raise self.failures.pop(key)
+        self.resumed.set()
+        return Resumption(key, "/here", "", ("Resumed.",))
+
+
+async def test_a_second_click_finds_the_job_that_runs() -> None:
+    restorations = Restorations(home := Home())
+    running = asyncio.create_task(restorations.run())
+    await restorations.begin("photos")
+    await home.half_way.wait()
+    again = await restorations.begin("photos")
+    assert (again.state, again.progress.files) == ("running", 1)
+    home.go_on.set()
+    await home.resumed.wait()
+    done = restorations.jobs["photos"]
+    assert (done.state, done.notes, home.restored) == ("done", ("Restored.", "Resumed."), ["photos"])
+    running.cancel()
+
+
+@pytest.mark.parametrize(("error", "told"), [(RefusedError("It lacks a file.", "Wait."), "Wait."), (KeyError(), "log")])
+async def test_a_folder_that_fails_holds_up_no_other_and_can_be_tried_again(error: Exception, told: str) -> None:
+    restorations = Restorations(home := Home(letters=error))
+    running = asyncio.create_task(restorations.run())
+    home.go_on.set()
+    for key in ("letters", "photos"):
+        await restorations.begin(key)
+    await home.resumed.wait()
+    assert [job.state for job in restorations.jobs.values()] == ["failed", "done"]
+    assert told in restorations.jobs["letters"].problem
+    home.resumed.clear()
+    await restorations.begin("letters")
+    await home.resumed.wait()
+    assert (restorations.jobs["letters"].state, restorations.jobs["letters"].problem) == ("done", "")
+    running.cancel()
+
+
+@pytest.mark.parametrize("key", ["music", "/here", ""])
+async def test_only_paused_folders_are_brought_back(key: str) -> None:
+    with pytest.raises(NotFoundError):
+        await Restorations(Home()).begin(key)
