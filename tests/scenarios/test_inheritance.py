@@ -19,6 +19,7 @@ from capsa.core.control import status as q
 from capsa.core.control.copies import Evict, Evicted
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
 from capsa.core.members.statements import revoke
+from capsa.node.copies.inheritance import Inheritance
 from capsa.stores.segments import SegmentStore
 from capsa.testing.world.inspection import holdings, lose_store
 from capsa.testing.world.lying.lies import Lie
@@ -225,7 +226,8 @@ def test_two_heirs_that_leave_at_once_do_not_count_on_each_other():
         for name in heirs:
             assert (await estate.offload(at=name, undo=True)).error is None
         await estate.circle.cut_power("ben")
-        await asyncio.sleep(SETTLED)
+        await asyncio.sleep(QUICK.repair_after + 20)
+        assert [await estate.counts(at=name) for name in heirs] == [(2, 2, "here")] * 2
         await asyncio.gather(*(estate.ask(Leave(LeaveStep.BEGIN), LeaveReply, name) for name in heirs))
         await asyncio.sleep(SETTLED)
         verdicts = [judge_readiness(await estate.ask(Leave(LeaveStep.ASK), LeaveReply, name)) for name in heirs]
@@ -273,6 +275,22 @@ def test_a_member_that_was_off_is_named_and_asked_when_it_is_back():
         assert not (await estate.ask(q.Unfinished(), q.UnfinishedReply)).unasked
         assert [(await estate.counts(key))[:2] for key in ("film", "late")] == [(2, 2)] * 2
         assert (await estate.copies("late")).counted
+
+
+@pytest.mark.full
+def test_nothing_is_uploaded_in_place_of_a_member_that_is_off_for_the_night():
+    @scenario("ben cat dan", copies=2)
+    async def _(estate):
+        await estate.add(capacity=0)
+        await estate.circle.host("dan").stop()
+        await asyncio.sleep(20)
+        for name in ("ben", "cat"):  # they would make the missing copies before the laptop does
+            estate.world.network.narrow(name, {"ben", "cat"} - {name}, 500)
+        await estate.revoke()
+        await asyncio.sleep(20)
+        await estate.start("dan")
+        await estate.circle.completed("laptop", within=SETTLED)
+        assert await estate.taken("laptop") == 0
 
 
 @pytest.mark.full
@@ -333,6 +351,48 @@ def test_what_fits_nowhere_is_short_and_the_disk_keeps_room_for_new_files():
 
         disk.capacity = total
         await circle.completed("laptop", within=SETTLED)
+
+
+@pytest.mark.full
+def test_a_small_heir_leaves_a_large_inheritance_to_the_members():
+    @scenario("ben cat")
+    async def _(estate):
+        circle = estate.circle
+        await circle.host("cat").stop()
+        await circle.put("ann", {"large": estate.world.chance.randbytes(200_000)})
+        await circle.cut_power("ann")
+        await estate.start("cat")
+        await estate.add(capacity=0)
+        disk = circle.host("laptop").disk
+        free, total = disk.space()
+        disk.capacity = (total - free) * 10 // 9 + 360_000
+        estate.world.network.narrow("ben", ["cat"], 20_000)
+        await estate.revoke()
+        await circle.completed("laptop", within=SETTLED)
+        assert await estate.counts("large") == (2, 2, "elsewhere")
+        assert (await estate.status()).size_bytes < 100_000
+
+
+@pytest.mark.full
+def test_holders_are_not_asked_for_everything_again_and_again_where_members_are_too_few(monkeypatch):
+    recounts, recount = [], Inheritance.recount
+
+    async def counting(self, part):
+        recounts.append(part)
+        return await recount(self, part)
+
+    monkeypatch.setattr(Inheritance, "recount", counting)
+
+    @scenario("ben", copies=3)
+    async def _(estate):
+        await estate.add(capacity=0)
+        await estate.revoke()
+        await asyncio.sleep(10)
+        assert await estate.counts() == (2, 4, "here")
+        recounts.clear()
+        await estate.circle.host("laptop").restart()
+        await asyncio.sleep(SETTLED)
+        assert not recounts
 
 
 @pytest.mark.full

@@ -13,7 +13,7 @@ from typing import Final
 
 from capsa.core.claims import ClaimItem, ClaimPart
 from capsa.core.copies.holder_status import bits_of, indexes_of
-from capsa.core.ids import ClaimId
+from capsa.core.ids import ClaimId, NodeId
 from capsa.errors import NoSpaceError, NotFoundError, UnreachableError
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.context import Component, NodeContext
@@ -79,27 +79,40 @@ class Inheritance(Component):
         )
         return claims - {item.claim for item in nowhere}
 
+    async def may_gain(self, part: ClaimPart, takers: Set[NodeId]) -> bool:
+        """Whether one of the `takers`, or this disk, could take a missing copy: `recount` has holders read much."""
+        short = set(await self._on_disk(self._copies.under_replicated_claims, part.digest))
+        lacking = bits_of(index for index, (_, _, item) in enumerate(part.blocks) if item.claim in short)
+        held = await self._on_disk(self._copies.held, part.digest)
+        return any(lacking & ~held.get(node, 0) for node in takers) or bool(await self._fitting(part, short))
+
     async def bring_home(self, part: ClaimPart, claims: Set[ClaimId]) -> int:
         """Fetch those of these claims that are adopted and lack copies, while the disk has room to spare for them.
 
         Returns the bytes that were to be fetched.
         """
-        due = claims & await self._wanted_here(part.digest)
-        missing, spare = set(await self._store.missing(part.ids)), await self._store.room_to_spare()
-        chosen, size = list[ClaimItem](), 0
-        for item in (item for item in part.items if item.claim in due):
-            more = sum(length for block, length in zip(item.ids, item.sizes, strict=True) if block in missing)
-            if size + more <= spare:
-                chosen.append(item)
-                size += more
+        chosen = await self._fitting(part, claims)
+        ids = [block for item in chosen for block in item.ids]
+        missing = set(await self._store.missing(ids))
         blocks = [(block, item.claim) for item in chosen for block in item.ids if block in missing]
         skipping = (NoSpaceError, NotFoundError, UnreachableError)
         await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=skipping)
         # Snapshots, also those that this home made meanwhile, claim the same blocks.
-        ids = [block for item in chosen for block in item.ids]
         for digest in (part.digest, *await self._storage.segments.parts_sharing(part.digest, ids)) if ids else ():
             await self.count_here(digest)
-        return size
+        return sum(size for block, size, _ in part.blocks if block in missing)
+
+    async def _fitting(self, part: ClaimPart, claims: Set[ClaimId]) -> list[ClaimItem]:
+        """Return those of these claims that are wanted here, as many as there is room for."""
+        if not (due := claims & await self._wanted_here(part.digest)):
+            return []
+        missing, spare, chosen = set(await self._store.missing(part.ids)), await self._store.room_to_spare(), []
+        for item in (item for item in part.items if item.claim in due):
+            size = sum(size for block, size in zip(item.ids, item.sizes, strict=True) if block in missing)
+            if size <= spare:
+                chosen.append(item)
+                spare -= size
+        return chosen
 
     async def _wanted_here(self, digest: bytes) -> set[ClaimId]:
         adopted = await self._on_disk(self._offloaded.adopted, digest)

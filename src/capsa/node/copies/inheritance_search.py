@@ -73,6 +73,11 @@ class InheritanceSearch(Component):
         """Return the members that may have parts which are not counted here."""
         return [node for node in self._members.others() if node in self._progress.unasked]
 
+    def awaits_sleepers(self) -> bool:
+        """Whether one of these has been off for a short time only: it may have copies, and a later catalog."""
+        statuses = self._peers.liveness.holders()
+        return any(statuses.get(node) is HolderStatus.OFFLINE for node in self.unasked)
+
     def wake(self) -> None:
         """Look at once for revocations, and for members that can be asked."""
         self._worker.wake()
@@ -153,9 +158,7 @@ class InheritanceSearch(Component):
     # --- for commands
 
     async def _list_stranded(self, session: Session, message: ListStranded, payload: memoryview) -> Answer:
-        """Name none while a member that may come back is unasked: it may have the blocks, or a later catalog."""
-        statuses = self._peers.liveness.holders()
-        if not self.under_way and all(statuses.get(node) is HolderStatus.LOST for node in self.unasked):
+        if not self.under_way and not self.awaits_sleepers():
             for digest in await self._on_disk(self._copies.parts_without_copies, message.after):
                 if await self._is_inherited(digest):
                     return Stranded(digest, tuple(await self._on_disk(self._copies.without_copies, digest))), ()

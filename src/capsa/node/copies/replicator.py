@@ -7,7 +7,7 @@ and has sent what a holder lacks; `run` returns to the parts that `state.db` lis
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Container, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
 from typing import Final
 
 from capsa.core.claims import ClaimPart
@@ -79,6 +79,8 @@ class Replicator(Component):
         """The parts that are worth one more attempt, whichever nodes are there."""
         self.progress = CopyProgress()
         """Of missing copies, not of puts."""
+        self.awaits_sleepers: Callable[[], bool] = lambda: False
+        """Whether members that are off for the night may have inherited blocks: nothing is sent in their place."""
         self._counted = False
 
     def wake(self) -> None:
@@ -334,11 +336,16 @@ class Replicator(Component):
 
         It is if it would take over half of the free space. Then only what no other node takes is fetched.
         """
-        claims = await self._inheritance.recount(part)
+        takers = self._blocks.takers(pages=part.is_of_pages)
+        hurried = part.digest in self._hurried
+        is_worth_it = hurried or await self._inheritance.may_gain(part, takers)
+        claims = await self._inheritance.recount(part) if is_worth_it else set()
         if 2 * (self.progress.left + self.progress.sent) <= self._storage.store.free:
             size = await self._inheritance.bring_home(part, claims)
             self.progress.left = max(0, self.progress.left - size)
         short = await self._on_disk(self._copies.under_replicated_claims, part.digest)
+        if self.awaits_sleepers() and not hurried:
+            claims = set()
         await self._send_missing(part, claims.intersection(short))
         await self._inheritance.bring_home(part, claims)
 

@@ -43,6 +43,7 @@ class ReplicationStack:
         self.inheritance = inheritance = Inheritance(context, peers, survey, fetcher, self.releases)
         self.replicator = Replicator(context, peers, placement, sender, self.arrivals, survey, copy_sender, inheritance)
         self.inheritance_search = InheritanceSearch(context, peers, inheritance, self.replicator)
+        self.replicator.awaits_sleepers = self.inheritance_search.awaits_sleepers
         peers.members.on_change = self.inheritance_search.wake
         self.sums = InventorySums(context)
         self.auditor = Auditor(context, peers, placement, survey, self.replicator, inheritance)
