@@ -94,13 +94,16 @@ class Inheritance(Component):
         chosen = await self._fitting(part, claims)
         ids = [block for item in chosen for block in item.ids]
         missing = set(await self._store.missing(ids))
-        blocks = [(block, item.claim) for item in chosen for block in item.ids if block in missing]
+        sizes = {block: size for block, size, _ in part.blocks if block in missing}
+        small = dict.fromkeys(block for block, size in sizes.items() if size <= self._config.page_size)
+        await self._fetcher.gather(list(small))  # many in one message, and with one sync
+        blocks = [(block, item.claim) for item in chosen for block in item.ids if block in sizes and block not in small]
         skipping = (NoSpaceError, NotFoundError, UnreachableError)
         await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=skipping)
         # Snapshots, also those that this home made meanwhile, claim the same blocks.
         for digest in (part.digest, *await self._storage.segments.parts_sharing(part.digest, ids)) if ids else ():
             await self.count_here(digest)
-        return sum(size for block, size, _ in part.blocks if block in missing)
+        return sum(sizes.values())
 
     async def _fitting(self, part: ClaimPart, claims: Set[ClaimId]) -> list[ClaimItem]:
         """Return those of these claims that are wanted here, as many as there is room for."""
