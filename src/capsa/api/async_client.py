@@ -414,7 +414,7 @@ class AsyncClient(OpenHome):
     # --- copies
 
     async def wait(self, *keys: str, timeout: float | str | None = None) -> int:
-        """Wait until these files, or all that this home stored, have their copies; return how many lack some."""
+        """Wait until these files, or all that this home counts, have their copies; return how many lack some."""
         seconds = parse_duration(timeout) if isinstance(timeout, str) else timeout
         return await wait_for_copies(await self._unlocked(), [spellings(key) for key in keys], seconds)
 

@@ -20,7 +20,7 @@ EXPLANATION: Final = (
     "the command makes the copies itself."
 )
 EXAMPLES: Final = (
-    ("capsa wait", "wait until all files stored by this home have all their copies"),
+    ("capsa wait", "wait until all files that this computer stored or inherited have their copies"),
     ("capsa wait backups/shop.sql --timeout 1h", "wait for one file, for an hour at most"),
 )
 
@@ -32,7 +32,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
-    """Wait for the copies of some files, or of all that this home stored; `FEWER_COPIES` if the time is up first."""
+    """Wait for the copies of some files, or of all that this home counts; `FEWER_COPIES` if the time is up first."""
     timeout = None if options.timeout is None else parse_duration(options.timeout)
     keys = list(dict.fromkeys(spellings(key) for key in options.keys))
 
