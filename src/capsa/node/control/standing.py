@@ -57,30 +57,29 @@ class StandingHandlers(Component):
     async def _find_standing(self) -> g.Standing:
         kept, statuses, faults = await self._recall(), self._liveness.holders(), self._census.faults()
         heads, others = self._members.own_heads(), self._census.other_heads().values()
-        short = await self._on_disk(self._copies.under_replicated_summary)
+        short = await self._on_disk(self._copies.under_replicated_lines)
         uploading = await self._on_disk(self._state.claims.any_open, sorted(self._active.all()))
         asleep = await self._on_disk(self._copies.has_asleep, statuses)
         whole, digests = await self._is_whole(), [head.digest for head in heads]
         if not uploading and self._uncopied != (digests, False):
             self._uncopied = digests, await self._on_disk(self._copies.has_uncopied)
-        grades = {Grade.SHORT if durable else Grade.LOST for durable, _, _ in short}
+        grades = {Grade.SHORT if durable else Grade.LOST for durable, *_ in short}
         grades |= {fault.grade for fault in faults}
         grades |= {grade for grade, so in ((Grade.ASLEEP, asleep), (Grade.UNCOPIED, self._uncopied[1])) if so}
         lacking = [fault for fault in faults if fault.grade > Grade.ASLEEP]
-        lines = await self._on_disk(self._copies.under_replicated_lines)
         parts = len(await self._storage.store.parts(self._config.owner)) if others else 0
         silent = sorted(node for node, status in statuses.items() if status in SILENT and Grade.ASLEEP in grades)
         return g.Standing(
             worst=max((*grades, Grade.SAFE if whole else Grade.SHORT)),
             asleep=Grade.ASLEEP in grades,
-            wanted=max((*(wanted - 1 for _, wanted, _ in short), *(fault.copies for fault in lacking)), default=0),
+            wanted=max((*(wanted - 1 for _, wanted, *_ in short), *(fault.copies for fault in lacking)), default=0),
             entries=sum(head.entries for head in heads),
             uploading=uploading,
             searching=bool(heads) and (self._search.under_way or not await self._on_disk(self._copies.are_counted)),
             unchecked=not set(kept.checked).issuperset(others),
             marks=Marks(
                 _hash(digests),
-                _hash(sorted(others), lines, lacking, whole, self._uncopied[1]),
+                _hash(sorted(others), short, lacking, whole, self._uncopied[1]),
                 _hash(parts, len(self._census), silent, await self._is_sure(), self._search.unasked),
             ),
             count=kept.count,

@@ -332,9 +332,16 @@ class CopyRecords:
                     found.add(one.claim)
         return len(found)
 
-    def under_replicated_lines(self) -> list[tuple[apsw.SQLiteValue, ...]]:
-        """Return for each part with under-replicated claims: its digest, their number, and the sum of their copies."""
-        return self.database.rows("SELECT part, count(*), sum(durable) FROM short GROUP BY part")
+    def under_replicated_lines(self) -> list[tuple[int, ...]]:
+        """Return a line for each part with under-replicated claims.
+
+        It has their least durable and most wanted copies, their number, the sum of their copies, and the part's number.
+        """
+        rows = self.database.rows(
+            "SELECT min(durable), max(wanted), count(*), sum(durable),"
+            " ifnull((SELECT number FROM parts WHERE digest = part), 0) FROM short GROUP BY part"
+        )
+        return [tuple(int(str(value)) for value in row) for row in rows]
 
     def has_uncopied(self) -> bool:
         """Whether a claim is at home, and wants no copies. This reads all claims."""
