@@ -16,9 +16,10 @@ from capsa.api.home.folder import Home
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.puts.upload import Upload
 from capsa.client.snapshots.maker import SnapshotService
+from capsa.client.standing import ask_standing
 from capsa.core.catalog.moves import Route
 from capsa.core.control.commands import Greet, Greeted, OpenPuts, PutsOpened
-from capsa.core.copies.grades import Grade, GradeClaims, Grades, TellStanding
+from capsa.core.copies.grades import Grade, GradeClaims, Grades
 from capsa.core.messages import Find, GetPart, Have
 from capsa.errors import UnknownKindError
 from capsa.node.control.standing import StandingHandlers
@@ -221,7 +222,7 @@ def test_a_put_that_the_lost_computer_never_ended_is_no_fault(story):
         await ann.says("new", "safe", "Your file is safe")
         await ann.put("new", "note")
         assert (await ann.ask("new", locked=True)).safety == "safe"
-        assert (await ann.circle.run("new", lambda client: client.link.ask(TellStanding(), object))).worst
+        assert (await ann.circle.run("new", lambda client: ask_standing(client.link))).worst
 
     story(main)
 
@@ -236,11 +237,22 @@ def test_keys_that_are_always_locked_follow_a_computer_that_answers(story):
         assert (await ann.ask("desktop", locked=True)).safety == "working"
         await ann.on("ben")
         assert (await ann.ask("desktop", locked=True)).safety == "safe"
+
+    story(main)
+
+
+def test_a_file_that_was_removed_while_this_computer_was_off_is_not_missed(story):
+    async def main(ann):
+        await ann.add("desktop", capacity=0)
+        await ann.put("ann", "stays")
+        await ann.put("ann", "goes")
+        await ann.says("desktop", "safe")
         await ann.off("desktop")
-        await ann.circle.run("ann", lambda client: anext(client.files.remover.remove(["b"])))
+        await ann.circle.run("ann", lambda client: anext(client.files.remover.remove(["goes"])))
         await asyncio.sleep(NOTICED_SECONDS)
+        await ann.off("ann")
         await ann.on("desktop")
-        assert (await ann.ask("desktop", locked=True)).safety == "safe"
+        assert (await ann.circle.run("desktop", lambda client: ask_standing(client.link))).worst is Grade.SAFE
 
     story(main)
 

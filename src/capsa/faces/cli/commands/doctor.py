@@ -63,7 +63,7 @@ def main(options: Namespace, screen: Screen) -> Exit:
     for line in show(findings if not screen.quiet else [each for each in findings if each.level is not Level.OK]):
         screen.drawn(line)
     for text in _conclude(findings, verdict):
-        screen.say(safe_line(text))
+        screen.say(textwrap.fill(safe_line(text), min(columns_of(sys.stdout), _WIDTH_MAX), break_on_hyphens=False))
     return Exit.FAILED if worst(findings) is Level.ERROR else Exit.DONE
 
 
