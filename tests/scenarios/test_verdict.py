@@ -18,7 +18,7 @@ from capsa.client.puts.upload import Upload
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.client.standing import ask_standing
 from capsa.core.catalog.moves import Route
-from capsa.core.control.commands import Greet, Greeted, OpenPuts, PutsOpened
+from capsa.core.control.commands import BinEmptied, EmptyBin, Greet, Greeted, OpenPuts, PutsOpened
 from capsa.core.copies.grades import Grade, GradeClaims, Grades
 from capsa.core.messages import Find, GetPart, Have
 from capsa.errors import UnknownKindError
@@ -250,6 +250,7 @@ def test_a_file_that_was_removed_while_this_computer_was_off_is_not_missed(story
         await ann.off("desktop")
         await ann.circle.run("ann", lambda client: anext(client.files.remover.remove(["goes"])))
         await asyncio.sleep(NOTICED_SECONDS)
+        assert (await ann.circle.run("ben", lambda client: client.link.ask(EmptyBin(), BinEmptied))).blocks
         await ann.off("ann")
         await ann.on("desktop")
         assert (await ann.circle.run("desktop", lambda client: ask_standing(client.link))).worst is Grade.SAFE
