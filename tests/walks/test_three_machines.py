@@ -21,7 +21,7 @@ from tests.walks.walking import Walker, by_night, walking
 TUTORIAL = walk("three machines")
 SEA, FILM = noise(2_500_000), noise(9_000_000)
 PHRASE = re.compile(r"(?:\b[a-z]{3,8}\b\s+){24}")
-ASKED = {"find": 1, "init": 2, "unlock": 1, "join": 2, "recover": 4, "ls": 1, "get": 1, "revoke": 2}
+ASKED = {"find": 1, "init": 2, "unlock": 1, "join": 2, "recover": 4, "ls": 1, "get": 1}
 """Which commands of the walk ask a person, and how often at most; no other does."""
 
 
@@ -88,7 +88,6 @@ def test_three_people_keep_each_others_files_and_one_loses_her_laptop(tmp_path: 
         kept = lose_the_laptop(walker, tmp_path)
         words = {
             "24 recovery words: ": the_phrase(walker),
-            r"Revoke your computer Ann\? \[y/N\]": "y",
             "Enter for none: ": "",
         }
         new = {

@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 import capsa
+from capsa.api.health.doctor.network_checks import check_network
 from capsa.api.health.verdict import ask_health
 from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.members import replacement
@@ -15,6 +16,7 @@ from capsa.api.members.replacement import list_replaceable, replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.members.roster import ask_members
 from capsa.core.control.commands import Greet, Greeted
+from capsa.core.health.diagnosis.machine import DiskFacts
 from capsa.core.ids import format_id
 from capsa.core.members.cards import format_card
 from capsa.errors import NotFoundError, RefusedError, UnreachableError, UsageError
@@ -133,6 +135,9 @@ async def test_of_two_that_replace_one_computer_at_once_one_wins_and_the_other_i
         assert won.name == "ann"
         for one in (ahead, behind, await house.connect("bob")):
             assert (await one.roster()).successor_of(house.network.node("ann")) == behind.home.node
+        for one, told in ((ahead, 1), (behind, 0)):
+            findings, _ = await check_network(one.home.root, DiskFacts(10**12, 10**12))
+            assert sum("does not replace ann: behind" in finding.message for finding in findings) == told
 
 
 @pytest.mark.full

@@ -181,6 +181,12 @@ class Roster:
             found += [old for old, successor in self._successors.items() if successor == new]
         return frozenset(found[1:])
 
+    def lost_places(self, node: NodeId) -> frozenset[NodeId]:
+        """Return the computers that this one was to replace, but whose place another one got."""
+        own = (each.body for each in self.ledger.replacements if each.signer == self.owner_of(node))
+        wanted = {NodeId(each.old) for each in own if each.new == node}
+        return frozenset(wanted & self._successors.keys()) - self.predecessors(node)
+
     def device_name(self, node: NodeId) -> str:
         """Return the name with which a device, a revoked one too, was certified, or else its owner's."""
         names = (

@@ -86,7 +86,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> tuple[list[Findi
         findings += judge.check_answers(answers.result())
         findings += check_routes(routes.result())
         findings += judge.check_secret([_called(node) for node in await _without_secret(link)])
-        findings += await _follower(connection)
+        findings += await _successions(connection)
         patience.reschedule(None)  # a million files take their time
         verdict = (await assess(connection, None)).verdict
         return [*findings, *verdict.findings], verdict
@@ -101,16 +101,19 @@ async def _without_secret(link: HomeLink) -> Sequence[q.NamedNode]:
     return reply.outdated if reply.number and not reply.final else ()
 
 
-async def _follower(connection: HomeConnection) -> list[Finding]:
-    """Check that somebody may take over, if this home's owner leads the network."""
+async def _successions(connection: HomeConnection) -> list[Finding]:
+    """Check that somebody may take over, if this home's owner leads the network; and which computers this replaces."""
     try:
         roster = await read_roster(connection.link, connection.home.network)
     except UnknownKindError:  # the running node is too old to tell
         return []
     follower = roster.succession.follower is not None
-    return judge.check_follower(
-        leads=roster.leader == connection.home.owner, members=len(roster.members), follower=follower
-    )
+    leads, name = roster.leader == connection.home.owner, roster.device_name
+    lost = sorted(roster.lost_places(connection.home.node))
+    return [
+        *judge.check_follower(leads=leads, members=len(roster.members), follower=follower),
+        *(judge.check_replacement(name(old), name(roster.successor_of(old))) for old in lost),
+    ]
 
 
 async def _own_addresses(connection: HomeConnection, facts: q.Examined, reachable: str) -> Finding:

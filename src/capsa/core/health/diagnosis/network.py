@@ -385,6 +385,12 @@ def check_flooding(names: Sequence[str]) -> list[Finding]:
     ]
 
 
+def check_replacement(old: str, successor: str) -> Finding:
+    """Report that this computer was to replace another one, whose place a third one got."""
+    message = f"This computer does not replace {old}: {successor} claimed that at the same time, and has its folders."
+    return Finding("replacement", Level.NOTE, message, "Back them up there, or under other names here.")
+
+
 def check_follower(*, leads: bool, members: int, follower: bool) -> list[Finding]:
     """Remind who leads the network to name somebody who may take over; that needs a third member."""
     if not leads or follower or members < _MEMBERS_TO_FOLLOW:
