@@ -49,5 +49,6 @@ def test_a_node_whose_disk_hangs_ends_and_what_was_stored_is_there(tmp_path: Pat
                 assert node.running
     run_well(home, "get", "first", "-o", str(tmp_path / "there"))
     assert (tmp_path / "there").read_bytes() == first.read_bytes()
-    assert run(home, "doctor").last["worst"] != "error"
+    errors = {check["name"] for check in run(home, "doctor").last["checks"] if check["level"] == "error"}
+    assert errors == {"copies"}  # its files are on this computer only
     assert END_SECONDS < 5
