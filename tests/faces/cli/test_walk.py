@@ -347,6 +347,8 @@ def walk_the_way_back(walk: Walk, opened: tuple[str, ...]) -> None:
     assert (revoked["revoked"], revoked["name"]) == (third["node"], "spare")
     [again] = walk("ann", "revoke", third["node"], "--stolen", "--yes", *opened)
     assert revoked["secret"] and (again["changed"], again["secret"]) == (False, None)
+    [replaced] = walk("again", "recover", "--replaces", "spare")
+    assert replaced["replaced"] == third["node"]
     walk("ben", "revoke", "Ann", "--with-invitees", "--yes", code=7)
     assert len(walk("again", "ls")) == len(walk("ann", "ls"))
     has(walk("again", "doctor", "--rebuild")[0], "segments blocks claims damaged seconds")
