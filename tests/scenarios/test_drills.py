@@ -320,6 +320,22 @@ def test_a_recovered_computer_drills_the_files_of_the_revoked_one(family, monkey
 
 
 @pytest.mark.gate
+def test_a_lost_record_of_a_revoked_computer_fails_no_drill_since_nothing_could_remove_it(family, monkeypatch):
+    async def story():
+        circle, ann = family.circle, family.circle.members["ann"]
+        family.rotted = {(await family.snapshot("monday")).entry.root}
+        await circle.cut_power("ann")
+        await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
+        await circle.met("laptop", "ben")
+        monkeypatch.setattr(Home, "device", lambda home: circle.members[home.name].device)
+        await family.connected(lambda connection: revoke(connection, format_id(ann.device.node)), "laptop")
+        done = await family.drill("laptop")
+        assert (done.outcome, done.files, done.snapshots) == (PASSED, 4, 0)
+
+    family.play(story)
+
+
+@pytest.mark.gate
 def test_a_small_sample_does_not_hide_what_an_earlier_drill_found_lost(family):
     async def story():
         assert [(await family.sample(2500)).size <= 2500 for _ in range(3)] == [True] * 3

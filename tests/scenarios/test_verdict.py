@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from capsa.api.health.verdict import ask_health
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
+from capsa.client.members import publish, read_roster
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.puts.upload import Upload
 from capsa.client.snapshots.maker import SnapshotService
@@ -20,6 +21,7 @@ from capsa.client.standing import ask_standing
 from capsa.core.catalog.moves import Route
 from capsa.core.control.commands import BinEmptied, EmptyBin, Greet, Greeted, OpenPuts, PutsOpened
 from capsa.core.copies.grades import Grade, GradeClaims, Grades
+from capsa.core.members.statements import revoke
 from capsa.core.messages import Find, GetPart, Have
 from capsa.errors import UnknownKindError
 from capsa.node.control.standing import StandingHandlers
@@ -27,7 +29,9 @@ from capsa.node.peer_handlers import PeerHandlers
 from capsa.testing.swarm.snapshots.cast import MemoryNotes
 from capsa.testing.world.inspection import forget_block, lose_store
 from capsa.testing.world.members import SHAPE, TIMING, Circle
+from capsa.testing.world.sources import START
 from capsa.testing.world.world import simulate
+from tests.scenarios.test_gaps import snapshots_of
 
 pytestmark = pytest.mark.gate
 NOTICED_SECONDS = 16
@@ -293,4 +297,43 @@ def test_a_node_of_an_older_capsa_is_judged_by_its_status(story, monkeypatch):
         assert "restart" in (await ann.says("new", "working", "older capsa")).advice
 
     monkeypatch.setattr(StandingHandlers, "_tell", unknown)
+    story(main)
+
+
+async def lose_with_the_computer(ann, *blocks):
+    """Have Ben lose some blocks, and Ann her computer, which a new one revokes."""
+    await ann.off("ann", "ben")
+    for block in blocks:
+        await forget_block(ann.circle, "ben", among={block})
+    await ann.on("ben")
+    await ann.add("new")
+    old = ann.circle.members["ann"]
+    roster, node = (
+        await ann.circle.run("new", lambda client: read_roster(client.link, old.config.network)),
+        old.device.node,
+    )
+    statement = revoke(old.keys.signing, roster.network, subject=node, created=int(START), keeps=roster.works_of(node))
+    await ann.circle.run("new", lambda client: publish(client.link, [statement]))
+    await asyncio.sleep(NOTICED_SECONDS)
+
+
+def test_a_snapshot_that_cannot_be_listed_or_removed_is_no_alarm_for_ever(story):
+    async def main(ann):
+        await ann.put("ann", "a", size=100)
+        made = await ann.circle.run("ann", lambda client: snapshots_of(client).make())
+        await lose_with_the_computer(ann, made.entry.root)
+        await ann.says("new", "safe")
+
+    story(main)
+
+
+def test_files_are_counted_beside_a_snapshot_that_has_lost_its_list(story):
+    async def main(ann):
+        await ann.put("ann", "a", size=100)
+        made = await ann.circle.run("ann", lambda client: snapshots_of(client).make())
+        stored = await ann.circle.put("ann", {"b": b"later"})
+        await lose_with_the_computer(ann, made.record.listing.id, stored["b"].cap.root)
+        health = await ann.ask("new")
+        assert (health.safety, health.files, health.lost) == ("lost", 2, 1)
+
     story(main)

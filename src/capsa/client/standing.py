@@ -8,7 +8,9 @@ from collections.abc import AsyncIterator
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.link import HomeLink
-from capsa.client.snapshots.lookup import open_snapshot, read_snapshots
+from capsa.client.snapshots.lookup import fetch_small, open_snapshot, read_snapshots
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.commands import Done
 from capsa.core.copies.grades import FileCount, Grade, GradeClaims, Grades, KeepCount, Standing, TellStanding
 from capsa.core.ids import BlockId, ClaimId, NodeId
@@ -29,19 +31,24 @@ async def count_files(link: HomeLink, contents: CurrentContents, standing: Stand
     """Grade all that a catalog needs, and have the node remember it. `standing` is from before the catalog was read."""
     loop = asyncio.get_running_loop()
     began, files, rest = loop.time(), [0] * len(Grade), Grade.SAFE
-    # What this home claimed itself the node knows. If all its claims are safe, so are these snapshots.
-    needed = find_needed(link, contents, home, own_snapshots=bool(standing.worst))
-    try:
-        async for batch in abatched(needed, LIST_MAX):
-            claims, blocks, current = zip(*batch, strict=True)
-            reply = await link.ask(GradeClaims(claims, blocks), Grades)
-            for grade, is_file in zip(reply.grades, current, strict=True):
-                files[grade] += is_file
-                rest = rest if is_file else max(rest, grade)
-    except LostConnectionError:
-        raise
-    except (IntegrityError, NotFoundError, UnreachableError):  # a page of the catalog, or of a snapshot
-        rest = max(rest, Grade.UNKNOWN)
+
+    async def needed() -> AsyncIterator[_Needed]:
+        nonlocal rest
+        try:
+            # What this home claimed itself the node knows. If all its claims are safe, so are these snapshots.
+            async for one in find_needed(link, contents, home, own_snapshots=bool(standing.worst)):
+                yield one
+        except LostConnectionError:
+            raise
+        except (IntegrityError, NotFoundError, UnreachableError):  # a page; what was found before it still counts
+            rest = max(rest, Grade.UNKNOWN)
+
+    async for batch in abatched(needed(), LIST_MAX):
+        claims, blocks, current = zip(*batch, strict=True)
+        reply = await link.ask(GradeClaims(claims, blocks), Grades)
+        for grade, is_file in zip(reply.grades, current, strict=True):
+            files[grade] += is_file
+            rest = rest if is_file else max(rest, grade)
     if contents.gaps or contents.awaited:
         rest = max(rest, Grade.UNKNOWN)
     count = FileCount(tuple(files), rest, standing.marks, int(now))
@@ -52,11 +59,17 @@ async def find_needed(
     link: HomeLink, contents: CurrentContents, home: NodeId | None = None, *, own_snapshots: bool = True
 ) -> AsyncIterator[_Needed]:
     """Yield all claims that the catalog needs, those within snapshots that this `home` made only if asked."""
-    is_empty = True
+    is_empty, records = True, list[VersionEntry]()
     async for view in contents.scan_all():
-        for entry in (*view.versions, *view.metadata, *view.snapshots):
-            is_empty = False
+        is_empty = is_empty and not (view.versions or view.metadata or view.snapshots)
+        records += view.snapshots
+        for entry in (*view.versions, *view.metadata):
             yield entry.claim, 1 if entry.dot.device == home else entry.blocks, entry is view.current
+    for some in batched(records, LIST_MAX):
+        # A lost record of a revoked computer is left out: no command lists it, or could remove it.
+        found = await fetch_small(link, contents, some, without_lost=False)
+        for entry in (one for one in some if one.root in found):
+            yield entry.claim, 1, False
     if is_empty:
         return
     async for _, page in contents.pages():

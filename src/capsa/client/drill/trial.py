@@ -26,7 +26,7 @@ from capsa.core.catalog.heads import Head, Relation, compare, newest
 from capsa.core.catalog.pages import Page, PageRef
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
-from capsa.core.control.catalog import HeardElsewhere, HearElsewhere
+from capsa.core.control.catalog import DeviceReport, HeardElsewhere, HearElsewhere, TellDevice
 from capsa.core.control.status import Unfinished, UnfinishedReply
 from capsa.core.drill import NAMED_MAX, SAMPLE_SIZE, Drill, Miss, Outcome, Sample, mark_of
 from capsa.core.files.names import SEPARATOR
@@ -173,7 +173,7 @@ class Trial:
                 yield version, version
         missing = await self._others.gather(BlockId(entry.root) for entry in records)
         for entry in records:
-            if entry.root in missing and await self._is_kept(entry):
+            if entry.root in missing and await self._is_kept(entry) and not await self._is_written_off(entry):
                 folder, _, name = entry.key.partition(SEPARATOR)
                 reason = await self._why(lost=missing[BlockId(entry.root)])
                 self._miss(Miss("", reason, name) if folder == FOLDER else Miss(entry.key, reason))
@@ -268,6 +268,11 @@ class Trial:
         async with self._looking:  # the first look reads all pages, for all that follow
             view = await (await read_contents(self._home, self._owner, self._home_pages)).look_up(entry.key)
         return not any(entry.dot in removal.removes for removal in view.removals)
+
+    async def _is_written_off(self, record: VersionEntry) -> bool:
+        """Whether the record of a revoked computer is lost here, too: no command lists it, or could remove it."""
+        revoked = (await self._link.ask(TellDevice(record.dot.device), DeviceReport)).revoked
+        return revoked and any((await self._home.gather([BlockId(record.root)])).values())
 
 
 class _Discard:

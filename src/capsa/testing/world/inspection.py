@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Container, Iterable
 from contextlib import asynccontextmanager
 from typing import TypeAlias
 
@@ -56,15 +56,17 @@ async def copies(circle: Circle, names: Iterable[str], owner: str = "ann") -> Co
     return counts
 
 
-async def forget_block(circle: Circle, name: str, owner: str = "ann", index: int = 0) -> BlockId:
-    """Take a block of an owner from a member that does not run, and that will not notice it; return the block."""
+async def forget_block(
+    circle: Circle, name: str, owner: str = "ann", index: int = 0, *, among: Container[bytes] | None = None
+) -> BlockId:
+    """Take a block of an owner, `among` some, from a member that does not run and will not notice it; return it."""
     taken: list[BlockId] = []
 
     async def take(host: Host) -> None:
         async with _opened(host) as store:
             for digest in sorted(await store.parts(circle.members[owner].keys.owner)):
                 part = ClaimPart.parse(await store.part(digest), circle.network)
-                taken.extend(await store.claimed([block for block, _, _ in part.blocks]))
+                taken.extend(await store.claimed([block for block in part.ids if among is None or block in among]))
                 if len(taken) > index:
                     taken[:] = [taken[index]]
                     await store.give_up(taken, part.owner, [item.claim for item in part.items])
