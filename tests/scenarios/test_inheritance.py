@@ -512,6 +512,16 @@ def test_a_snapshot_that_is_made_before_its_files_have_come_gets_its_copies_with
 
 
 @pytest.mark.gate
+def test_a_computer_that_keeps_nothing_for_others_holds_its_own_files_for_the_snapshot_of_another():
+    @scenario("ben")
+    async def _(estate):
+        await estate.add(capacity=0)
+        await estate.circle.put("laptop", {"letter": estate.world.chance.randbytes(FILM)})
+        made = await estate.circle.run("ann", lambda client: snapshots_of(client).make())
+        assert (made.record.files, made.record.lacking) == (3, 0)
+
+
+@pytest.mark.gate
 def test_a_version_of_which_not_all_parts_were_found_is_not_counted():
     @scenario("ben")
     async def _(estate):

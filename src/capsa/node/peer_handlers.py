@@ -241,7 +241,8 @@ class PeerHandlers(Component):
         return proof(nonce, self._config.node, block, sample, length)
 
     async def _claim(self, session: Session, message: Claim, payload: memoryview) -> Answer:
-        self._check_stores()
+        if self._owner_of(session) != self._config.owner:  # its owner may claim what is here, as for a snapshot
+            self._check_stores()
         part = ClaimPart.parse(message.part, self._config.network)
         self._rebalancer.check_welcome(part.owner)
         if not self._members.roster.is_member(part.owner):

@@ -234,6 +234,8 @@ class Replicator(Component):
                     preferred = holders_first(preferring(block, having[index] | there | gave), having[index] | there)
                     last = [node for node in preferred if node in heirs and node not in having[index]]
                     preferred = [node for node in preferred if node not in last] + (last if by_command else [])
+                    # The owner's computers that keep nothing for others are in no placement, but have their own files.
+                    preferred += sorted(node for node in having[index] - {*preferred} if owner_of(node) == part.owner)
                 else:  # an offloaded block that no node has cannot be sent
                     preferred = preferring(block, there | gave) if redundancy.at_home else []
                     preferred = room_first(preferred, preferring(block, full), refusing - there) if pages else preferred
