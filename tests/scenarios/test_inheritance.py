@@ -522,6 +522,22 @@ def test_a_computer_that_keeps_nothing_for_others_holds_its_own_files_for_the_sn
 
 
 @pytest.mark.gate
+@pytest.mark.parametrize("seed", [0, 2])  # the claim of the snapshot moves first, or those of the files do
+def test_a_holder_that_evicts_an_owner_hands_on_the_claims_of_snapshots_with_those_of_their_files(seed):
+    @scenario("ben", seed=seed)
+    async def _(estate):
+        circle = estate.circle
+        await circle.run("ann", lambda client: snapshots_of(client).make())
+        circle.add(circle.newcomer("cat", circle.invite(), via="ann"))
+        await estate.start("cat")
+        await estate.ask(Evict((circle.members["ann"].keys.owner,)), Evicted, "ben")
+        await asyncio.sleep(10)
+        await circle.host("ann").stop()
+        await circle.host("cat").stop()
+        assert await holdings(circle, "cat") >= await holdings(circle, "ann")
+
+
+@pytest.mark.gate
 def test_a_version_of_which_not_all_parts_were_found_is_not_counted():
     @scenario("ben")
     async def _(estate):

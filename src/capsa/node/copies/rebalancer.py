@@ -9,7 +9,8 @@ delete. An index that is made anew from the segments may find such blocks again,
 from __future__ import annotations
 
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import asynccontextmanager, contextmanager
 from functools import partial
 from typing import Final
@@ -24,7 +25,7 @@ from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
 from capsa.core.members.features import REPAIR
 from capsa.core.messages import LIST_MAX, GivenUp
-from capsa.errors import CapsaError, RefusedError
+from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.blocks.sender import Refusals
@@ -64,13 +65,14 @@ class _Elsewhere(Struct, frozen=True):
     """Blocks of a part, by index: those that are `ready` to go, as other nodes proved all copies, and those `needed`
     here. `needs` has those that could go once more nodes hold them.
 
-    With `counts_home`, one of the copies is the home's, as long as that does not object.
+    With `counts_home`, one of the copies is the home's, as long as that does not object. `holders` proved each block.
     """
 
     ready: Sequence[int]
     needed: Sequence[int]
     needs: Mapping[int, Need]
     counts_home: bool
+    holders: Mapping[int, Set[NodeId]]
 
 
 class Rebalancer(Component):
@@ -242,7 +244,7 @@ class Rebalancer(Component):
             if not one.may_drop(len(holders[index]))
         }
         ready = [index for index in wanted if index not in needs]
-        return _Elsewhere(ready, sorted({*here} - {*ready}), needs, layout.home is HolderStatus.PRESENT)
+        return _Elsewhere(ready, sorted({*here} - {*ready}), needs, layout.home is HolderStatus.PRESENT, holders)
 
     @asynccontextmanager
     async def _handed_over(
@@ -278,7 +280,7 @@ class Rebalancer(Component):
         find = partial(self._find_elsewhere, part, sizes, surplus=surplus)
         async with self._handed_over(part, find, send=not surplus) as found:
             free = _blocks_at(part, found.ready) - _blocks_at(part, found.needed)
-            parts, to_tell = [part], [part] if found.counts_home else []
+            parts = [(part, found)]
             # Other claims of the owner may want more copies of the same blocks.
             for digest in await self._storage.segments.parts_sharing(part.digest, sorted(free)):
                 other = await self._storage.load_part(digest)
@@ -286,12 +288,13 @@ class Rebalancer(Component):
                     return 0
                 sharing = await self._find_elsewhere(other, free, surplus=surplus)
                 free -= _blocks_at(other, sharing.needed)
-                parts.append(other)
-                to_tell += [other] if sharing.counts_home else []
+                parts.append((other, sharing))
             if free:
-                for each in to_tell:
-                    await self._tell_home(each, [index for index, block in enumerate(each.ids) if block in free])
-                claims = [item.claim for each in parts for item in each.items]
+                for each, elsewhere in parts:
+                    await self._let_go(
+                        each, elsewhere, [index for index, block in enumerate(each.ids) if block in free]
+                    )
+                claims = [item.claim for each, _ in parts for item in each.items]
                 await self._storage.segments.give_up(sorted(free), part.owner, claims)
             return sum(sizes[block] for block in free)
 
@@ -300,9 +303,9 @@ class Rebalancer(Component):
         async with self._handed_over(part, partial(self._find_left_behind, part)) as found:
             needed = set(found.needed)
             new = [index for index in found.ready if part.ids[index] not in departure.left_behind]
-            if new and found.counts_home:
+            if new:
                 try:
-                    await self._tell_home(part, new)
+                    await self._let_go(part, found, new)
                 except CapsaError as error:
                     _log.debug("a home does not do without this node for now: %s", error.message)
                     needed.update(new)
@@ -310,6 +313,22 @@ class Rebalancer(Component):
             departure.left_behind |= _blocks_at(part, found.ready)
             departure.left_behind -= _blocks_at(part, needed)
             return distinct_size(part, needed)
+
+    async def _let_go(self, part: ClaimPart, found: _Elsewhere, indexes: Sequence[int]) -> None:
+        """Give a part to the nodes that hold these blocks in this one's place, and tell its home; raise if that fails.
+
+        They may have the blocks under another claim alone, as a snapshot's are a file's, and delete them when it ends.
+        """
+        planned, delivery = defaultdict[NodeId, list[int]](list), Delivery(part)
+        for index in indexes:
+            for node in sorted(found.holders.get(index, ())):
+                planned[node].append(index)
+        await self._sender.send(delivery, planned, self._refusals)
+        for error in delivery.errors.values():
+            if not isinstance(error, NoSpaceError | RefusedError):  # one that takes nothing new may have the part
+                raise error
+        if found.counts_home:
+            await self._tell_home(part, indexes)
 
     def _can_tell(self, home: NodeId) -> bool:
         """Whether a home is gone, or can be told that it has to count without this node."""
