@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import cache
 from typing import Final
 
+from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.sources import SeededEntropy
 
 CANARY: Final = b"kanarie"
@@ -18,3 +19,9 @@ def content(number: int, size: int) -> bytes:
     entropy = SeededEntropy(number, "content")
     pieces = [CANARY + entropy.take(_PIECE - len(CANARY)) for _ in range(0, size, _PIECE)]
     return b"".join(pieces)[:size]
+
+
+def look_for_plaintext(source: str, target: str, data: bytes) -> None:
+    """Raise a `ViolationError` if the canary is in bytes that one host sends to another."""
+    if CANARY in data:
+        violated(Invariant.NO_PLAINTEXT, f"from {source} to {target}")

@@ -7,7 +7,7 @@ it knows those of another device is open, too.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from typing import Final
@@ -75,9 +75,9 @@ class Ledger:
         if all(removal.ended and not (unchanged and removal.device != put.device) for removal in removals):
             put.status = PutStatus.STORED
 
-    def begin_removal(self, device: str, key: str) -> Removal:
-        """Note that a command begins to remove all versions that it finds under a key."""
-        puts = self._puts[key]
+    def begin_removal(self, device: str, key: str, contents: Container[bytes] | None = None) -> Removal:
+        """Note that a command begins to remove the versions under a key: all, or those with some `contents`."""
+        puts = [put for put in self._puts[key] if contents is None or put.content in contents]
         known = [put for put in puts if put.status is PutStatus.STORED and put.device == device]
         for put in puts:
             if put.status is PutStatus.STORED:
@@ -93,6 +93,10 @@ class Ledger:
             if put.retained_until > now:
                 violated(Invariant.NOTHING_DROPPED, f"{_show(put.content)} was removed, and retained for longer")
             put.status = PutStatus.REMOVED
+
+    def puts(self, key: str) -> Sequence[Put]:
+        """Return the puts of a key, in the order in which they began."""
+        return self._puts.get(key, ())
 
     def check(self, key: str, found: Iterable[bytes], where: str) -> None:
         """Raise a `ViolationError` unless a device that has heard of all may find these versions of a key."""

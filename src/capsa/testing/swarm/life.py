@@ -8,13 +8,12 @@ from collections import Counter
 from capsa.testing.swarm.accounts import Account, account_for
 from capsa.testing.swarm.checking import InvariantChecker
 from capsa.testing.swarm.cluster import Cluster, TransportWrapper
-from capsa.testing.swarm.contents import CANARY
+from capsa.testing.swarm.contents import look_for_plaintext
 from capsa.testing.swarm.leaving import check_repair
 from capsa.testing.swarm.owners import Owners
 from capsa.testing.swarm.plans import SECONDS, Deed, Plan, Trouble
 from capsa.testing.swarm.sometimes import Reached
 from capsa.testing.swarm.troubles import befall
-from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.world import World
 
 
@@ -31,7 +30,7 @@ class Life:
         self._cluster = Cluster(world, plan, reached, wrap)
         self._owners = Owners(self._cluster, reached)
         self._judge = InvariantChecker(self._cluster, self._owners, reached)
-        world.network.tap = _look_for_plaintext
+        world.network.tap = look_for_plaintext
 
     async def live(self) -> None:
         """Run everything; raise a `ViolationError` if an invariant does not hold."""
@@ -68,11 +67,6 @@ class Life:
 
 async def _until(when: float) -> None:
     await asyncio.sleep(max(0.0, when - asyncio.get_running_loop().time()))
-
-
-def _look_for_plaintext(source: str, target: str, data: bytes) -> None:
-    if CANARY in data:
-        violated(Invariant.NO_PLAINTEXT, f"from {source} to {target}")
 
 
 def live(plan: Plan, wrap: TransportWrapper | None = None) -> Account:

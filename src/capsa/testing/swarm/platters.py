@@ -44,6 +44,8 @@ class Platters:
 
     def __init__(self) -> None:
         self._known: dict[str, tuple[SimDisk, dict[str, _Segment]]] = {}
+        self.payloads: dict[bytes, bytes] = {}
+        """Of all records that `records` ever found, by their ids."""
 
     def records(self, host: Host) -> set[bytes]:
         """Return the ids of all intact blocks and claim parts."""
@@ -56,7 +58,7 @@ class Platters:
             if name.startswith(_SEGMENTS) and not name.endswith("/"):
                 segment = known.get(name)
                 segments[name] = segment if segment is not None and segment.file == file else _Segment(file)
-                _read_on(segments[name], files.content(file))
+                self.payloads |= _read_on(segments[name], files.content(file))
         self._known[host.name] = host.disk, segments
         return set[bytes]().union(*(segment.ids for segment in segments.values()))
 
@@ -92,15 +94,18 @@ def record_at(disk: SimDisk, name: str, offset: int) -> FoundRecord | None:
     return next((found for found in records if found.offset <= offset < found.end), None)
 
 
-def _read_on(segment: _Segment, content: Content) -> None:
+def _read_on(segment: _Segment, content: Content) -> dict[bytes, bytes]:
+    """Note the records behind those that were read, and return their payloads."""
     try:
         header = decode_segment_header(content.read(0, SEGMENT_HEADER_SIZE))
     except CapsaError:
-        return
-    whole = True
+        return {}
+    whole, payloads = True, dict[bytes, bytes]()
     for found in scan(_Synced(content), header, segment.end):
         whole = whole and found.intact
         if whole:  # what is torn is cut when the node starts again, and others are written in its place
             segment.end = found.end
         if found.intact and found.header.kind in _KINDS:
-            segment.ids.add(found.header.id)
+            payloads[found.header.id] = found.payload
+    segment.ids.update(payloads)
+    return payloads

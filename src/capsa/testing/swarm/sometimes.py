@@ -56,7 +56,7 @@ class Reached:
     def __init__(self) -> None:
         self.counts: Counter[str] = Counter()
 
-    def note(self, event: Sometimes) -> None:
+    def note(self, event: StrEnum) -> None:
         """Count an event."""
         self.counts[event] += 1
 

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 __all__ = ["SECTOR_SIZE", "SimDisk", "SimFile"]
 
-_CAPACITY: Final = 2**40
+DISK_SIZE: Final = 2**40
 
 
 class SimFile:
@@ -101,7 +101,7 @@ class SimDisk:
     name (`*` stands for anything) is synced.
     """
 
-    def __init__(self, entropy: Entropy, *, capacity: int = _CAPACITY, files: Files | None = None) -> None:
+    def __init__(self, entropy: Entropy, *, capacity: int = DISK_SIZE, files: Files | None = None) -> None:
         self.capacity = capacity
         self.steps = 0
         self.power_fails_at: int | None = None

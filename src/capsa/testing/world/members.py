@@ -91,11 +91,12 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class SimulatedClient:
-    """The tools of a command: its link and its files."""
+    """The tools of a command: its link, its files, and the host that it runs on."""
 
     link: HomeLink
     files: Files
     reader: FileReader
+    host: Host
 
     def put_each(self, contents: Mapping[str, bytes], options: PutOptions = _PLAIN) -> AsyncIterator[Stored]:
         """Put bytes under keys, yielding what became of each as soon as it is acknowledged."""
@@ -156,6 +157,8 @@ class Circle:
         self._world = world
         self._entropy = SeededEntropy(world.seed, "circle")
         self._commands: dict[str, list[Host]] = {name: [] for name in names}
+        self.seeds: dict[bytes, bytes] = {}
+        """What the keys of each owner and each device are derived from, by their ids."""
         self.observer: CommandObserver | None = None
         """Sees what commands and their nodes say; set it before they start."""
         self._secret = self._entropy.take(32)
@@ -201,7 +204,7 @@ class Circle:
 
         It is not in the circle's list yet.
         """
-        owner, device = self.members[of].keys, DeviceKey(self._entropy.take(32))
+        owner, device = self.members[of].keys, self._new_device()
         certificate = certify(owner.signing, device, self._network, created=int(START))
         return self._member(name, owner, device, (encode_signed(certificate),), (f"sim://{via}:{PEER_PORT}",))
 
@@ -224,7 +227,14 @@ class Circle:
         return self._world.host(name)
 
     def _new_keys(self) -> tuple[OwnerKeys, DeviceKey]:
-        return OwnerKeys.from_entropy(self._entropy.take(32)), DeviceKey(self._entropy.take(32))
+        keys = OwnerKeys.from_entropy(seed := self._entropy.take(32))
+        self.seeds[keys.owner] = seed
+        return keys, self._new_device()
+
+    def _new_device(self) -> DeviceKey:
+        device = DeviceKey(seed := self._entropy.take(32))
+        self.seeds[device.node] = seed
+        return device
 
     def _member(
         self, name: str, keys: OwnerKeys, device: DeviceKey, credentials: tuple[bytes, ...], bootstrap: tuple[str, ...]
@@ -314,7 +324,7 @@ class Circle:
                 facts = await link.ask(Greet(), Greeted)
                 owner = Owner(member.keys, self._network, member.device.node, facts.copies)
                 files = Files(link, owner, workers=host.workers, clock=host.clock, entropy=host.entropy, shape=SHAPE)
-                await work(SimulatedClient(link, files, FileReader(link, workers=host.workers, shape=SHAPE)))
+                await work(SimulatedClient(link, files, FileReader(link, workers=host.workers, shape=SHAPE), host))
             except CapsaError as error:
                 if failed is None:
                     raise
@@ -360,8 +370,12 @@ class Circle:
 
     async def cut_power(self, name: str) -> None:
         """Cut the power of a home's machine: its node and its commands end at once."""
+        for host in self.power_off(name):
+            await host.ended()
+
+    def power_off(self, name: str) -> list[Host]:
+        """Do the same without waiting; return the hosts that end."""
         hosts = [self.host(name), *(host for host in self._commands[name] if host.running)]
         for host in hosts:
             host.power_off()
-        for host in hosts:
-            await host.ended()
+        return hosts

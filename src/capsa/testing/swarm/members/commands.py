@@ -6,7 +6,6 @@ import asyncio
 import random
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from itertools import count
 from types import SimpleNamespace
 from typing import Any, Final
 
@@ -14,13 +13,12 @@ from capsa.api.copies.departure import leave, undo_leaving
 from capsa.api.home.connection import HomeConnection
 from capsa.api.members.network import announce_absence
 from capsa.api.members.rotation import newest_secret, rotate
-from capsa.core.control.commands import Greet, Greeted
 from capsa.testing.swarm.members.cast import Cast, NewSecret
 from capsa.testing.swarm.members.files import Files
 from capsa.testing.swarm.members.plans import Act
 from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.world.homes import connect
 from capsa.testing.world.members import SimulatedClient
-from capsa.testing.world.sources import SeededEntropy
 
 _SIZE: Final = 3_000
 _PATIENCE_SECONDS: Final = 60.0
@@ -35,7 +33,6 @@ class Commands:
     def __init__(self, cast: Cast, files: Files) -> None:
         self._cast = cast
         self._files = files
-        self._numbers = count()
 
     async def rotate(self, act: Act, chance: random.Random) -> bool:
         """Give the network a new secret."""
@@ -108,23 +105,20 @@ class Commands:
     async def _run(self, home: str, work: Callable[[HomeConnection], Awaitable[None]]) -> bool:
         """Run a command at a home with its owner's keys; whether it came to its end."""
         cast = self._cast
-        member, host, number = cast.circle.members[home], cast.host(home), next(self._numbers)
+        member = cast.circle.members[home]
         done = False
 
-        async def connect(client: SimulatedClient) -> None:
+        async def command(client: SimulatedClient) -> None:
             nonlocal done
             place: Any = SimpleNamespace(network=cast.circle.network, owner=member.keys.owner, node=member.device.node)
-            facts = await client.link.ask(Greet(), Greeted)
-            entropy: Any = SeededEntropy(cast.world.seed, f"command {number}")
-            clock: Any = host.clock
-            workers: Any = host.workers
+            connection = await connect(client, place, member.keys, cast.host(home).clock)
             async with asyncio.timeout(_PATIENCE_SECONDS):
-                await work(HomeConnection(place, client.link, facts, workers, member.keys, clock, entropy, workers))
+                await work(connection)
             done = True
 
         async def attempt(client: SimulatedClient) -> None:
             with suppress(TimeoutError):  # as a user who has waited long enough
-                await connect(client)
+                await command(client)
 
         await cast.circle.attempt(home, attempt)
         return done

@@ -7,7 +7,7 @@ from collections import Counter
 from typing import Final
 
 from capsa.testing.swarm.accounts import Account, account_for
-from capsa.testing.swarm.contents import CANARY
+from capsa.testing.swarm.contents import look_for_plaintext
 from capsa.testing.swarm.members.acts import Acts
 from capsa.testing.swarm.members.cast import Cast
 from capsa.testing.swarm.members.ending import Ending
@@ -15,7 +15,6 @@ from capsa.testing.swarm.members.files import Files
 from capsa.testing.swarm.members.judge import Judge
 from capsa.testing.swarm.members.plans import SECONDS, Act, MembersPlan
 from capsa.testing.swarm.sometimes import Reached
-from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.world import World
 
 _FIRST_FILE: Final = 3_000
@@ -32,7 +31,7 @@ class MembersLife:
         self._files = Files(self._cast)
         self._judge = Judge(self._cast)
         self._acts = Acts(self._cast, self._files, self._judge)
-        world.network.tap = _look_for_plaintext
+        world.network.tap = look_for_plaintext
 
     async def live(self) -> None:
         """Run everything; raise a `ViolationError` if an invariant does not hold."""
@@ -57,11 +56,6 @@ class MembersLife:
         self._world.trace.note("act", act.home, act.does, act.other)
         if await self._acts.do(act):
             self._done[act.does] += 1
-
-
-def _look_for_plaintext(source: str, target: str, data: bytes) -> None:
-    if CANARY in data:
-        violated(Invariant.NO_PLAINTEXT, f"from {source} to {target}")
 
 
 def live_members(plan: MembersPlan) -> Account:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
+from capsa.core.ids import BlockId
 from capsa.core.wire.envelope import Codec
 from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.session import Handler, Session
@@ -29,6 +30,10 @@ class WatchedNode(Node):
     def peers(self) -> PeerStack | None:
         """Return what it knows of others; None before it has begun."""
         return None if self._observer is None else self._observer._peers
+
+    def missing(self, blocks: Sequence[BlockId]) -> list[BlockId]:
+        """Return those blocks that its index does not have now; all before it has begun."""
+        return [*blocks] if self.peers is None else self.peers.members._storage.segments._writing_index.missing(blocks)
 
     def sessions(self) -> Iterator[Session]:
         """Yield each open session with a node that this one takes for a member's, also those it counts no more."""

@@ -15,7 +15,7 @@ from capsa.core.snapshots.record import SnapshotState
 from capsa.errors import CapsaError
 from capsa.testing.swarm.contents import content
 from capsa.testing.swarm.snapshots.book import Book
-from capsa.testing.swarm.snapshots.cast import DISK_SIZE, Cast
+from capsa.testing.swarm.snapshots.cast import Cast
 from capsa.testing.swarm.snapshots.plans import KEYS, PREFIXES, Act, Does
 from capsa.testing.world.inspection import copy_disk, lose_store
 from capsa.testing.world.members import SimulatedClient
@@ -222,11 +222,7 @@ class Acts:
         return True
 
     async def _full(self, act: Act, chance: random.Random) -> bool:
-        host = self._cast.host(act.home)
-        free, size = host.disk.space()
-        host.disk.capacity = size - free + chance.choice((0, 10_000, 100_000))
-        await asyncio.sleep(chance.uniform(5, 30))
-        host.disk.capacity = DISK_SIZE
+        await self._cast.fill_disk(act.home, chance.choice((0, 10_000, 100_000)), chance.uniform(5, 30))
         return True
 
     async def _lost(self, act: Act, chance: random.Random) -> bool:

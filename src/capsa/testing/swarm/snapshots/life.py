@@ -11,11 +11,11 @@ from unittest import mock
 from capsa.client.snapshots.lookup import StoredSnapshot, read_snapshots
 from capsa.core.catalog.update import PAGE_SIZE_MIN, insert
 from capsa.testing.swarm.accounts import Account, account_for
-from capsa.testing.swarm.contents import CANARY
+from capsa.testing.swarm.contents import look_for_plaintext
 from capsa.testing.swarm.members.watched import until
 from capsa.testing.swarm.snapshots.acts import Acts
 from capsa.testing.swarm.snapshots.book import Book, read_all, read_listing
-from capsa.testing.swarm.snapshots.cast import COPIES, DISK_SIZE, Cast
+from capsa.testing.swarm.snapshots.cast import COPIES, Cast
 from capsa.testing.swarm.snapshots.plans import SECONDS, Act, SnapshotsPlan
 from capsa.testing.swarm.sometimes import Reached
 from capsa.testing.swarm.violations import Invariant, violated
@@ -37,7 +37,7 @@ class SnapshotsLife:
         self._cast = Cast(world, plan)
         self._book = Book()
         self._acts = Acts(self._cast, self._book)
-        world.network.tap = _look_for_plaintext
+        world.network.tap = look_for_plaintext
 
     async def live(self) -> None:
         """Run everything; raise a `ViolationError` if an invariant does not hold."""
@@ -71,7 +71,6 @@ class SnapshotsLife:
         cast.world.network.heal()
         for host in cast.hosts():
             host.clock.offset = 0.0
-            host.disk.capacity = DISK_SIZE
             if not host.running:
                 cast.start(host.name)
         await cast.circle.met()
@@ -136,11 +135,6 @@ class SnapshotsLife:
                 if (found := sum(block in disk for disk in disks)) < min(promise.wanted, COPIES):
                     return f"{block.hex()[:8]} is on {found} disks, and wanted on {promise.wanted}"
         return ""
-
-
-def _look_for_plaintext(source: str, target: str, data: bytes) -> None:
-    if CANARY in data:
-        violated(Invariant.NO_PLAINTEXT, f"from {source} to {target}")
 
 
 def live_snapshots(plan: SnapshotsPlan) -> Account:

@@ -1,0 +1,117 @@
+"""The machines of a circle, whose nodes may end by their disks, and whose commands may die at any message."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter, defaultdict
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final, TypeVar
+
+from capsa.core.messages import Message
+from capsa.errors import CapsaError, DiskError, HomeError, NoSpaceError
+from capsa.testing.world.disk import DISK_SIZE
+from capsa.testing.world.members import Circle, CommandObserver, SimulatedClient, Work
+from capsa.testing.world.world import Host, World
+
+T = TypeVar("T")
+
+PATIENCE_SECONDS: Final = 90.0
+"""After which a user ends a command."""
+
+
+class Machines:
+    """Starts the nodes of a circle, and runs commands beside them."""
+
+    def __init__(self, world: World, circle: Circle) -> None:
+        self.world = world
+        self.circle = circle
+        self.locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        """Hold a home's while its machine is stopped and started."""
+        self.observer: CommandObserver | None = None
+        """Sees what commands and their nodes say."""
+        self._left = Counter[str]()
+        """How many messages the command of a home may still send or get answered."""
+        self._kill: dict[str, Callable[[], None]] = {}
+        circle.observer = self
+
+    @property
+    def homes(self) -> tuple[str, ...]:
+        """Return all homes that there ever were."""
+        return tuple(self.circle.members)
+
+    def host(self, home: str) -> Host:
+        """Return a home's machine."""
+        return self.circle.host(home)
+
+    def hosts(self) -> list[Host]:
+        """Return all machines."""
+        return [self.host(home) for home in self.homes]
+
+    def start(self, home: str) -> None:
+        """Start a node; one whose disk does not let it go on ends, and is started again some day."""
+
+        async def serve(host: Host) -> None:
+            try:
+                await self.circle.members[home].serve(host)
+            except (DiskError, HomeError, NoSpaceError) as error:
+                self.world.trace.note("ended", home, type(error).__name__)
+
+        self.host(home).start(serve)
+
+    async def gather(self) -> None:
+        """Start all, and wait until they have met."""
+        for home in self.homes:
+            self.start(home)
+        await self.circle.met()
+
+    async def fill_disk(self, home: str, room: int, seconds: float) -> None:
+        """Leave so many bytes of `room` on a home's disk, for a while."""
+        host = self.host(home)
+        free, size = host.disk.space()
+        host.disk.capacity = size - free + room
+        await asyncio.sleep(seconds)
+        host.disk.capacity = DISK_SIZE
+
+    async def run(
+        self, home: str, work: Work[T], *, steps: int = 0, kill: Callable[[], None] | None = None
+    ) -> T | CapsaError | None:
+        """Run a command that may fail: return what it returns, its error, or None.
+
+        After so many `steps`, it is killed, or `kill` is called.
+        """
+        if not self.host(home).running:
+            return None
+        outcomes: list[T | CapsaError] = []
+
+        async def main(client: SimulatedClient) -> None:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(PATIENCE_SECONDS):
+                    outcomes.append(await work(client))
+
+        host = self.circle.command(home, main, failed=outcomes.append)
+        if steps:
+            self._left[home], self._kill[home] = steps, kill or host.power_off
+        await host.ended()
+        self._kill.pop(home, None)
+        return outcomes[0] if outcomes else None
+
+    # What `CommandObserver` asks for.
+
+    def asked(self, home: str, message: Message) -> None:
+        """Take a command's request before it is sent."""
+        if self.observer is not None:
+            self.observer.asked(home, message)
+        self._step(home)
+
+    def answered(self, home: str, message: Message, answer: Message) -> None:
+        """Take the node's answer."""
+        if self.observer is not None:
+            self.observer.answered(home, message, answer)
+        self._step(home)
+
+    def _step(self, home: str) -> None:
+        if home in self._kill:
+            self._left[home] -= 1
+            if self._left[home] <= 0:
+                self._kill.pop(home)()
