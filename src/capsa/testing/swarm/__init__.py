@@ -1,7 +1,7 @@
 """The swarm: runs of whole networks, drawn from seeds, and checked against invariants.
 
-Begin with `life`. What must hold in every run of files, and where it is checked (`members` and `snapshots` list
-their own):
+Begin with `life`. What must hold in every run of files, and where it is checked (`members`, `snapshots` and
+`years` list their own):
 
 - `owners`, `ledger`: no read returns wrong bytes. At every device of an owner, what was acknowledged reads back, and
   what was removed stays removed.

@@ -1,4 +1,4 @@
-"""What simulated networks are put through: files amid the troubles of machines, or memberships."""
+"""What simulated networks are put through: files amid troubles, memberships, snapshots, or all in one."""
 
 from __future__ import annotations
 
@@ -19,8 +19,11 @@ from capsa.testing.swarm.snapshots.life import live_snapshots
 from capsa.testing.swarm.snapshots.plans import Does as Deed
 from capsa.testing.swarm.snapshots.plans import SnapshotsPlan, draw_snapshots
 from capsa.testing.swarm.sometimes import Sometimes
+from capsa.testing.swarm.years.life import live_years
+from capsa.testing.swarm.years.plans import MUST_HAPPEN, YearsPlan, describe_years, draw_years
 
 P = TypeVar("P")
+A = TypeVar("A", MembersPlan, SnapshotsPlan, YearsPlan)
 
 
 class Workload(Struct, Generic[P], frozen=True):
@@ -39,25 +42,23 @@ def _describe_members(plan: MembersPlan) -> Iterator[str]:
         yield f"{act.at:8.3f} {act.home:<5} {act.does} ({', '.join(filter(None, (act.other, act.new)))})"
 
 
-def _shrink_members(plan: MembersPlan, fails: Callable[[MembersPlan], bool]) -> MembersPlan:
-    return replace(plan, acts=tuple(fewest(plan.acts, lambda some: fails(replace(plan, acts=tuple(some))))))
-
-
 def _describe_snapshots(plan: SnapshotsPlan) -> Iterator[str]:
     yield ", ".join(plan.devices)
     for act in plan.acts:
         yield f"{act.at:8.3f} {act.home:<5} {act.does}{f', killed at step {act.steps}' * bool(act.steps)}"
 
 
-def _shrink_snapshots(plan: SnapshotsPlan, fails: Callable[[SnapshotsPlan], bool]) -> SnapshotsPlan:
+def _shrink_acts(plan: A, fails: Callable[[A], bool]) -> A:
     return replace(plan, acts=tuple(fewest(plan.acts, lambda some: fails(replace(plan, acts=tuple(some))))))
 
 
 FILES: Final = "files"
 MEMBERS: Final = "members"
 SNAPSHOTS: Final = "snapshots"
+YEARS: Final = "years"
 WORKLOADS: Final[Mapping[str, Workload[Any]]] = {
     FILES: Workload(draw, live, format_plan, shrink, tuple(Sometimes)),
-    MEMBERS: Workload(draw_members, live_members, _describe_members, _shrink_members, tuple(Does)),
-    SNAPSHOTS: Workload(draw_snapshots, live_snapshots, _describe_snapshots, _shrink_snapshots, tuple(Deed)),
+    MEMBERS: Workload(draw_members, live_members, _describe_members, _shrink_acts, tuple(Does)),
+    SNAPSHOTS: Workload(draw_snapshots, live_snapshots, _describe_snapshots, _shrink_acts, tuple(Deed)),
+    YEARS: Workload(draw_years, live_years, describe_years, _shrink_acts, MUST_HAPPEN),
 }

@@ -1,0 +1,178 @@
+"""The folder of each of the owner's computers: mirrored by a command or backed up by a schedule, and restored."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import random
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Mapping, Set
+
+from msgspec.structs import replace
+
+from capsa.api.files.get import get_folder
+from capsa.api.files.put import PutFolderArguments, put_folder
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.settings import SETTINGS_FILE, read_settings
+from capsa.api.results import FailedFile, RemovedFile, StoredFile
+from capsa.api.schedule.backups import list_backups, store_settings
+from capsa.api.schedule.resume import dismiss_backup, restore_backup, resume_backup
+from capsa.api.schedule.run import keep_folder
+from capsa.api.schedule.status import KeptRecords, read_records, write_records
+from capsa.client.puts.jobs import ignore_progress
+from capsa.core.files.names import spellings
+from capsa.core.ids import NodeId
+from capsa.core.schedule import Run, RunOrder, history_of
+from capsa.errors import CapsaError
+from capsa.testing.swarm.ledger import Put
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.years.book import Book
+from capsa.testing.swarm.years.cast import Cast, Command, now
+from capsa.testing.swarm.years.folders import Folder
+from capsa.testing.swarm.years.plans import Seen
+
+_Store = Callable[[HomeConnection, Folder, Mapping[str, Put]], Awaitable[bool]]
+"""Stores a folder, whose files have these puts; returns whether the mirror came to its end."""
+
+
+class Backups:
+    """Changes, stores and restores folders. Each act returns whether it came to its end."""
+
+    def __init__(self, cast: Cast, book: Book) -> None:
+        self._cast = cast
+        self._book = book
+        self._folders: dict[str, Folder] = {}
+        self._turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        """One thing at a time is done to a computer's folder."""
+
+    def folder(self, home: str) -> Folder:
+        """Return the folder of a computer; all computers that stand at one desk store theirs under one key."""
+        if home not in self._folders:
+            key = "kanarie" if self._cast.plan.one_folder else f"kanarie {home.rstrip('0123456789')}"
+            self._folders[home] = Folder(self._cast.scratch / home / key, key)
+        return self._folders[home]
+
+    async def mirror(self, how: Command, chance: random.Random) -> bool:
+        """Change the folder, and store it as `put -r --mirror` does."""
+
+        async def store(connection: HomeConnection, folder: Folder, puts: Mapping[str, Put]) -> bool:
+            options = PutFolderArguments(mirror=True, snapshot=chance.random() < 0.5)
+            async for one in put_folder(connection, folder.path, None, options, exclude=(), progress=ignore_progress):
+                if isinstance(one, StoredFile):
+                    self._book.acknowledge(puts[one.key], one)
+                elif isinstance(one, FailedFile):
+                    violated(Invariant.CAN_PUT, f"{how.home} cannot store {one.key}: {one.error!r}")
+                elif isinstance(one, RemovedFile) and one.key not in folder.deleted:
+                    violated(Invariant.MIRRORED, f"{how.home} removed {one.key}, which was not deleted there")
+            return True
+
+        return await self._store(how, chance, store)
+
+    async def night(self, how: Command, chance: random.Random) -> bool:
+        """Change the folder, and have it backed up as the node's scheduler does."""
+
+        async def store(connection: HomeConnection, folder: Folder, puts: Mapping[str, Put]) -> bool:
+            root, began = connection.home.root, connection.clock.now()
+            if not read_settings(root).keep:
+                keep = f'[[keep]]\nfolder = "~/{how.home}/{folder.key}"\nkey = "{folder.key}"\nmirror = true\n'
+                (root / SETTINGS_FILE).write_text(keep)
+                os.utime(root / SETTINGS_FILE, (began, began))
+            [rule] = read_settings(root).keep or ()
+            history = history_of(rule, read_records(root).folders, began)
+            write_records(root, KeptRecords({rule.key: replace(history, changed=True)}))
+            try:
+                run = await keep_folder(connection, RunOrder(str(root), rule, history, 0.0, snapshot=True))
+            except CapsaError as error:
+                run = Run(problem=error.message)
+            write_records(root, KeptRecords({rule.key: run.after(history, began)}))
+            await store_settings(connection)
+            if not run.problem and not run.failed:
+                for key, put in puts.items():
+                    self._book.ledger.acknowledge(key, put, now(), unchanged=True)
+            return rule.mirror is not None and not (run.problem or run.failed or run.kept_back)
+
+        return await self._store(how, chance, store)
+
+    def is_scheduled(self, home: str) -> bool:
+        """Whether a computer backs up its folder by itself."""
+        return bool(read_settings(self._cast.folder_of(home).root).keep)
+
+    def orphaned(self) -> list[str]:
+        """Return the folders that a computer backed up by itself until it was lost, and that no other does."""
+        cast = self._cast
+        scheduled = [home for home in self._folders if self.is_scheduled(home)]
+        made = {(one.device, one.prefix) for one in cast.look(cast.members).snapshots()}
+        keys = {self.folder(home).key for home in scheduled if (cast.node(home), self.folder(home).key) in made}
+        return sorted(keys.difference(self.folder(home).key for home in scheduled if home in cast.living))
+
+    async def _store(self, how: Command, chance: random.Random, store: _Store) -> bool:
+        cast, book, folder = self._cast, self._book, self.folder(how.home)
+
+        async def work(connection: HomeConnection) -> bool:
+            folder.change(chance, connection.clock.now())
+            files, devices = folder.read(), {cast.node(how.home), *cast.predecessors(how.home)}
+            puts = {key: book.begin_put(how.home, key, data) for key, data in files.items()}
+            had = {key: folder.had.pop(key) for key in (*files, *folder.deleted) if key in folder.had}
+            with book.removing(how.home, sorted(folder.deleted), of={how.home, *cast.revoked}):
+                if not await store(connection, folder, puts):
+                    return False
+            self._check_gone(how.home, {key: had[key] for key in folder.deleted & had.keys()}, devices)
+            folder.had |= files
+            return True
+
+        async with self._turns[how.home]:
+            return await cast.command(how, work) is True
+
+    def _check_gone(self, home: str, deleted: Mapping[str, bytes], devices: Set[NodeId]) -> None:
+        """Check that a mirror has removed the files that were deleted, unless another computer has a say in them."""
+        cast, book = self._cast, self._book
+        look = cast.oracle.look(map(cast.knowledge, cast.members), cast.knowledge(home).heads)
+        for key, content in sorted(deleted.items()):
+            view = look.view(key)
+            if view.current is None:
+                if any(version.dot.device != cast.node(home) for version in view.removed):
+                    cast.reached.note(Seen.HEIR_MIRRORED)
+            elif book.contents[view.current.digest] == content and {one.dot.device for one in view.versions} <= devices:
+                violated(Invariant.MIRRORED, f"{key} was deleted at {home}, and stays")
+
+    async def restore(self, how: Command, chance: random.Random) -> bool:
+        """Restore the folder and resume its backup, if that is paused; else fetch it, as `get -r` does."""
+        folder = self.folder(how.home)
+
+        async def work(connection: HomeConnection) -> bool:
+            before, backups = folder.read(), await list_backups(connection)
+            paused = any((one.key, one.state) == (folder.key, "paused") for one in backups.folders)
+            await (restore_backup(connection, folder.key, folder.path) if paused else _fetch(connection, folder))
+            folder.had |= {key: data for key, data in folder.read().items() if key not in before}
+            if paused:
+                await resume_backup(connection, folder.key, folder.path)
+                self._cast.reached.note(Seen.RESUMED)
+            return True
+
+        async with self._turns[how.home]:
+            done = await self._cast.command(how, work) is True
+            folder.deleted -= folder.read().keys()
+            return done
+
+    async def settle(self, home: str, chance: random.Random) -> None:
+        """Resume or dismiss the backups of lost computers, and let the computer's own run once more."""
+
+        async def find(connection: HomeConnection) -> set[str]:
+            return {one.key for one in (await list_backups(connection)).folders if one.state in {"paused", "stopped"}}
+
+        async def dismiss(connection: HomeConnection) -> None:
+            for key in sorted(await find(connection)):
+                await dismiss_backup(connection, key)
+
+        if found := await self._cast.command(Command(home), find):
+            if isinstance(found, set) and self.folder(home).key in found:
+                await self.restore(Command(home), chance)
+            await self._cast.command(Command(home), dismiss)
+        if self.is_scheduled(home):
+            await self.night(Command(home), chance)
+
+
+async def _fetch(connection: HomeConnection, folder: Folder) -> None:
+    asked = spellings(folder.key)
+    async for _ in get_folder(connection, asked, folder.path.parent, overwrite=False, progress=ignore_progress):
+        pass

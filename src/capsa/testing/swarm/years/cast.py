@@ -1,0 +1,259 @@
+"""The computers of an owner and of the friends: which there are, what became of them, and what each has."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterable
+from pathlib import Path
+from typing import Final, TypeVar
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.folder import Home
+from capsa.core.ids import BlockId, NodeId
+from capsa.core.members.roster import Roster
+from capsa.errors import CapsaError
+from capsa.testing.swarm.members.watched import Window
+from capsa.testing.swarm.platters import Platters
+from capsa.testing.swarm.promises import Promises
+from capsa.testing.swarm.sometimes import Reached
+from capsa.testing.swarm.years.oracle import Knowledge, Look, Oracle
+from capsa.testing.swarm.years.plans import FRIENDS, YearsPlan
+from capsa.testing.world.homes import connect, lay_out_home
+from capsa.testing.world.machines import Machines
+from capsa.testing.world.members import TIMING, Circle, Member, SimulatedClient
+from capsa.testing.world.sources import dice
+from capsa.testing.world.world import Host, World
+
+T = TypeVar("T")
+
+QUICK: Final = replace(
+    TIMING,
+    replicate=10.0,
+    tick=5.0,
+    sync=20.0,
+    announce=30.0,
+    collect=20.0,
+    bin=40.0,
+    pending=120.0,
+    repair_after=40.0,
+    confirm=90.0,
+    confirm_returned=10.0,
+    mend=20.0,
+)
+HEARD_SECONDS: Final = QUICK.sync + QUICK.tick
+"""Within which computers that are on have met, and told each other their heads."""
+LARGE: Final = 66_000
+"""Bytes of a file that has a chunk beside its root page, and can be offloaded."""
+_SEGMENT_SIZE: Final = 128 * 1024
+_PAGE_SIZE: Final = 60_000
+
+
+class Command(Struct, frozen=True):
+    """How a command runs: it is killed after so many `steps`, or `kill` is called then; its keys may be `locked`."""
+
+    home: str
+    steps: int = 0
+    kill: Callable[[], None] | None = None
+    locked: bool = False
+
+
+class Cast(Machines):
+    """All computers that there ever were. Their home folders, and the owner's, lie in a real `scratch` folder."""
+
+    def __init__(self, world: World, plan: YearsPlan, scratch: Path, reached: Reached) -> None:
+        first = f"{plan.desks[0]}1"
+        super().__init__(world, Circle(world, (first, *plan.friends), copies=plan.copies))
+        self.plan = plan
+        self.scratch = scratch
+        self.reached = reached
+        self.keys = self.circle.members[first].keys
+        self.lost = set[str]()
+        """Computers that are gone with their disks, for good or until they are found."""
+        self.revoked = set[str]()
+        """Computers that left, or that a command began to revoke."""
+        self.recovering = set[str]()
+        """New computers on which `recover` has not succeeded."""
+        self.offline = set[str]()
+        self.born: dict[str, float] = {}
+        self.changed: dict[str, float] = {}
+        """When each computer was last started or stopped, or lost or regained its network."""
+        self._started: dict[str, float] = {}
+        self.platters = Platters()
+        self.oracle = Oracle(self.keys, self.platters.payloads)
+        self._wiped = set[str]()
+        self.observer = Promises(self.circle.network, self.hosts, self._wiped, self.platters, restored=self._wiped)
+        self._window = Window()
+        self._known: dict[str, Knowledge] = {}
+        self._folders: dict[str, Home] = {}
+        self._numbers = Counter({plan.desks[0]: 1})
+        self._slept = 0.0
+        for member in [*self.circle.members.values()]:
+            self._add(member)
+        for desk in plan.desks[1:]:
+            self.add_computer(desk)
+
+    # --- who is who
+
+    @property
+    def computers(self) -> list[str]:
+        """Return all computers that the owner ever had, the oldest first."""
+        return [home for home in self.homes if home not in FRIENDS]
+
+    @property
+    def members(self) -> list[str]:
+        """Return the computers, also of friends, that are neither lost nor revoked."""
+        return [home for home in self.homes if home not in self.lost and home not in self.revoked]
+
+    @property
+    def living(self) -> list[str]:
+        """Return those of the `members` that the owner uses."""
+        return [home for home in self.members if home not in FRIENDS and home not in self.recovering]
+
+    @property
+    def friends(self) -> list[str]:
+        """Return the other `members`."""
+        return [home for home in self.members if home in FRIENDS]
+
+    def at(self, place: str) -> str | None:
+        """Return the computer of a friend, or the newest one at a desk, if it is in use."""
+        return next((home for home in reversed((*self.living, *self.friends)) if home.startswith(place)), None)
+
+    def node(self, home: str) -> NodeId:
+        """Return the device of a computer."""
+        return self.circle.members[home].device.node
+
+    def predecessors(self, home: str) -> frozenset[NodeId]:
+        """Return the devices that a computer replaces, as far as it knows."""
+        roster = self._roster(home)
+        return roster.predecessors(self.node(home)) if roster else frozenset()
+
+    def knows_revoked(self, home: str, other: str) -> bool:
+        """Whether one computer knows that another is revoked, or that its owner is."""
+        roster, node = self._roster(home), self.node(other)
+        return roster is not None and roster.was_admitted(node) and roster.owner_of(node) is None
+
+    def _roster(self, home: str) -> Roster | None:
+        peers = self._window.peers(home)
+        return None if peers is None else peers.members.roster
+
+    def add_computer(self, desk: str) -> str:
+        """Give the owner a new computer; return its name."""
+        self._numbers[desk] += 1
+        return self._add(self.circle.another(f"{desk}{self._numbers[desk]}", of=self.homes[0], via=self.homes[0]))
+
+    def add_friend(self) -> str:
+        """Have the owner invite the next friend; return the name."""
+        name = next(name for name in FRIENDS if name not in self.homes)
+        return self._add(self.circle.newcomer(name, self.circle.invite(), via=self.homes[0]))
+
+    def _add(self, member: Member) -> str:
+        name = member.name
+        self.circle.add(self._window.watched(member))
+        self.circle.change(name, timing=QUICK, segment_size=_SEGMENT_SIZE, preallocation=0, page_size=_PAGE_SIZE)
+        if member.config.bootstrap:  # a card or an invite has more addresses than one
+            known = (
+                address for home in self.members if home != name for address in self.circle.members[home].config.listen
+            )
+            self.circle.change(name, bootstrap=tuple(known))
+        if name not in FRIENDS and dice(self.plan.seed, f"capacity {name}").random() < 0.5:
+            self.circle.change(name, capacity=0)
+        self.host(name).clock.offset = self._slept
+        self.born[name] = now()
+        self._rewire()
+        return name
+
+    # --- machines
+
+    def start(self, home: str) -> None:
+        self.changed[home] = self._started[home] = now()
+        super().start(home)
+
+    def switch_on(self, home: str) -> None:
+        """Start a computer, unless it runs or is lost."""
+        if home not in self.lost and not self.host(home).running:
+            self.start(home)
+
+    def power_off(self, home: str) -> list[Host]:
+        """End a computer's node and its commands at once; return their hosts."""
+        self.knowledge(home)
+        self.changed[home], self._started[home] = now(), math.inf
+        return self.circle.power_off(home)
+
+    async def cut_power(self, home: str) -> None:
+        """Call `power_off`, and wait until the computer can start again."""
+        for host in self.power_off(home):
+            await host.ended()
+
+    def set_offline(self, home: str, *, offline: bool) -> None:
+        """Take the network from a computer, or give it back."""
+        (self.offline.add if offline else self.offline.discard)(home)
+        self.changed[home] = now()
+        self._rewire()
+
+    def _rewire(self) -> None:
+        self.world.network.heal()
+        for home in sorted(self.offline):
+            self.world.network.partition([home], [other for other in self.homes if other != home])
+
+    def sleep(self, seconds: float) -> None:
+        """Move all clocks on, as if all computers were suspended for so long."""
+        self._slept += seconds
+        for host in self.hosts():
+            host.clock.offset = self._slept
+
+    def forgive(self, home: str) -> None:
+        """Note that a computer lost its store: the copies that it confirmed may be missing."""
+        self._wiped.add(home)
+        self._known[home] = replace(self._known[home], blocks=frozenset())
+
+    def has_run(self, home: str, *, since: float) -> bool:
+        """Whether a member's computer was on all the time `since` then."""
+        return home in self.members and self._started[home] <= since
+
+    def answers(self, home: str, *, since: float) -> bool:
+        """Whether a member's computer is on and has its network, and nothing changed about that `since` then."""
+        is_there = self.has_run(home, since=since) and self.host(home).running and home not in self.offline
+        return is_there and self.changed[home] <= since
+
+    # --- what is where
+
+    def knowledge(self, home: str) -> Knowledge:
+        """Return what a computer has now, or had when it was switched off."""
+        host, peers = self.host(home), self._window.peers(home)
+        if host.running and self._started[home] <= now() and peers is not None:
+            records = [*map(BlockId, self.platters.records(host))]
+            blocks = frozenset[bytes](records).difference(self._window.node(home).missing(records))
+            heads = tuple(head for head in peers.members.gossip.heads() if head.owner == self.keys.owner)
+            self._known[home] = Knowledge(blocks, heads)
+        return self._known.get(home, Knowledge())
+
+    def look(self, homes: Iterable[str]) -> Look:
+        """Return what can be read from these computers."""
+        return self.oracle.look(map(self.knowledge, homes))
+
+    # --- commands
+
+    def folder_of(self, home: str) -> Home:
+        """Return a computer's home folder."""
+        if home not in self._folders:
+            self._folders[home] = lay_out_home(self.circle, home, self.scratch / home / "capsa")
+        return self._folders[home]
+
+    async def command(self, how: Command, work: Callable[[HomeConnection], Awaitable[T]]) -> T | CapsaError | None:
+        """Run a function of `capsa.api`: return what it returns, its error, or None if it did not come to its end."""
+        keys = None if how.locked else self.circle.members[how.home].keys
+
+        async def main(client: SimulatedClient) -> T:
+            return await work(await connect(client, self.folder_of(how.home), keys, self.host(how.home).clock))
+
+        return await self.run(how.home, main, steps=how.steps, kill=how.kill)
+
+
+def now() -> float:
+    """Return the world's time."""
+    return asyncio.get_running_loop().time()

@@ -1,0 +1,166 @@
+"""The end of a life: all is healed, the owner does what the verdict asks for, and then it must be green."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from capsa.api.copies.departure import undo_leaving
+from capsa.api.files.remove import remove
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.client.catalog.versions import version_id
+from capsa.core.health.files import Safety
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.years.backups import Backups
+from capsa.testing.swarm.years.book import Book
+from capsa.testing.swarm.years.cast import Cast, Command, now
+from capsa.testing.swarm.years.files import Files
+from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.swarm.years.troubles import Troubles
+from capsa.testing.swarm.years.verdicts import Verdicts
+
+_PATIENCE_SECONDS: Final = 400.0
+_AGAIN_SECONDS: Final = (2.0, 30.0)
+
+
+class Ending:
+    """Heals all, and checks the outcome."""
+
+    def __init__(
+        self, cast: Cast, book: Book, files: Files, backups: Backups, troubles: Troubles, verdicts: Verdicts
+    ) -> None:
+        self._cast = cast
+        self._book = book
+        self._files = files
+        self._backups = backups
+        self._troubles = troubles
+        self._verdicts = verdicts
+        self._chance = random.Random(cast.plan.seed)
+
+    async def check(self) -> None:
+        """Raise a `ViolationError` unless all ends well."""
+        cast = self._cast
+        if not await self._heal():
+            return
+        await _eventually(Invariant.LOSS_TOLD, self._miscounted)
+        await _eventually(Invariant.LOSS_TOLD, self._clear_away)
+        await _eventually(Invariant.BACKUPS_RETURN, self._unmentioned)
+        for home in cast.living:
+            await self._files.put(Command(home), self._chance)
+            await self._backups.settle(home, self._chance)
+        await _eventually(Invariant.DRILL_IS_TRUE, self._failed_drill)
+        await _eventually(Invariant.GREEN_IN_THE_END, self._not_green)
+        await _eventually(Invariant.REPLICATED, self._short)
+        for home in cast.living:
+            await self._files.read(Command(home), self._chance)
+        self._book.check()
+
+    # --- healing
+
+    async def _heal(self) -> bool:
+        """Leave a network of living computers that can hold all copies; whether any computer is left to begin with."""
+        cast, troubles, chance = self._cast, self._troubles, self._chance
+        for home in cast.members:
+            cast.switch_on(home)
+        await asyncio.sleep(1)
+        for friend in (one for one in cast.friends if one in troubles.leaving):
+            await cast.command(Command(friend), undo_leaving)
+        if not cast.living and not await troubles.recover(cast.plan.desks[0]):
+            return False
+        for friend in (one for one in cast.friends if one in troubles.evicting):
+            await troubles.evict(Command(friend), chance, undo=True)
+        how = Command(cast.living[-1])
+        for _ in range(cast.plan.copies - len(cast.friends)):
+            await troubles.invite(how, chance)
+        await cast.circle.met(*cast.members)
+        for home in sorted(cast.lost | cast.revoked):
+            if not cast.knows_revoked(how.home, home):
+                await troubles.revoke_one(how, home)
+        self._book.check()
+        self._book.write_off()
+        return True
+
+    # --- what the plan destroyed
+
+    async def _miscounted(self) -> str:
+        """Describe a verdict that does not count the files that are on no computer, if there is one."""
+        cast = self._cast
+        look = cast.look(cast.members)
+        if not (lost := sum(not look.has(one) for one in look.files)):
+            return ""
+        for home in cast.living:
+            health = await self._verdicts.ask(home, locked=False)
+            if health is None or (health.safety, health.lost) != (Safety.LOST, lost):
+                return f"{lost} files are lost, and {home} says {health!r}"
+        cast.reached.note(Seen.DESTROYED)
+        return ""
+
+    async def _clear_away(self) -> str:
+        """Remove the versions and forget the snapshots that were destroyed; describe a failure."""
+        cast, book = self._cast, self._book
+        look = cast.look(cast.members)
+        versions = [one for view in look.views.values() for one in view.versions if not look.has(one)]
+        ids = [one.batch.hex() for one in look.snapshots() if not look.has_snapshot(one)]
+
+        async def work(connection: HomeConnection) -> bool:
+            if ids:
+                book.forgotten.update(ids)
+                await forget_snapshots(connection, SnapshotChoice(ids))
+            for one in versions:
+                await remove(connection, one.key, version=version_id(one), recursive=False, expected=None)
+            return True
+
+        if (not versions and not ids) or (outcome := await cast.command(Command(cast.living[-1]), work)) is True:
+            return ""
+        return f"{len(versions)} lost versions and {len(ids)} damaged snapshots cannot be removed: {outcome!r}"
+
+    # --- what is left
+
+    async def _unmentioned(self) -> str:
+        """Describe a verdict that is green though no computer goes on with a scheduled backup, if there is one."""
+        for key in self._backups.orphaned():
+            for home in self._cast.living:
+                health = await self._verdicts.ask(home, locked=False)
+                if health is None or key not in health.sentence:
+                    return f"no computer backs up {key}, and {home} says {health!r}"
+        return ""
+
+    async def _failed_drill(self) -> str:
+        """Describe a drill that does not pass, if there is one; one that failed before is a problem until then."""
+        for home in self._cast.living:
+            due = home == self._cast.living[-1] or home in self._verdicts.drilled
+            if due and not await self._verdicts.drill(Command(home), self._chance):
+                return f"{home} fails it: {self._verdicts.missed!r}"
+        return ""
+
+    async def _not_green(self) -> str:
+        """Describe a verdict that is not green, if there is one."""
+        for home in self._cast.living:
+            for locked in (False, True):
+                health = await self._verdicts.ask(home, locked=locked)
+                if health is None or health.safety is not Safety.SAFE:
+                    return f"with {'locked' if locked else 'open'} keys, {home} says {health!r}"
+        return ""
+
+    async def _short(self) -> str:
+        """Describe a file that lacks copies, if there is one."""
+        cast = self._cast
+        disks = [cast.knowledge(home).blocks for home in cast.members]
+        for version in cast.look(cast.members).files:
+            found = min(sum(block in disk for disk in disks) for block in cast.oracle.blocks_of(version))
+            if found <= version.copies:
+                return f"{version.key} is on {found} disks, and wanted on {version.copies + 1}"
+        return ""
+
+
+async def _eventually(invariant: Invariant, fault: Callable[[], Awaitable[str]]) -> None:
+    """Look ever less often until no fault is found; raise a `ViolationError` with the last if that takes too long."""
+    give_up, (pause, pause_max) = now() + _PATIENCE_SECONDS, _AGAIN_SECONDS
+    while found := await fault():
+        if now() > give_up:
+            violated(invariant, found)
+        await asyncio.sleep(pause)
+        pause = min(2 * pause, pause_max)

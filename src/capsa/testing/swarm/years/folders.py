@@ -1,0 +1,67 @@
+"""Real folders, for what walks through one: with the same contents, times and permissions in every run of a seed."""
+
+from __future__ import annotations
+
+import os
+import random
+import stat
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+from unittest import mock
+
+from capsa.client.puts.sources import Fingerprint
+from capsa.testing.swarm.years.files import draw_content
+from capsa.testing.world.sources import START
+
+_NAMES: Final = tuple(f"kanarie {number}" for number in range(5))
+_MEMORY: Final = Path("/dev/shm")
+
+
+class Folder:
+    """A folder on one computer, which is stored under a `key`, and what the user deleted in it."""
+
+    def __init__(self, path: Path, key: str) -> None:
+        self.path = path
+        self.key = key
+        self.deleted = set[str]()
+        """The keys of the files that were in it, and that the user deleted."""
+        self.had: dict[str, bytes] = {}
+        """What this computer last stored from it, or restored into it, by key."""
+
+    def read(self) -> dict[str, bytes]:
+        """Return the files in it, by their keys."""
+        paths = (self.path / name for name in _NAMES)
+        return {f"{self.key}/{path.name}": path.read_bytes() for path in paths if path.exists()}
+
+    def change(self, chance: random.Random, now: float) -> None:
+        """Delete some files and write others, at a Unix time."""
+        self.path.mkdir(parents=True, exist_ok=True)
+        for name in _NAMES:
+            if (self.path / name).exists() and chance.random() < 0.3:
+                (self.path / name).unlink()
+                self.deleted.add(f"{self.key}/{name}")
+        for name in chance.sample(_NAMES, chance.randint(1, 2)):
+            (self.path / name).write_bytes(draw_content(chance))
+            os.utime(self.path / name, (now, now))
+            self.deleted.discard(f"{self.key}/{name}")
+
+
+@contextmanager
+def scratch_folder() -> Iterator[Path]:
+    """Yield an empty folder that is the user's own, and hide from puts what differs between runs of a seed."""
+    with (
+        tempfile.TemporaryDirectory(prefix="capsa-", dir=_MEMORY if os.access(_MEMORY, os.W_OK) else None) as folder,
+        mock.patch.dict(os.environ, HOME=os.path.realpath(folder)),
+        mock.patch.object(Fingerprint, "of", _fingerprint),
+    ):
+        yield Path.home()
+
+
+def _fingerprint(found: os.stat_result) -> Fingerprint:
+    """Return what a plan decides of a file: not its inode, its change time, or the effect of the umask."""
+    if stat.S_ISDIR(found.st_mode):
+        return Fingerprint(0, int(START) * 10**9, 0, 0, int(START) * 10**9, 0o755)
+    return Fingerprint(found.st_size, found.st_mtime_ns, 0, 0, found.st_mtime_ns, 0o644)

@@ -1,0 +1,132 @@
+"""Read an owner's files from the disks of some computers, without asking their nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Set
+from functools import cached_property
+from typing import Final, TypeVar
+
+from msgspec import Struct
+
+from capsa.client.snapshots.lookup import FOLDER
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.heads import Head, open_root
+from capsa.core.catalog.pages import Page, PageRef, Steps, open_page
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.encryption import unseal
+from capsa.core.files.pages import Root, parse_root
+from capsa.core.ids import NodeId
+from capsa.core.keys import Label, OwnerKeys
+from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
+
+T = TypeVar("T")
+
+_KEYS_MAX: Final = 10_000
+
+
+class Knowledge(Struct, frozen=True):
+    """What one computer has: blocks that its node would serve, and heads of the owner's catalogs."""
+
+    blocks: frozenset[bytes] = frozenset()
+    heads: tuple[Head, ...] = ()
+
+
+class _MissingError(Exception):
+    """A block is on none of the computers."""
+
+
+class Oracle:
+    """Opens the owner's blocks. `payloads` has all that were ever on a disk, by their ids."""
+
+    def __init__(self, keys: OwnerKeys, payloads: Mapping[bytes, bytes]) -> None:
+        self.keys = keys
+        self._payloads = payloads
+        self._pages: dict[bytes, Page] = {}
+        self._roots: dict[bytes, Root] = {}
+
+    def look(self, computers: Iterable[Knowledge], heads: Iterable[Head] | None = None) -> Look:
+        """Return what can be read from some computers together, by their own heads or by these."""
+        computers = [*computers]
+        blocks = frozenset[bytes]().union(*(one.blocks for one in computers))
+        return Look(self, blocks, [head for one in computers for head in one.heads] if heads is None else [*heads])
+
+    def page(self, ref: PageRef) -> Page:
+        """Return a page of a catalog or a listing."""
+        if ref.id not in self._pages:
+            self._pages[ref.id] = open_page(ref, self._payloads[ref.id])
+        return self._pages[ref.id]
+
+    def root(self, version: VersionEntry) -> Root:
+        """Return the root page of a file."""
+        if version.root not in self._roots:
+            page = unseal(version.root_key, Label.SEAL_PAGE, self._payloads[version.root])
+            self._roots[version.root] = parse_root(page)
+        return self._roots[version.root]
+
+    def blocks_of(self, version: VersionEntry) -> list[bytes]:
+        """Return the blocks of a file whose root page is on some disk."""
+        root = self.root(version)
+        assert root.height == 0, "files have few chunks here"
+        return [version.root, *(chunk.id for chunk in root.entries)]
+
+
+class Look:
+    """The catalog and the files that some blocks and heads make up."""
+
+    def __init__(self, oracle: Oracle, blocks: Set[bytes], heads: Iterable[Head]) -> None:
+        self._oracle = oracle
+        self._blocks = blocks
+        self._heads = heads
+
+    @cached_property
+    def views(self) -> dict[str, KeyView]:
+        """Return all keys, by the newest catalog of each device that is whole."""
+        roots: dict[NodeId, PageRef | None] = {}
+        for head in sorted(self._heads, key=lambda head: head.sequence, reverse=True):
+            if head.device not in roots and self._scan([root := open_root(head, self._oracle.keys)]) is not None:
+                roots[head.device] = root
+        return {view.key: view for view in self._scan(roots.values()) or ()}
+
+    @property
+    def files(self) -> list[VersionEntry]:
+        """Return the current version of each file."""
+        return [view.current for view in self.views.values() if view.current is not None]
+
+    def view(self, key: str) -> KeyView:
+        """Return all that is known of a key."""
+        return self.views.get(key) or KeyView(key, (), (), 0)
+
+    def has(self, version: VersionEntry) -> bool:
+        """Whether all blocks of a version are there."""
+        return version.root in self._blocks and all(block in self._blocks for block in self._oracle.blocks_of(version))
+
+    def snapshots(self) -> Iterator[SnapshotRecord]:
+        """Yield the records of the snapshots that are whole, and not forgotten."""
+        for view in self.views.values():
+            entries = filter(self.has, view.snapshots if view.key.startswith(FOLDER) else ())
+            records = [SnapshotRecord.parse(self._oracle.root(entry).inline) for entry in entries]
+            if records and (record := max(records, key=lambda one: one.state)).state is SnapshotState.WHOLE:
+                yield record
+
+    def has_snapshot(self, record: SnapshotRecord) -> bool:
+        """Whether the listing of a snapshot is there, and all that it shows."""
+        views = self._scan([record.listing])
+        return views is not None and all(self.has(one) for view in views for one in (*view.versions, *view.metadata))
+
+    def _scan(self, roots: Iterable[PageRef | None]) -> list[KeyView] | None:
+        """Return the union of some trees; None if a page is missing."""
+        try:
+            return self._drive(UnionCursor(roots, KeyRange.under("")).next_keys(_KEYS_MAX))
+        except _MissingError:
+            return None
+
+    def _drive(self, steps: Steps[T]) -> T:
+        try:
+            wanted = next(steps)
+            while wanted.id in self._blocks:
+                wanted = steps.send(self._oracle.page(wanted))
+        except StopIteration as stop:
+            result: T = stop.value
+            return result
+        raise _MissingError

@@ -1,0 +1,121 @@
+"""Ask a computer whether the files are safe, by its verdict or by a drill, and compare a yes with the disks.
+
+A verdict cannot know everything, and these are excused:
+
+- what changes while it is being asked;
+- a file that another computer has removed;
+- a disk or a store that was lost a moment ago. It counts as it was until both computers were on for `_NOTICED_SECONDS`,
+  but never for a computer that came later, or that knows it to be revoked.
+"""
+
+from __future__ import annotations
+
+import random
+from typing import Final
+
+from capsa.api.drill.run import drill
+from capsa.api.health.verdict import Health, ask_health
+from capsa.api.home.connection import HomeConnection
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.drill import Drill, Outcome
+from capsa.core.health.files import Safety
+from capsa.core.peers.failure_detector import Settings
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.years.book import Book
+from capsa.testing.swarm.years.cast import QUICK, Cast, Command, now
+from capsa.testing.swarm.years.oracle import Knowledge, Look
+from capsa.testing.swarm.years.plans import Seen
+
+_NOTICED_SECONDS: Final = max(Settings().gone_after_s, QUICK.confirm_returned) + 2 * QUICK.tick
+"""Within which a node knows that another is gone, or has audited one that is back."""
+
+
+class Verdicts:
+    """Asks for verdicts, and drills."""
+
+    def __init__(self, cast: Cast, book: Book) -> None:
+        self._cast = cast
+        self._book = book
+        self.drilled = set[str]()
+        self.missed: object = None
+        """What the last drill missed, or why it did not come to its end."""
+
+    async def ask(self, home: str, *, locked: bool) -> Health | None:
+        """Return a computer's verdict, if it gives one; raise a `ViolationError` if that is wrongly green."""
+        cast, begun = self._cast, now()
+
+        async def work(connection: HomeConnection) -> Health:
+            listed, others = self.listed(home).files, self.others(home)
+            health = await ask_health(connection)
+            if health.safety is Safety.SAFE:
+                cast.reached.note(Seen.GREEN_LOCKED if locked else Seen.GREEN)
+                still = self.listed(home).files
+                self._check(home, [one for one in listed if one in still], [*others, *self.others(home)], begun, health)
+            return health
+
+        health = await cast.command(Command(home, locked=locked), work)
+        if not isinstance(health, Health) and cast.has_run(home, since=begun):
+            violated(Invariant.ALIVE, f"{home} gives no verdict: {health!r}")
+        return health if isinstance(health, Health) else None
+
+    async def drill(self, how: Command, chance: random.Random) -> bool:
+        """Drill, and return whether that passed. It asks the members, so no loss is excused."""
+        cast, home = self._cast, how.home
+
+        async def work(connection: HomeConnection) -> Drill:
+            listed, others = self.listed(home).files, self.others(home)
+            done = await drill(connection)
+            files = [one for one in self.listed(home).files if one in listed]
+            missing = _missing(files, cast.oracle.look([*others, *self.others(home)]))
+            if missing and done.outcome is Outcome.PASSED:
+                violated(Invariant.DRILL_IS_TRUE, f"{home} passed it, but the others lack {missing}")
+            return done
+
+        self.drilled.add(home)
+        done = await cast.command(how, work)
+        self.missed = done.missed if isinstance(done, Drill) else done
+        return isinstance(done, Drill) and done.outcome is Outcome.PASSED
+
+    def listed(self, home: str) -> Look:
+        """Return the catalog as a computer knows it."""
+        cast = self._cast
+        return cast.oracle.look([cast.knowledge(home), *self.others(home)], cast.knowledge(home).heads)
+
+    def others(self, home: str) -> list[Knowledge]:
+        """Return what the other computers have that exist, and that this one takes for members'."""
+        cast = self._cast
+        return [cast.knowledge(one) for one in cast.homes if one not in cast.lost and self._counts(home, one)]
+
+    def unnoticed(self, home: str, at: float) -> list[Knowledge]:
+        """Return what was lost so shortly before some time that a computer need not know of it."""
+        cast = self._cast
+        return [
+            loss.had
+            for loss in self._book.losses
+            if self._counts(home, loss.home) and cast.born[home] <= loss.at
+            if at < max(loss.at, cast.changed[home], cast.changed[loss.home]) + _NOTICED_SECONDS
+        ]
+
+    def _counts(self, home: str, other: str) -> bool:
+        return other != home and not self._cast.knows_revoked(home, other)
+
+    def _check(
+        self, home: str, files: list[VersionEntry], others: list[Knowledge], begun: float, health: Health
+    ) -> None:
+        cast = self._cast
+        if not _missing(files, cast.oracle.look(others)):
+            return
+        if missing := _missing(files, cast.oracle.look([*others, *self.unnoticed(home, begun)])):
+            violated(Invariant.GREEN_IS_TRUE, f"{home} says {health.sentence!r}, but the others lack {missing}")
+        cast.reached.note(Seen.EXCUSED)
+
+
+def _missing(files: list[VersionEntry], look: Look) -> str:
+    """Describe a file that cannot be found or read, if there is one."""
+    for version in files:
+        view = look.view(version.key)
+        if version not in (*view.versions, *view.removed):
+            return f"the catalog with {version.key}"
+        if version in view.versions and not look.has(version):
+            return f"blocks of {version.key}"
+    return ""

@@ -1,0 +1,51 @@
+"""The workload of years: whole lives in which an owner's computers are lost, replaced and found again."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsa.testing.swarm.campaign import run_seeds
+from capsa.testing.swarm.reports import format_account
+from capsa.testing.swarm.workloads import WORKLOADS, YEARS
+from capsa.testing.swarm.years.plans import Act, Does, Seen, YearsPlan, draw_years
+
+
+def live(*acts, copies=1, friends=("ben",), desks=("home",)):
+    """Live acts, given as (seconds, what, where), and check that all invariants hold."""
+    planned = tuple(Act(at, does, place, chance) for chance, (at, does, place) in enumerate(acts))
+    account = WORKLOADS[YEARS].live(YearsPlan(1, copies, desks, friends, one_folder=False, acts=planned))
+    assert not account.invariant, account.found
+    return account
+
+
+def test_plan_depends_on_seed_alone_and_many_have_all_kinds_of_acts():
+    plans = [draw_years(seed) for seed in range(200)]
+    assert plans == [draw_years(seed) for seed in range(200)]
+    assert {act.does for plan in plans for act in plan.acts} == set(Does)
+
+
+def test_plan_shrinks_to_acts_that_fail():
+    plan = next(plan for seed in range(100) if len((plan := draw_years(seed)).acts) > 10)
+    guilty = plan.acts[2], plan.acts[7]
+    assert WORKLOADS[YEARS].shrink(plan, lambda some: {*guilty} <= {*some.acts}).acts == guilty
+
+
+@pytest.mark.full
+def test_a_backup_goes_on_when_its_computer_is_replaced_twice():
+    after_a_loss = (Does.LOSE, Does.RECOVER, Does.REPLACE, Does.RESTORE, Does.NIGHT)
+    acts = [(20 * number, does, "home") for number, does in enumerate((Does.NIGHT, *after_a_loss * 2))]
+    account = live(*acts)
+    assert (account.sometimes[Seen.RESUMED], account.sometimes[Seen.REPLACED_TWICE]) == (2, 1)
+
+
+@pytest.mark.full
+def test_files_that_a_plan_destroys_are_counted():
+    account = live((0, Does.PUT, "home"), (10, Does.LOSE, "home"), (11, Does.RECOVER, "home"), (40, Does.WIPE, "ben"))
+    assert account.sometimes[Seen.DESTROYED]
+
+
+@pytest.mark.full
+def test_a_seed_is_the_same_in_another_scratch_folder():
+    seed = next(seed for seed in range(100) if draw_years(seed).has(Does.NIGHT, Does.REPLACE, Does.RESTORE))
+    first, second = run_seeds([seed, seed], jobs=1, workload=YEARS)
+    assert first.schedule == second.schedule, format_account(first)
