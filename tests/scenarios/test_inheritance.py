@@ -16,7 +16,8 @@ from capsa.client.members import publish, read_roster
 from capsa.client.puts.jobs import PutOptions
 from capsa.core.claims import ClaimItem
 from capsa.core.control import status as q
-from capsa.core.control.copies import Evict, Evicted
+from capsa.core.control.commands import Done
+from capsa.core.control.copies import Disregard, Evict, Evicted
 from capsa.core.copies.departure import Leave, LeaveReply, LeaveStep, Readiness, judge_readiness
 from capsa.core.members.statements import revoke
 from capsa.node.copies.inheritance import Inheritance
@@ -28,7 +29,7 @@ from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import simulate
 from tests.scenarios.test_devices import settle_again
-from tests.scenarios.test_gaps import snapshots_of
+from tests.scenarios.test_gaps import restart, snapshots_of
 from tests.scenarios.test_offloading import Witness
 from tests.scenarios.test_removal import claim_of, remove, view_of
 
@@ -275,6 +276,34 @@ def test_a_member_that_was_off_is_named_and_asked_when_it_is_back():
         assert not (await estate.ask(q.Unfinished(), q.UnfinishedReply)).unasked
         assert [(await estate.counts(key))[:2] for key in ("film", "late")] == [(2, 2)] * 2
         assert (await estate.copies("late")).counted
+
+
+@pytest.mark.gate
+def test_the_copies_of_a_member_that_was_off_count_though_it_takes_no_more():
+    @scenario("ben cat", copies=2)
+    async def _(estate):
+        await restart(estate.circle, "cat", capacity=0)
+        await estate.add(capacity=0)
+        await estate.circle.host("cat").stop()
+        await estate.revoke()
+        await asyncio.sleep(10)
+        assert await estate.counts() == (2, 3, "here")
+        await estate.start("cat")
+        await asyncio.sleep(10)
+        assert await estate.counts() == (3, 3, "here")
+
+
+@pytest.mark.full
+def test_a_claim_that_was_disregarded_counts_again_when_a_member_is_back():
+    @scenario("ben cat", copies=2)
+    async def _(estate):
+        await estate.add(capacity=0)
+        await estate.circle.host("cat").stop()
+        await estate.revoke()
+        await estate.ask(Disregard((await claim_of(estate.circle, "laptop", "film"),)), Done)
+        await estate.start("cat")
+        await asyncio.sleep(10)
+        assert (await estate.copies()).counted
 
 
 @pytest.mark.full

@@ -42,15 +42,23 @@ class Inheritance(Component):
 
     async def take(self, part: ClaimPart) -> bool:
         """Store an inherited part, and count its copies from now on; return False if they are counted already."""
-        async with self._storage.offloading:
-            if not await self._on_disk(self._copies.unknown, [part.digest]):
-                return False
+        if is_new := bool(await self._on_disk(self._copies.unknown, [part.digest])):
             await self._store.claim(part)  # from now on nothing of it is deleted here
-            missing = set(await self._store.missing(part.ids))
-            elsewhere = {item.claim for item in part.items if not missing.isdisjoint(item.ids)}
-            await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders())
-        await self.recount(part)
-        return True
+            await self.count(part)
+        return is_new
+
+    async def count(self, part: ClaimPart) -> None:
+        """Count all claims of a stored part that are not released, and ask the members for copies that they lack."""
+        async with self._storage.offloading:
+            released = await self._storage.segments.released_in(part.digest)
+            known = {*released, *await self._on_disk(self._copies.counted_claims, part.digest)}
+            if new := [item for item in part.items if item.claim not in known]:
+                missing = set(await self._store.missing(part.ids))
+                elsewhere = {item.claim for item in new if not missing.isdisjoint(item.ids)}
+                await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders(), known)
+        short = await self._on_disk(self._copies.under_replicated_claims, part.digest)
+        if new or short:
+            await self.recount(part)
 
     async def recount(self, part: ClaimPart) -> set[ClaimId]:
         """Ask the members for releases and copies of a part; return the claims whose blocks can all be had now.

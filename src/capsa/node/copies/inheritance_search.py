@@ -116,7 +116,8 @@ class InheritanceSearch(Component):
         """Take the inherited parts of these nodes. One that fails is asked again after ever longer pauses."""
         self._asking = True
         try:
-            seen = set(await self._on_disk(self._copies.known_parts))
+            earlier = await self._on_disk(self._copies.known_parts)
+            seen = set(earlier)
             for node in nodes:
                 try:
                     async with asyncio.timeout(_MEMBER_SECONDS):
@@ -126,6 +127,9 @@ class InheritanceSearch(Component):
                     self._failures[node] += 1
                     self._failed.add(node, times=self._failures[node] ** 2)
                 else:
+                    while earlier:  # it may have copies of these, too, and a catalog that names what was disregarded
+                        if part := await self._inherited(earlier.pop()):
+                            await self._inheritance.count(part)
                     self._progress = _Progress(self._progress.revoked, self._progress.unasked - {node})
                     await self._save_value(_PROGRESS, self._progress)
         finally:
@@ -150,17 +154,18 @@ class InheritanceSearch(Component):
         """Have the inherited parts that lack copies looked at: holders may have made some, or the disk got room."""
         self._revisited_at = loop_time()
         short = await self._on_disk(self._copies.under_replicated_parts)
-        self._replicator.revisit([digest for digest in short if await self._is_inherited(digest)])
+        self._replicator.revisit([digest for digest in short if await self._inherited(digest)])
 
-    async def _is_inherited(self, digest: bytes) -> bool:
-        return (part := await self._storage.readable_part(digest)) is not None and self._members.is_inherited(part)
+    async def _inherited(self, digest: bytes) -> ClaimPart | None:
+        part = await self._storage.readable_part(digest)
+        return part if part is not None and self._members.is_inherited(part) else None
 
     # --- for commands
 
     async def _list_stranded(self, session: Session, message: ListStranded, payload: memoryview) -> Answer:
         if not self.under_way and not self.awaits_sleepers():
             for digest in await self._on_disk(self._copies.parts_without_copies, message.after):
-                if await self._is_inherited(digest):
+                if await self._inherited(digest):
                     return Stranded(digest, tuple(await self._on_disk(self._copies.without_copies, digest))), ()
         return Stranded(), ()
 

@@ -148,6 +148,10 @@ class CopyRecords:
         """Return the parts whose copies are counted here."""
         return self.database.blobs("SELECT digest FROM parts")
 
+    def counted_claims(self, digest: bytes) -> list[ClaimId]:
+        """Return the claims of a part whose copies are counted here."""
+        return [_range(line).claim for line in self.database.rows(_CLAIMS_OF, self._number(digest))]
+
     def unknown(self, digests: Sequence[bytes]) -> list[bytes]:
         """Return those of these parts whose copies are not counted here."""
         sql = "SELECT digest FROM carray(?1) AS asked CROSS JOIN parts ON digest = asked.value"

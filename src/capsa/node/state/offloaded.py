@@ -39,9 +39,15 @@ class OffloadedClaims:
         self._copies = copies
 
     @durably
-    def expect(self, part: ClaimPart, elsewhere: Container[ClaimId], statuses: Mapping[NodeId, HolderStatus]) -> None:
-        """Count the copies of a signed part from now on; the blocks of claims in `elsewhere` need not be here."""
-        self._copies.expect(part, statuses)
+    def expect(
+        self,
+        part: ClaimPart,
+        elsewhere: Container[ClaimId],
+        statuses: Mapping[NodeId, HolderStatus],
+        without: Collection[ClaimId] = (),
+    ) -> None:
+        """Do as `CopyRecords.expect`; the blocks of claims in `elsewhere` need not be here."""
+        self._copies.expect(part, statuses, without)
         adopted = [(part.digest, item.claim, 0, _ADOPTED) for item in part.items if item.claim in elsewhere]
         if adopted:
             self.database.each(_PUT, adopted)
