@@ -323,6 +323,21 @@ def test_nothing_is_uploaded_in_place_of_a_member_that_is_off_for_the_night():
 
 
 @pytest.mark.full
+def test_an_heir_that_starts_with_members_still_to_ask_does_not_say_that_it_is_done():
+    @scenario("ben")
+    async def _(estate):
+        await estate.add(capacity=0)
+        await estate.circle.host("ben").stop()
+        await estate.revoke()
+        await estate.circle.host("laptop").stop()
+        await estate.start("ben")
+        estate.world.network.narrow("ben", ["laptop"], 5000)
+        estate.circle.start("laptop")
+        await estate.circle.run("laptop", lambda client: wait_for_inheritance(client.link))
+        assert not (await estate.ask(q.Unfinished(), q.UnfinishedReply)).unasked
+
+
+@pytest.mark.full
 def test_an_heir_is_inherited_from_in_turn():
     @scenario("ben")
     async def _(estate):

@@ -85,6 +85,7 @@ class InheritanceSearch(Component):
     async def open(self) -> None:
         """Recall which members were asked."""
         self._progress = await self._load_value(_PROGRESS, _Progress, size_max=_PROGRESS_SIZE_MAX) or _Progress()
+        self._asking = bool(self._progress.unasked)  # until it is known which of them answer
 
     async def run(self) -> None:
         """Ask members until cancelled."""
@@ -96,8 +97,13 @@ class InheritanceSearch(Component):
         return bool(revoked) and (revoked != self._progress.revoked or not self._progress.unasked <= nodes)
 
     async def _look(self) -> None:
-        if not self._members.revoked_devices():
-            return
+        try:
+            if self._members.revoked_devices():
+                await self._search()
+        finally:
+            self._asking = False
+
+    async def _search(self) -> None:
         self._worker.pause = self._timing.replicate  # should this fail
         await self._peers.gossiper.catch_up()
         if self._is_outdated():
@@ -105,7 +111,9 @@ class InheritanceSearch(Component):
             nodes = frozenset((self._config.node, *self._members.others()))
             self._progress = _Progress(self._members.revoked_devices(), nodes)
         there = (self._config.node, *self._peers.links.within_reach())
-        if due := [node for node in there if node in self._progress.unasked and node not in self._failed.nodes()]:
+        due = [node for node in there if node in self._progress.unasked and node not in self._failed.nodes()]
+        self._asking = bool(due)
+        if due:
             await self._ask_each(due)
         if due or loop_time() - self._revisited_at >= self._timing.confirm:
             await self._revisit()
@@ -114,26 +122,22 @@ class InheritanceSearch(Component):
 
     async def _ask_each(self, nodes: list[NodeId]) -> None:
         """Take the inherited parts of these nodes. One that fails is asked again after ever longer pauses."""
-        self._asking = True
-        try:
-            earlier = await self._on_disk(self._copies.known_parts)
-            seen = set(earlier)
-            for node in nodes:
-                try:
-                    async with asyncio.timeout(_MEMBER_SECONDS):
-                        await self._ask(node, seen)
-                except (CapsaError, TimeoutError) as error:
-                    _log.debug("node %s could not be asked for its claims: %r", node.hex()[:8], error)
-                    self._failures[node] += 1
-                    self._failed.add(node, times=self._failures[node] ** 2)
-                else:
-                    while earlier:  # it may have copies of these, too, and a catalog that names what was disregarded
-                        if part := await self._inherited(earlier.pop()):
-                            await self._inheritance.count(part)
-                    self._progress = _Progress(self._progress.revoked, self._progress.unasked - {node})
-                    await self._save_value(_PROGRESS, self._progress)
-        finally:
-            self._asking = False
+        earlier = await self._on_disk(self._copies.known_parts)
+        seen = set(earlier)
+        for node in nodes:
+            try:
+                async with asyncio.timeout(_MEMBER_SECONDS):
+                    await self._ask(node, seen)
+            except (CapsaError, TimeoutError) as error:
+                _log.debug("node %s could not be asked for its claims: %r", node.hex()[:8], error)
+                self._failures[node] += 1
+                self._failed.add(node, times=self._failures[node] ** 2)
+            else:
+                while earlier:  # it may have copies of these, too, and a catalog that names what was disregarded
+                    if part := await self._inherited(earlier.pop()):
+                        await self._inheritance.count(part)
+                self._progress = _Progress(self._progress.revoked, self._progress.unasked - {node})
+                await self._save_value(_PROGRESS, self._progress)
 
     async def _ask(self, node: NodeId, seen: set[bytes]) -> None:
         parts: AsyncIterator[ClaimPart]
