@@ -31,7 +31,7 @@ from capsa.testing.world.sources import START, SeededEntropy
 from capsa.testing.world.world import simulate
 from tests.node.network import noise
 from tests.scenarios.test_devices import settle_again
-from tests.scenarios.test_gaps import restart, snapshots_of
+from tests.scenarios.test_gaps import restart, revoke_laptop, snapshots_of
 from tests.scenarios.test_removal import remove
 
 LOST, OFF, WAITING, PASSED = Outcome.LOST, Outcome.UNREACHABLE, Outcome.WAITING, Outcome.PASSED
@@ -317,6 +317,28 @@ def test_a_recovered_computer_drills_the_files_of_the_revoked_one(family, monkey
         assert (await family.drill("laptop")).missed == (Miss("film", LOST),)
 
     family.play(story)
+
+
+@pytest.mark.full
+def test_the_last_list_of_a_revoked_computer_on_a_holder_that_is_off_does_not_pass(family):
+    async def story():
+        circle = family.circle
+        await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
+        await circle.met()
+        await circle.host("ann").stop()
+        await circle.host("cat").stop()
+        await circle.put("laptop", {"thesis": b"thesis"})
+        await circle.cut_power("laptop")
+        circle.start("cat")
+        await circle.met("ben", "cat")
+        await asyncio.sleep(5)
+        await circle.host("ben").stop()
+        circle.start("ann")
+        await circle.met("ann", "cat")
+        await revoke_laptop(circle)
+        assert (await family.drill()).missed == (Miss("", OFF),)
+
+    family.play(story, "ann ben cat", {})
 
 
 @pytest.mark.gate

@@ -132,7 +132,7 @@ class Trial:
             reason = await self._why(lost=all(self._others.missing.values()))
         else:
             reason = Outcome.WAITING if all_answered else Outcome.UNREACHABLE
-        if behind or there.gaps:
+        if behind or there.gaps or there.awaited:
             self._miss(Miss("", reason))
         here = await CurrentContents(self._home, self._owner, [head.signed for head in known], self._home_pages).read()
         async for views in abatched(here.scan(), BATCH_MAX):
