@@ -341,6 +341,25 @@ def test_the_last_list_of_a_revoked_computer_on_a_holder_that_is_off_does_not_pa
     family.play(story, "ann ben cat", {})
 
 
+@pytest.mark.full
+def test_a_drill_that_began_before_a_loss_was_found_does_not_clear_it(family):
+    async def story():
+        song = family.stored["song"].cap.root
+
+        async def drill_meanwhile(block):
+            if block == song:
+                family.on_get = None
+                await asyncio.sleep(1)
+                family.rotted = {family.stored["note"].cap.root}
+                assert (await family.drill()).outcome is LOST
+
+        family.on_get = drill_meanwhile
+        assert (await family.drill()).outcome is PASSED
+        assert read_drills(family.root).problem == "1 file did not come back"
+
+    family.play(story)
+
+
 @pytest.mark.gate
 def test_a_lost_record_of_a_revoked_computer_fails_no_drill_since_nothing_could_remove_it(family, monkeypatch):
     async def story():

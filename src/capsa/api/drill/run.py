@@ -13,7 +13,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.kit import check_words, try_printed_card
 from capsa.client.drill.trial import DrillOrder, Trial
 from capsa.client.puts.jobs import Progress, ignore_progress
-from capsa.core.drill import SAMPLE_SIZE, SEED_SIZE, Drill, Miss
+from capsa.core.drill import SAMPLE_SIZE, SEED_SIZE, Drill, DrillHistory, Miss, Outcome
 from capsa.runtime import Lane
 
 
@@ -44,6 +44,11 @@ async def try_and_record(connection: HomeConnection, order: DrillOrder) -> Drill
     trial = Trial(connection.link, connection.owner(), lambda link: replace(connection, link=link).reader(), order)
     done = await trial.run(history.suspects)
     now = connection.clock.now()
+
+    def record(latest: DrillHistory) -> DrillHistory:
+        overtaken = latest.problem and latest.failed != history.failed  # by a drill whose losses this one did not try
+        return latest if overtaken and done.outcome is not Outcome.LOST else latest.after(done, trial.suspects, now)
+
     with suppress(OSError):  # a full disk is no reason to withhold the result
-        await connection.workers.run(Lane.DISK, change_drills, root, lambda old: old.after(done, trial.suspects, now))
+        await connection.workers.run(Lane.DISK, change_drills, root, record)
     return done
