@@ -360,6 +360,19 @@ def test_a_drill_that_began_before_a_loss_was_found_does_not_clear_it(family):
     family.play(story)
 
 
+@pytest.mark.full
+def test_lost_files_that_are_more_than_a_sample_are_all_tried_again(family):
+    async def story():
+        roots = [stored.cap.root for stored in family.stored.values()]
+        family.rotted = set(roots)
+        assert (await family.drill()).missing == len(roots)
+        for root in roots:
+            family.rotted = {root}
+            assert (await family.sample(2500)).outcome is LOST
+
+    family.play(story, files={f"file {n}": noise(500, str(n)) for n in range(8)})
+
+
 @pytest.mark.gate
 def test_a_lost_record_of_a_revoked_computer_fails_no_drill_since_nothing_could_remove_it(family, monkeypatch):
     async def story():

@@ -13,13 +13,14 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.pages import CHUNK_SIZE
 from capsa.core.schedule import DAY
 from capsa.core.text.quantities import count_of
 
 SAMPLE_SIZE: Final = 200 * 10**6
 SEED_SIZE: Final = 32
 NAMED_MAX: Final = 1000
-"""Missed files that a result names, and that the next drill tries first."""
+"""Missed files that a result names, and that the next drill tries again."""
 _PARTS_MAX: Final = 20_000
 _PART_SIZE_MAX: Final = 8 * 1024**2
 _MONTH: Final = 30 * DAY
@@ -78,24 +79,29 @@ class Sample:
     """A random choice among versions that come one by one: at most `size` bytes, and memory only for those.
 
     Each is ranked by a hash, so one `seed` chooses nearly the same when some files have come and gone. A version
-    larger than `size` takes part in parts. `suspects` go first: by their root's id in hex, a place within each.
+    larger than `size` takes part in parts. `suspects` are places in versions, by their root's id in hex: the chunk
+    at each comes on top, or a drill could pass without those that do not fit.
     """
 
     def __init__(self, seed: bytes, size: int, suspects: Mapping[str, int]) -> None:
         self._seed = seed
         self._size = self._left = size
-        self._suspects = suspects
+        self._suspects = dict(suspects)
+        self._again: dict[tuple[VersionEntry, VersionEntry], list[range]] = {}
         self._part_size = min(_PART_SIZE_MAX, 1 << (size // 8).bit_length())  # a power of two, as chunks are
         self._chosen: list[tuple[int, int, range, VersionEntry, VersionEntry]] = []
         self._count = 0
 
     def add(self, version: VersionEntry, source: VersionEntry) -> None:
         """Offer a version; `source` is the entry of the catalog that keeps it: itself, or that of a snapshot."""
-        whole, suspect = max(version.size, 1), self._suspects.get(version.root.hex(), -1)
-        step = whole if whole <= self._size and suspect < 0 else self._part_size
+        whole = max(version.size, 1)
+        if (place := self._suspects.pop(version.root.hex(), whole)) < whole:
+            start = place - place % CHUNK_SIZE
+            self._again[version, source] = [range(start, min(start + CHUNK_SIZE, whole))]
+        step = whole if whole <= self._size else self._part_size
         for start in range(0, whole, step):
             part = range(start, min(start + step, whole))
-            rank = 0 if suspect in part else int.from_bytes(blake3(self._seed + mark_of(version, start)).digest(8))
+            rank = int.from_bytes(blake3(self._seed + mark_of(version, start)).digest(8))
             self._count += 1
             heapq.heappush(self._chosen, (-rank, -self._count, part, version, source))
             self._left -= len(part)
@@ -103,8 +109,8 @@ class Sample:
                 self._left += len(heapq.heappop(self._chosen)[2])
 
     def chosen(self) -> Iterable[tuple[VersionEntry, VersionEntry, list[range]]]:
-        """Return the chosen versions as they came, each with its source and the bytes to fetch."""
-        parts: dict[tuple[VersionEntry, VersionEntry], list[range]] = {}
+        """Return the suspects, then the chosen versions as they came, each with its source and the bytes to fetch."""
+        parts = {key: some.copy() for key, some in self._again.items()}
         for *_, part, version, source in sorted(self._chosen, key=lambda one: -one[1]):
             parts.setdefault((version, source), []).append(part)
         return [(version, source, some) for (version, source), some in parts.items()]
