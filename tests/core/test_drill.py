@@ -133,6 +133,11 @@ def test_a_new_loss_voids_what_came_back_in_earlier_tries():
     assert history.after(lost, {"bb": 0}, NOW + DAY).trying(NOW + 2 * DAY, b"third").seed == b"third"
 
 
+def test_what_came_back_a_week_ago_does_not_help_to_clear_a_problem():
+    history = DrillHistory(problem="lost").trying(NOW, b"first")
+    assert [history.trying(NOW + days * DAY, b"second").seed for days in (6, 7)] == [b"first", b"second"]
+
+
 def test_suspects_are_bounded():
     history = DrillHistory(suspects={str(n): 0 for n in range(NAMED_MAX)})
     assert len(history.after(missing(Outcome.LOST, "a"), {"new": 0}, NOW).suspects) == NAMED_MAX

@@ -145,7 +145,7 @@ class DrillHistory(Struct, frozen=True):
 
     def trying(self, now: float, seed: bytes) -> DrillHistory:
         """Return the history as a try of the node begins: it goes on with its drill, or begins one with this seed."""
-        if self.tries and 0 <= now - self.began < _MONTH:
+        if self.tries and 0 <= now - self.began < (_WEEK if self.problem else _MONTH):
             return replace(self, tries=self.tries + 1, tried=now)
         return replace(self, began=now, seed=seed, tries=1, tried=now)
 
