@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
+from dataclasses import replace
 
 import msgspec
 import pytest
@@ -13,16 +14,20 @@ from capsa.api.drill.run import drill, try_and_record
 from capsa.api.drill.unattended import UnattendedDrill
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
+from capsa.api.keystore import keychain
+from capsa.api.keystore.unlock import stop_keeping
 from capsa.api.members.revoke import revoke
 from capsa.client.drill.trial import DrillOrder
 from capsa.client.files.blocks import block_ids
 from capsa.client.gets.reader import FileReader
 from capsa.client.puts.jobs import PutOptions
-from capsa.core.control.commands import Greet, Greeted
+from capsa.core.control.commands import Greet, Greeted, KeepKeys, KeysKept
 from capsa.core.drill import Miss, Outcome
 from capsa.core.ids import format_id
+from capsa.core.keys import OwnerKeys
+from capsa.core.keystore.key_file import Hardness, SealedKeystore
 from capsa.core.messages import Get, Sync
-from capsa.errors import IntegrityError, UnreachableError
+from capsa.errors import IntegrityError, LockedError, UnreachableError
 from capsa.node.members.membership import Members
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.runtime import loop_time
@@ -507,6 +512,32 @@ def test_the_node_leaves_the_line_to_others_and_waits_for_a_backup(family):
         assert min(asked) >= until
 
     family.play(story)
+
+
+@pytest.mark.full
+def test_the_node_ends_its_try_when_the_keys_are_locked(family, monkeypatch):
+    monkeypatch.delenv("CAPSA_PASSPHRASE", raising=False)
+    monkeypatch.setattr(keychain, "recall_keys", lambda home: None)
+    monkeypatch.setattr(asyncio, "to_thread", lambda work, home: asyncio.sleep(0, work(home)))
+    entropies, derive = [], OwnerKeys.from_entropy
+    monkeypatch.setattr(OwnerKeys, "from_entropy", lambda entropy: entropies.append(entropy) or derive(entropy))
+
+    async def work(connection):
+        entropy = entropies[0]
+        light = Hardness(memory_kib=8, passes=1, lanes=1)
+        sealed = SealedKeystore.seal(entropy, "secret", owner=connection.home.owner, salt=bytes(16), hardness=light)
+        monkeypatch.setattr(Home, "keystore", lambda home: sealed)
+        await connection.link.ask(KeepKeys(entropy, HOUR), KeysKept)
+        unattended = UnattendedDrill(replace(connection, opened=None), 10**6, 1.0, lambda: True)
+        trying = asyncio.create_task(unattended.try_once())
+        await asyncio.sleep(100)
+        assert not trying.done()
+        await stop_keeping(connection.link)
+        with pytest.raises(LockedError):
+            await asyncio.wait_for(trying, 10)
+        assert not read_drills(family.root).problem
+
+    family.play(lambda: family.connected(work))
 
 
 @pytest.mark.full

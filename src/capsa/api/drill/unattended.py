@@ -16,14 +16,15 @@ from capsa.api.drill.record import change_drills, read_drills
 from capsa.api.drill.run import try_and_record
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_transfers
-from capsa.api.keystore.unlock import open_unattended
+from capsa.api.keystore.unlock import are_lent, ask_how_long, open_unattended
 from capsa.client.catalog.current import ask_heads
 from capsa.client.drill.trial import DrillOrder
 from capsa.core.drill import SEED_SIZE, Drill
-from capsa.runtime import Lane, loop_time
+from capsa.runtime import Lane, flat_task_group, loop_time
 from capsa.stores.ownership import write_file
 
 _PAUSE_S: Final = 60.0
+_KEYS_LOOK_S: Final = 2.0
 _BUSY_SIZE: Final = 4 * 1024**2
 """Bytes stored between two looks that show a put at work. A log that is watched must not hold up a drill for ever."""
 _log = logging.getLogger(__name__)
@@ -42,7 +43,7 @@ class UnattendedDrill:
         self._stored = 0
 
     async def try_once(self) -> Drill | None:
-        """Make a try, unless nothing was ever stored. Raises `LockedError`.
+        """Make a try, unless nothing was ever stored. Raises `LockedError`, also if the keys are locked meanwhile.
 
         Raises `OSError`, before anything is fetched, if the try cannot be noted: it would be repeated without end.
         """
@@ -54,11 +55,21 @@ class UnattendedDrill:
         seed = (await on_disk(Lane.DISK, change_drills, connection.home.root, lambda old: old.trying(now, new))).seed
         proven = await on_disk(Lane.DISK, self._read_proven, seed)
         try:
-            done = await try_and_record(connection, DrillOrder(self._size, seed, proven, self._turn))
+            async with flat_task_group() as group:
+                watching = group.create_task(self._watch_keys())
+                done = await try_and_record(connection, DrillOrder(self._size, seed, proven, self._turn))
+                watching.cancel()
         finally:
             await on_disk(Lane.DISK, self._write_proven, seed, proven)
         _log.info("drill: %s; %d files came back, %d did not", done.outcome, done.files, done.missing)
         return done
+
+    async def _watch_keys(self) -> None:
+        """Raise `LockedError` once keys that were taken from the node or the keychain are no longer there."""
+        connection = self._connection
+        while connection.opened is None and are_lent(connection.home, None):
+            await asyncio.sleep(_KEYS_LOOK_S if await ask_how_long(connection.link) else _PAUSE_S)
+            await open_unattended(connection)
 
     @asynccontextmanager
     async def _turn(self) -> AsyncIterator[None]:
