@@ -14,7 +14,7 @@ from capsa.api.drill.run import drill, try_and_record
 from capsa.api.drill.unattended import UnattendedDrill
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
-from capsa.api.keystore import keychain
+from capsa.api.keystore import keychain, kit
 from capsa.api.keystore.unlock import stop_keeping
 from capsa.api.members.revoke import revoke
 from capsa.client.drill.trial import DrillOrder
@@ -34,6 +34,7 @@ from capsa.runtime import loop_time
 from capsa.testing.world.members import SHAPE, Circle
 from capsa.testing.world.sources import START, SeededEntropy
 from capsa.testing.world.world import simulate
+from tests.fuzz.targets.notes import vectors_of
 from tests.node.network import noise
 from tests.scenarios.test_devices import settle_again
 from tests.scenarios.test_gaps import restart, revoke_laptop, snapshots_of
@@ -437,6 +438,20 @@ def test_a_node_that_ends_during_the_drill_proves_no_loss(family):
         assert not list(family.root.iterdir())
 
     family.play(story)
+
+
+@pytest.mark.full
+def test_the_card_of_the_last_kit_is_frozen_and_a_damaged_one_is_unknown(family, monkeypatch):
+    monkeypatch.setattr(kit, "newest_secret", lambda connection: asyncio.sleep(0, b"another secret"))
+    cards = vectors_of("cards")
+    damaged = [b"", b"\xff", *(one["text"].encode() for one in cards["must_fail"] if one["what"] == "card")]
+
+    async def work(connection):
+        for noted in (cards["card"].encode(), *damaged):
+            (family.root / "kit.card").write_bytes(noted)
+            assert await kit.try_printed_card(connection) == ("unknown" if noted in damaged else "outdated")
+
+    family.play(lambda: family.connected(work), files={})
 
 
 # --- the node's own drills

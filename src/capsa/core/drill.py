@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Set
 from enum import StrEnum
 from itertools import islice
-from typing import Final
+from typing import Annotated, Final
 
+import msgspec
 from blake3 import blake3
-from msgspec import Struct
+from msgspec import Meta, Struct
 from msgspec.structs import replace
 
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.pages import CHUNK_SIZE
+from capsa.core.ids import ID_SIZE
 from capsa.core.schedule import DAY
 from capsa.core.text.quantities import count_of
 
@@ -121,6 +123,17 @@ def mark_of(version: VersionEntry, *places: int) -> bytes:
     return blake3(version.root + b"".join(place.to_bytes(8) for place in places)).digest()
 
 
+def pack_proven(seed: bytes, proven: Set[bytes]) -> bytes:
+    """Return the seed of a drill, then the ids of blocks and the marks (`mark_of`) that have come back in its tries."""
+    return seed + b"".join(sorted(proven))
+
+
+def unpack_proven(seed: bytes, data: bytes) -> set[bytes]:
+    """Return what has come back; nothing if the data is that of another drill."""
+    places = range(SEED_SIZE, len(data) - ID_SIZE + 1, ID_SIZE) if data[:SEED_SIZE] == seed else ()
+    return {data[at : at + ID_SIZE] for at in places}
+
+
 class DrillHistory(Struct, frozen=True):
     """What a home remembers of its drills; times in Unix seconds, 0 for never.
 
@@ -130,12 +143,20 @@ class DrillHistory(Struct, frozen=True):
 
     passed: float = 0.0
     failed: float = 0.0
-    problem: str = ""
-    suspects: Mapping[str, int] = {}
+    problem: Annotated[str, Meta(max_length=200)] = ""
+    suspects: Annotated[Mapping[str, Annotated[int, Meta(ge=0)]], Meta(max_length=NAMED_MAX)] = {}
     began: float = 0.0
     seed: bytes = b""
     tries: int = 0
     tried: float = 0.0
+
+    @classmethod
+    def parse(cls, data: bytes) -> DrillHistory:
+        """Return the history in some JSON; an empty one if that is damaged, so that a drill is due."""
+        try:
+            return msgspec.json.decode(data, type=cls)
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+            return cls()
 
     def is_due(self, now: float) -> bool:
         """Whether the node is to try now. A time to come is that of a wrong clock, and holds up nothing."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from tests.fuzz.target import Target
-from tests.fuzz.targets import pages, signed, store, text, web, wire
+from tests.fuzz.targets import notes, pages, signed, store, text, web, wire
 
 TARGETS: Final[list[Target]] = [
     *store.TARGETS,
@@ -14,4 +14,5 @@ TARGETS: Final[list[Target]] = [
     *signed.TARGETS,
     *pages.TARGETS,
     *text.TARGETS,
+    *notes.TARGETS,
 ]

@@ -1,4 +1,8 @@
-"""`drill.json`: what a home remembers of its drills. It names no file, and reading it takes no keys."""
+"""What a home remembers of its drills. It names no file, and reading it takes no keys.
+
+drill.json     the history
+drill.proven   while the node's drill takes several tries: what has come back so far
+"""
 
 from __future__ import annotations
 
@@ -9,19 +13,19 @@ from typing import Final
 
 import msgspec
 
-from capsa.api.home.folder import folder_locked
-from capsa.core.drill import DrillHistory
+from capsa.api.home.folder import folder_locked, read_note
+from capsa.core.drill import DrillHistory, pack_proven, unpack_proven
 from capsa.stores.ownership import write_file
 
-_FILE: Final = "drill.json"
+_HISTORY: Final = "drill.json"
+_PROVEN: Final = "drill.proven"
+_PROVEN_SIZE_MAX: Final = 32 * 1024**2
+"""A million blocks: the lists of a hundred million files. What is beyond it is fetched again."""
 
 
 def read_drills(root: Path) -> DrillHistory:
-    """Return the history; an empty one if the file is missing or damaged, so that a drill is due."""
-    try:
-        return msgspec.json.decode((root / _FILE).read_bytes(), type=DrillHistory)
-    except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
-        return DrillHistory()
+    """Return the history; an empty one if the file is missing or damaged."""
+    return DrillHistory.parse(read_note(root, _HISTORY))
 
 
 def change_drills(root: Path, change: Callable[[DrillHistory], DrillHistory]) -> DrillHistory:
@@ -29,5 +33,18 @@ def change_drills(root: Path, change: Callable[[DrillHistory], DrillHistory]) ->
     with folder_locked(root, fcntl.LOCK_EX):
         before = read_drills(root)
         if (after := change(before)) != before:
-            write_file(root / _FILE, msgspec.json.encode(after))
+            write_file(root / _HISTORY, msgspec.json.encode(after))
+        if not after.tries:
+            (root / _PROVEN).unlink(missing_ok=True)
         return after
+
+
+def read_proven(root: Path, seed: bytes) -> set[bytes]:
+    """Return what has come back in earlier tries of the drill with this seed."""
+    return unpack_proven(seed, read_note(root, _PROVEN, _PROVEN_SIZE_MAX))
+
+
+def write_proven(root: Path, seed: bytes, proven: set[bytes]) -> None:
+    """Keep that for the next try, unless the drill is over; raises `OSError`."""
+    if read_drills(root).tries:
+        write_file(root / _PROVEN, pack_proven(seed, proven))

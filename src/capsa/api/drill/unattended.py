@@ -1,18 +1,15 @@
-"""The node's own drill: it gives way to other work, and takes as many tries as sleeping holders need.
-
-drill.proven   the seed of the drill that is under way, then what has come back so far: 32 bytes each
-"""
+"""The node's own drill: it gives way to other work, and takes as many tries as sleeping holders need."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import Final
 
-from capsa.api.drill.record import change_drills, read_drills
+from capsa.api.drill.record import change_drills, read_proven, write_proven
 from capsa.api.drill.run import try_and_record
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_transfers
@@ -21,7 +18,6 @@ from capsa.client.catalog.current import ask_heads
 from capsa.client.drill.trial import DrillOrder
 from capsa.core.drill import SEED_SIZE, Drill
 from capsa.runtime import Lane, flat_task_group, loop_time
-from capsa.stores.ownership import write_file
 
 _PAUSE_S: Final = 60.0
 _KEYS_LOOK_S: Final = 2.0
@@ -35,7 +31,6 @@ class UnattendedDrill:
 
     def __init__(self, connection: HomeConnection, size: int, share: float, backing_up: Callable[[], bool]) -> None:
         self._connection = connection
-        self._path = connection.home.root / "drill.proven"
         self._size = size
         self._share = share
         self._backing_up = backing_up
@@ -47,20 +42,20 @@ class UnattendedDrill:
 
         Raises `OSError`, before anything is fetched, if the try cannot be noted: it would be repeated without end.
         """
-        connection, on_disk = self._connection, self._connection.workers.run
+        connection, root, on_disk = self._connection, self._connection.home.root, self._connection.workers.run
         if not await ask_heads(connection.link):
             return None
         connection = replace(connection, opened=connection.opened or await open_unattended(connection))
         now, new = connection.clock.now(), connection.entropy.take(SEED_SIZE)
-        seed = (await on_disk(Lane.DISK, change_drills, connection.home.root, lambda old: old.trying(now, new))).seed
-        proven = await on_disk(Lane.DISK, self._read_proven, seed)
+        seed = (await on_disk(Lane.DISK, change_drills, root, lambda old: old.trying(now, new))).seed
+        proven = await on_disk(Lane.DISK, read_proven, root, seed)
         try:
             async with flat_task_group() as group:
                 watching = group.create_task(self._watch_keys())
                 done = await try_and_record(connection, DrillOrder(self._size, seed, proven, self._turn))
                 watching.cancel()
         finally:
-            await on_disk(Lane.DISK, self._write_proven, seed, proven)
+            await on_disk(Lane.DISK, write_proven, root, seed, proven)
         _log.info("drill: %s; %d files came back, %d did not", done.outcome, done.files, done.missing)
         return done
 
@@ -84,15 +79,3 @@ class UnattendedDrill:
             began = loop_time()
             yield
             await asyncio.sleep((loop_time() - began) * (1 / self._share - 1))
-
-    def _read_proven(self, seed: bytes) -> set[bytes]:
-        with suppress(OSError):
-            if (data := self._path.read_bytes()).startswith(seed):
-                return {data[at : at + SEED_SIZE] for at in range(SEED_SIZE, len(data), SEED_SIZE)}
-        return set()
-
-    def _write_proven(self, seed: bytes, proven: set[bytes]) -> None:
-        if read_drills(self._path.parent).tries:
-            write_file(self._path, seed + b"".join(sorted(proven)))
-        else:
-            self._path.unlink(missing_ok=True)

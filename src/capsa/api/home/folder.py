@@ -322,6 +322,14 @@ def _write_number(descriptor: int, number: int) -> None:
         os.pwrite(descriptor, f"{number:>{_NUMBER_SIZE_MAX}}".encode(), 0)
 
 
+def read_note(root: Path, name: str, size_max: int = _FILE_SIZE_MAX) -> bytes:
+    """Return the first bytes of a file that a home can do without; none if it cannot be read."""
+    try:
+        return _read(root, name, size_max)
+    except (OSError, HomeError):
+        return b""
+
+
 def _read(root: Path, name: str, size_max: int = _FILE_SIZE_MAX) -> bytes:
     try:
         with (root / name).open("rb") as file:

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import Home, read_note
 from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.api.keystore.unlock import Unlocker
 from capsa.api.members.network import make_contact_card
@@ -58,9 +58,10 @@ async def make_kit(connection: HomeConnection, unlocker: Unlocker, *, to_print: 
 
 async def try_printed_card(connection: HomeConnection) -> str:
     """Dial the other computers on the kit that was made last; return what `capsa.core.drill.Drill.kit` says."""
+    noted = await connection.workers.run(Lane.DISK, read_note, connection.home.root, _CARD_FILE)
     try:
-        card = parse_card(await connection.workers.run(Lane.DISK, (connection.home.root / _CARD_FILE).read_text))
-    except (OSError, ValueError, UsageError):
+        card = parse_card(noted.decode(errors="replace"))
+    except UsageError:
         return "unknown"
     if card.secret != await newest_secret(connection):
         return "outdated"

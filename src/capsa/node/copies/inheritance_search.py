@@ -35,7 +35,7 @@ _MEMBER_SECONDS: Final = 3600.0
 """How long one member is asked before the others have their turn: one that lies can list parts without end."""
 
 
-class _Progress(Struct, frozen=True, array_like=True):
+class SearchProgress(Struct, frozen=True, array_like=True):
     """The `revoked` computers whose parts are sought, and the nodes, this one included, that are still to be asked."""
 
     revoked: frozenset[bytes] = frozenset()
@@ -56,7 +56,7 @@ class InheritanceSearch(Component):
         self._replicator = replicator
         failure = "counting the files of revoked computers postponed"
         self._worker = PeriodicWorker(self._look, pause=None, log=_log, failure=failure)
-        self._progress = _Progress()
+        self._progress = SearchProgress()
         self._asking = False
         self._failures = Counter[NodeId]()
         self._failed = Refusals(self._timing.replicate)
@@ -84,7 +84,9 @@ class InheritanceSearch(Component):
 
     async def open(self) -> None:
         """Recall which members were asked."""
-        self._progress = await self._load_value(_PROGRESS, _Progress, size_max=_PROGRESS_SIZE_MAX) or _Progress()
+        self._progress = (
+            await self._load_value(_PROGRESS, SearchProgress, size_max=_PROGRESS_SIZE_MAX) or SearchProgress()
+        )
         self._asking = bool(self._progress.unasked)  # until it is known which of them answer
 
     async def run(self) -> None:
@@ -109,7 +111,7 @@ class InheritanceSearch(Component):
         if self._is_outdated():
             await self._peers.gossiper.ask_all()  # a new home may not know all members yet
             nodes = frozenset((self._config.node, *self._members.others()))
-            self._progress = _Progress(self._members.revoked_devices(), nodes)
+            self._progress = SearchProgress(self._members.revoked_devices(), nodes)
         there = (self._config.node, *self._peers.links.within_reach())
         due = [node for node in there if node in self._progress.unasked and node not in self._failed.nodes()]
         self._asking = bool(due)
@@ -136,7 +138,7 @@ class InheritanceSearch(Component):
                 while earlier:  # it may have copies of these, too, and a catalog that names what was disregarded
                     if part := await self._inherited(earlier.pop()):
                         await self._inheritance.count(part)
-                self._progress = _Progress(self._progress.revoked, self._progress.unasked - {node})
+                self._progress = SearchProgress(self._progress.revoked, self._progress.unasked - {node})
                 await self._save_value(_PROGRESS, self._progress)
 
     async def _ask(self, node: NodeId, seen: set[bytes]) -> None:

@@ -1,0 +1,35 @@
+"""Frozen messages between a command and its node, which may be of another version."""
+
+from __future__ import annotations
+
+import json
+
+import msgspec
+import pytest
+
+from capsa.core.control.commands import COMMAND_MESSAGES
+from capsa.core.wire.envelope import Codec
+from capsa.errors import ProtocolError
+from tests.core.wire.test_envelope import body
+from tests.fuzz.targets.notes import vectors_of
+
+CODEC = Codec(COMMAND_MESSAGES)
+
+
+def all_of(kind):
+    return [vector for name in ("drills", "inheritance") for vector in vectors_of(name)[kind]]
+
+
+@pytest.mark.parametrize("vector", all_of("messages"), ids=lambda vector: vector["kind"])
+def test_messages_are_frozen(vector):
+    """Fields may be added at the end."""
+    message = CODEC.decode(body(vector["code"], bytes.fromhex(vector["body"])))
+    fields = json.loads(msgspec.json.encode(msgspec.structs.asdict(message)))
+    assert type(message).__name__ == vector["kind"]
+    assert list(fields.items())[: len(vector["fields"])] == list(vector["fields"].items())
+
+
+@pytest.mark.parametrize("vector", all_of("messages_must_fail"), ids=lambda vector: vector["why"])
+def test_bodies_that_break_the_rules(vector):
+    with pytest.raises(ProtocolError):
+        CODEC.decode(body(vector["code"], bytes.fromhex(vector["body"])))
