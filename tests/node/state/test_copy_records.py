@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+import apsw
 import pytest
 
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.redundancy import CopyStatus, Redundancy
 from capsa.core.ids import ClaimId, NodeId
-from capsa.node.state.copies import CopyRecords, HeldBlocks
+from capsa.node.state.copies import COPIES, CopyRecords, HeldBlocks
+from capsa.node.state.database import Database
 from capsa.node.state.offloaded import OffloadedClaims
 from capsa.node.state.tables import State
 from capsa.stores.disk import SystemDisk
@@ -64,6 +66,25 @@ def test_copies_can_wait_that_lost_nodes_may_have_unless_the_home_has_the_last_o
     reopen().note(song.digest, {BEN: HeldBlocks(1, 1)}, GONE, 1.0)
     assert reopen().under_replicated_parts() == [note.digest, *sorted((film.digest, song.digest))]
     assert reopen().parts_that_can_wait(GONE) == {film.digest}
+
+
+def test_claims_without_copies_are_listed_in_as_many_steps_as_they_are() -> None:
+    def steps_for(count: int) -> int:
+        connection, steps = apsw.Connection(""), list[None]()
+        database = Database(connection)
+        database.script(COPIES)
+        copies = CopyRecords(database)
+        parts = [part_of((ClaimId(number.to_bytes(16)), 1)) for number in range(count)]
+        for part in parts:
+            OffloadedClaims(database, copies).expect(part, {part.items[0].claim}, BOTH)
+        connection.set_progress_handler(lambda: steps.append(None) or False, 1)
+        digest, found = b"", {}
+        while (digest_and_claims := copies.without_copies(digest))[0]:
+            digest, found[digest] = digest_and_claims
+        assert found == {part.digest: [part.items[0].claim] for part in parts}
+        return len(steps)
+
+    assert steps_for(40) < 5 * steps_for(10)
 
 
 def test_what_is_signed_again_keeps_its_copies(reopen: Reopen) -> None:

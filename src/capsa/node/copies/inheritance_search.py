@@ -169,10 +169,11 @@ class InheritanceSearch(Component):
     # --- for commands
 
     async def _list_stranded(self, session: Session, message: ListStranded, payload: memoryview) -> Answer:
-        if not self.under_way and not self.awaits_sleepers():
-            for digest in await self._on_disk(self._copies.parts_without_copies, message.after):
-                if await self._inherited(digest):
-                    return Stranded(digest, tuple(await self._on_disk(self._copies.without_copies, digest))), ()
+        digest = message.after
+        while not self.under_way and not self.awaits_sleepers():
+            digest, claims = await self._on_disk(self._copies.without_copies, digest)
+            if not digest or await self._inherited(digest):
+                return Stranded(digest, tuple(claims)), ()
         return Stranded(), ()
 
     async def _disregard(self, session: Session, message: Disregard, payload: memoryview) -> Answer:

@@ -310,13 +310,11 @@ class CopyRecords:
         """Return the under-replicated claims of a part."""
         return [ClaimId(claim) for claim in self.database.blobs("SELECT claim FROM short WHERE part=?", part)]
 
-    def parts_without_copies(self, after: bytes) -> list[bytes]:
-        """Return, in order, the parts behind one that have claims with a block on no node whose copies count."""
-        return self.database.blobs("SELECT DISTINCT part FROM short WHERE part>? AND durable=0 ORDER BY part", after)
-
-    def without_copies(self, part: bytes) -> list[bytes]:
-        """Return these claims of a part."""
-        return self.database.blobs("SELECT claim FROM short WHERE part=? AND durable=0", part)
+    def without_copies(self, after: bytes) -> tuple[bytes, list[bytes]]:
+        """Return the next part, if any, with claims that have a block on no node whose copies count; and these."""
+        sql = "SELECT part FROM short WHERE part>? AND durable=0 ORDER BY part LIMIT 1"
+        [part] = self.database.blobs(sql, after) or [b""]
+        return part, self.database.blobs("SELECT claim FROM short WHERE part=? AND durable=0", part)
 
     def under_replicated_count(self) -> int:
         """Return how many claims are under-replicated."""
