@@ -97,8 +97,8 @@ class Trial:
         found = {*self._missed, Outcome.PASSED if self._files else Outcome.EMPTY}
         missed = islice(chain.from_iterable(self._missed.get(reason, ()) for reason in Outcome), NAMED_MAX)
         outcome = next(one for one in Outcome if one in found)
-        counts = self._stored, self._files, self._size, len(self._snapshots) - self._unlisted, self._missing
-        return Drill(outcome, *counts, tuple(missed), silent)
+        snapshots = len(self._snapshots) - self._unlisted
+        return Drill(outcome, self._stored, self._files, self._size, snapshots, self._missing, tuple(missed), silent)
 
     def _miss(self, miss: Miss) -> None:
         self._missing += 1

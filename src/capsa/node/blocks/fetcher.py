@@ -189,10 +189,8 @@ class Fetcher(Component):
 
     async def fetch_remote(self, block: BlockId, size: int = 0, *, among: Container[NodeId] | None = None) -> Buffer:
         """Return the block's bytes from another node, if given one `among` these; the rest is as for `fetch`."""
-        nodes, without = (
-            [node for node in self._placement.readers(block) if among is None or node in among],
-            set[NodeId](),
-        )
+        nodes = [node for node in self._placement.readers(block) if among is None or node in among]
+        without = set[NodeId]()
         found = await self._get_first(nodes, block, size, without)
         if found is None:
             others = (node for node in self._members.others() if among is None or node in among)
