@@ -78,7 +78,7 @@ async def ask_copies(
     prove: bool = True,
     without: Collection[NodeId] = (),
 ) -> list[VersionCopies]:
-    """Return the copies of these versions, in order, not counting those on the nodes in `without`.
+    """Return the copies of these versions, in order; the node's records are counted `without` some nodes.
 
     For versions that this `home` put or inherited, the node knows the holders. For others, the members `prove` the
     first block: to prove all blocks every day would keep their disks busy. Without `prove`, they count as 0 of 0.
@@ -105,7 +105,7 @@ async def ask_copies(
         own = await is_own(link, device, home=home)
         for batch in batched(some, BATCH_MAX):
             roots = Holdings()
-            counts = await roots.ask(link, [version.root for version in batch], without=without)
+            counts = await roots.ask(link, [version.root for version in batch])
             for version, proven in zip(batch, counts, strict=True):
                 found[version.claim] = count_proven(version, proven, own=own or device in roots.holders)
     return [found[version.claim] for version in versions]
@@ -128,20 +128,19 @@ async def each_copies(
     home: NodeId,
     all_versions: bool = False,
     prove: bool = True,
-    without: Collection[NodeId] = (),
 ) -> AsyncIterator[VersionCopies]:
     """Yield the copies of all files below a prefix, in the order of their keys: of the current versions, or of all.
 
-    `prove` and `without` as for `ask_copies`.
+    `prove` as for `ask_copies`.
     """
     batch: list[VersionEntry] = []
     async for view in contents.scan(prefix):
         batch += view.versions if all_versions else view.versions[:1]
         if len(batch) >= BATCH_MAX:
-            for copies in await ask_copies(link, batch, home=home, prove=prove, without=without):
+            for copies in await ask_copies(link, batch, home=home, prove=prove):
                 yield copies
             batch.clear()
-    for copies in await ask_copies(link, batch, home=home, prove=prove, without=without):
+    for copies in await ask_copies(link, batch, home=home, prove=prove):
         yield copies
 
 
@@ -152,10 +151,8 @@ class Holdings(Struct):
     least: int = 0
     holders: Counter[NodeId] = field(default_factory=Counter)
 
-    async def ask(
-        self, link: HomeLink, blocks: Sequence[BlockId], *, here_only: bool = False, without: Collection[NodeId] = ()
-    ) -> list[int]:
-        """Ask all members for proof of 1 to `LIST_MAX` more blocks; return the copies of each, `without` some nodes.
+    async def ask(self, link: HomeLink, blocks: Sequence[BlockId], *, here_only: bool = False) -> list[int]:
+        """Ask all members for proof of 1 to `LIST_MAX` more blocks; return the copies of each.
 
         With `here_only`, ask the home's node alone.
         """
@@ -163,7 +160,7 @@ class Holdings(Struct):
         for line in (await link.ask(Holders(tuple(blocks), here_only), HoldersReply)).nodes:
             held = {index for index in line.indexes if index < len(blocks)}
             self.holders[NodeId(line.node)] += len(held)
-            for index in held if line.node not in without else ():
+            for index in held:
                 proven[index] += 1
         self.least = min(self.least, *proven) if self.blocks else min(proven)
         self.blocks += len(blocks)

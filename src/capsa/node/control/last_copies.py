@@ -59,7 +59,7 @@ class LastCopyHandlers(Component):
         source, after, last = NodeId(message.source), message.after, dict[BlockId, int]()
         with suppress(TimeoutError):
             async with asyncio.timeout(_STEP_SECONDS):
-                async for part in self._parts_at(source, after):
+                async for part in self._parts_at(source, self._config.owner, after):
                     if part.owner == self._config.owner:
                         if last := await self._find_last(part, source, message.nodes):
                             await self._fetch(part, last)
@@ -71,8 +71,11 @@ class LastCopyHandlers(Component):
         size = sum(last.values()) - sum(last[block] for block in await self._store.missing(list(last)))
         return Rescued(size, more=bool(size) or after != message.after, after=after), ()
 
-    async def _parts_at(self, node: NodeId, after: bytes = b"") -> AsyncIterator[ClaimPart]:
-        """Yield the readable claim parts of this node or another, the latter's in the order of their digests."""
+    async def _parts_at(self, node: NodeId, owner: bytes = b"", after: bytes = b"") -> AsyncIterator[ClaimPart]:
+        """Yield the readable claim parts of this node or another, the latter's in the order of their digests.
+
+        Another node lists only those of an `owner`, unless it is too old for that.
+        """
         if node == self._config.node:
             for digest in await self._store.parts():
                 if part := await self._storage.readable_part(digest):
@@ -81,7 +84,7 @@ class LastCopyHandlers(Component):
         if node not in self._links.within_reach():
             raise UnreachableError("A computer that is to go does not answer.")
         session, known = await self._links.session(node), set(await self._store.parts())
-        async for digest in list_parts(session, timeout=self._timing.ask, after=after):
+        async for digest in list_parts(session, owner, timeout=self._timing.ask, after=after):
             if digest in known and (part := await self._storage.readable_part(digest)):
                 yield part
                 continue
