@@ -1,0 +1,370 @@
+"""A look before what cannot be undone, and figures on which all members agree."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from functools import partial
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.api.copies.departure import leave, undo_leaving
+from capsa.api.copies.eviction import evict
+from capsa.api.copies.holders import describe
+from capsa.api.copies.offload import offload
+from capsa.api.copies.what_if import predict
+from capsa.api.files.bin import empty_bin
+from capsa.api.files.remove import remove
+from capsa.api.members.network import ask_balance
+from capsa.api.members.revoke import revoke
+from capsa.api.members.roster import ask_members
+from capsa.api.search.usage import measure
+from capsa.api.snapshots.create import make_snapshot
+from capsa.client.puts.jobs import Job, PutOptions
+from capsa.core.ids import format_id
+from capsa.core.messages import Parts
+from capsa.errors import CapsaError, RefusedError, UnknownKindError
+from capsa.node.peer_handlers import PeerHandlers
+from capsa.node.store.owner_limits import Balances
+from capsa.testing.world.homes import connect, lay_out_home
+from capsa.testing.world.members import TIMING, Circle, Content
+from capsa.testing.world.world import simulate
+
+pytestmark = pytest.mark.gate
+LARGE = 140_000
+"""Can be offloaded."""
+QUICK = replace(TIMING, tick=4.0, sync=15.0, announce=20.0, replicate=10.0, collect=100.0)
+
+
+class Friends:
+    """Simulated members, at whose homes the functions of the API run."""
+
+    def __init__(self, world, folder, names, copies, bare):
+        self.world, self.folder, self.homes = world, folder, {}
+        self.circle = Circle(world, names.split(), copies=copies, bare=bare.split())
+        for name in names.split():
+            self.circle.change(name, timing=QUICK)
+
+    async def at(self, name, work, *arguments, **options):
+        """What a function returns at a home, or the list of what it yields; raises what it raises."""
+        if name not in self.homes:
+            self.homes[name] = lay_out_home(self.circle, name, self.folder / name)
+
+        async def main(client):
+            connection = await connect(client, self.homes[name], self.circle.members[name].keys, client.host.clock)
+            running = work(connection, *arguments, **options)
+            return [one async for one in running] if hasattr(running, "__aiter__") else await running
+
+        if isinstance(outcome := await self.circle.attempt(name, main), CapsaError):
+            raise outcome
+        return outcome
+
+    async def put(self, name, key, size=LARGE, *, data=None, **options):
+        data = data or self.world.chance.randbytes(size)
+        job = Job(key, partial(Content, data), len(data))
+        [stored] = await self.at(name, lambda home: home.files().put([job], PutOptions(**options)))
+        assert stored.error is None
+        return data
+
+    async def offload(self, name, *keys):
+        assert all(one.offloaded for one in await self.at(name, offload, keys))
+
+    async def remove(self, name, key):
+        await self.at(name, remove, key, version=None, recursive=False, expected=None)
+
+    async def can_read(self, name, key):
+        """Whether all versions of a key can be read."""
+
+        class Nowhere:
+            write = staticmethod(len)
+
+        async def read(home):
+            for version in (await (await home.contents()).look_up(key)).versions:
+                await home.reader().read(await home.reader().open(version.cap), Nowhere())
+                yield version
+
+        with suppress(CapsaError):
+            return bool(await self.at(name, read))
+        return False
+
+    async def add(self, name, *, of, **settings):
+        """Start another computer of an owner."""
+        self.circle.add(self.circle.another(name, of=of, via="ben"))
+        self.circle.change(name, timing=QUICK, **settings)
+        self.circle.start(name)
+        await self.circle.met(name, "ben")
+        await asyncio.sleep(20)
+
+    async def switch_off(self, name):
+        await self.circle.cut_power(name)
+        await asyncio.sleep(60)
+
+    def node(self, name):
+        return format_id(self.circle.members[name].device.node)
+
+    async def members(self):
+        return [one.name for one in await self.at("ann", ask_members)]
+
+
+@pytest.fixture
+def among(tmp_path):
+    """Runs the function that it decorates in a network of these members."""
+
+    def run(names, *, copies=1, bare=""):
+        def decorate(story):
+            async def main(world):
+                friends = Friends(world, tmp_path, names, copies, bare)
+                await friends.circle.gather()
+                await story(friends)
+
+            simulate(main, 0)
+
+        return decorate
+
+    return run
+
+
+def test_older_versions_and_snapshots_are_counted_once_and_fetched_first(among):
+    @among("ann ben")
+    async def story(net):
+        for key in ("film", "gone"):
+            await net.put("ann", key, copies=0)
+        await net.put("ann", "film", new_version=True)
+        await net.offload("ann", "gone")
+        await net.at("ann", make_snapshot, "", "first")
+        await net.put("ann", "note", 100)
+        await net.at("ann", make_snapshot, "", "second")
+        await net.remove("ann", "gone")
+        loss = await net.at("ann", predict, ["ann"])
+        assert (loss.files, loss.lost, loss.older, loss.in_snapshots, loss.safe) == (2, 0, 1, 0, False)
+        loss = await net.at("ann", predict, ["ben"])
+        assert (loss.lost, loss.older, loss.in_snapshots, loss.names, loss.fetchable) == (0, 0, 1, ("gone",), 1)
+        done = await net.at("ann", revoke, "ben")
+        assert done.loss.safe and done.fetched > LARGE
+
+
+def test_an_offloaded_file_comes_home_before_its_holders_go(among):
+    @among("ann ben")
+    async def story(net):
+        await net.put("ann", "film", copies=0)
+        await net.offload("ann", "film")
+        foreseen = await net.at("ann", revoke, "ben", preview=True)
+        assert (foreseen.loss.lost, foreseen.loss.fetchable_size, foreseen.fetched) == (1, LARGE, 0)
+        sizes = []
+        done = await net.at("ann", revoke, "ben", lose=0, progress=sizes.append)
+        assert done.loss.safe and sum(sizes) == done.fetched > LARGE and await net.members() == ["ann"]
+        film = await net.at("ann", describe, "film")
+        assert (film.offloaded, film.copies.durable) == (False, 1) and await net.can_read("ann", "film")
+
+
+@pytest.mark.parametrize("trouble", ["the holder is off", "the disk is full"])
+def test_what_cannot_be_fetched_is_named_and_refused_only_on_request(among, trouble):
+    @among("ann ben")
+    async def story(net):
+        await net.put("ann", "film", 900_000, copies=0)
+        await net.offload("ann", "film")
+        if trouble == "the holder is off":
+            await net.switch_off("ben")
+        else:
+            disk = net.circle.host("ann").disk
+            disk.capacity = disk.capacity - disk.space()[0] + 500_000
+        with pytest.raises(RefusedError, match="such as 'film'"):
+            await net.at("ann", revoke, "ben", lose=0)
+        assert await net.members() == ["ann", "ben"]
+        done = await net.at("ann", revoke, "ben")
+        assert (done.loss.lost, done.loss.names, await net.members()) == (1, ("film",), ["ann"])
+        assert ("does not answer" if trouble == "the holder is off" else "full") in done.hindrance
+
+
+def test_what_only_a_sold_computer_has_stays_for_good(among):
+    @among("ann ben")
+    async def story(net):
+        await net.add("laptop", of="ann")
+        await net.put("laptop", "letter", copies=0)
+        await net.put("laptop", "letter", 100, copies=0, new_version=True)
+        done = await net.at("ann", revoke, net.node("laptop"))
+        assert done.device and done.loss.safe
+        await net.circle.cut_power("laptop")
+        assert (await net.at("ann", ask_balance)).here > LARGE  # under its claim, or it would be deleted
+        assert await net.can_read("ann", "letter")
+
+
+def test_files_of_another_computer_are_judged_by_all_their_blocks(among):
+    """Their first block is here, too, as reading keeps it for a while."""
+
+    @among("ann ben", bare="ann")
+    async def story(net):
+        await net.add("laptop", of="ann")
+        await net.put("laptop", "film")
+
+        async def keep_root(home):
+            await home.link.fetch((await (await home.contents()).look_up("film")).current.root, keep=True)
+
+        await net.at("ann", keep_root)
+        loss = await net.at("ann", predict, ["ben", "laptop"])
+        assert (loss.lost, loss.fetchable) == (1, 1)
+        await net.switch_off("laptop")
+        loss = await net.at("ann", predict, ["ben"])
+        assert (loss.lost, loss.unknown) == (0, 1)
+        await net.at("ann", revoke, net.node("laptop"), now=True)
+        assert not (await net.at("ann", predict, ["ben"])).safe
+
+
+def test_a_stolen_computer_is_out_before_anything_is_asked_of_it(among, monkeypatch):
+    asked_while_in = []
+
+    async def never(self, session, message, payload):
+        asked_while_in.append(self._members.roster.revoked_devices(self._config.owner) == frozenset())
+        await asyncio.Event().wait()
+
+    @among("ann ben")
+    async def story(net):
+        monkeypatch.setattr(PeerHandlers, "_inventory", never)
+        await net.add("laptop", of="ann")
+        await net.put("laptop", "letter", copies=0)
+        asked_while_in.clear()
+        assert (await net.at("ann", revoke, net.node("laptop"), stolen=True, preview=True)).loss is None
+        done = await net.at("ann", revoke, net.node("laptop"), stolen=True)
+        assert done.secret and done.loss.names == ("letter",) and not done.fetched and not asked_while_in
+
+
+def test_a_member_who_lists_claims_for_ever_is_revoked_all_the_same(among, monkeypatch):
+    async def endless(self, session, message, payload):
+        first = int.from_bytes(message.after, "big") + 1
+        return Parts(tuple(number.to_bytes(32, "big") for number in range(first, first + 1024))), ()
+
+    async def slowly(self, session, message, payload):
+        await asyncio.sleep(2)
+        return await get_part(self, session, message, payload)
+
+    get_part = PeerHandlers._get_part
+    monkeypatch.setattr(PeerHandlers, "_get_part", slowly)
+
+    @among("ann ben")
+    async def story(net):
+        monkeypatch.setattr(PeerHandlers, "_inventory", endless)
+        await net.circle.cut_power("ben")
+        net.circle.start("ben")
+        await net.circle.met()
+        done = await net.at("ann", revoke, "ben")
+        assert done.changed and not done.loss.others_counted
+
+
+def test_the_last_copies_of_other_members_are_told(among):
+    @among("ann ben cat", bare="ann")
+    async def story(net):
+        await net.put("cat", "song")
+        await net.put("ben", "own")
+        assert (await net.at("ann", revoke, "ben", preview=True)).loss.others == ()
+        await net.switch_off("cat")
+        loss = (await net.at("ann", revoke, "ben", preview=True)).loss
+        [cats] = loss.others
+        assert cats.name == "cat" and LARGE < cats.size < 1.2 * LARGE and loss.others_counted and loss.safe
+        [evicted] = await net.at("ben", evict, ["cat"])
+        assert evicted.last == cats.size
+        [left] = await net.at("ben", leave, now=True)
+        assert left.left and left.loss.others == (cats,) and left.loss.names == ("own",)
+
+
+@pytest.mark.parametrize("act", ["leave", "interrupted leave", "evict"])
+def test_what_is_refused_changes_no_count(among, act):
+    @among("ann ben cat")
+    async def story(net):
+        await net.put("ann", "film")
+        await net.put("ann", "song", copies=2)
+        await net.offload("ann", "film")
+
+        async def counts():
+            files = [await net.at("ann", describe, key) for key in ("film", "song")]
+            return [(one.copies, one.offloaded) for one in files], (await net.at("ann", ask_balance)).kept_by
+
+        before = await counts()
+        if act == "evict":
+            await net.at("ben", evict, ["ann"])
+        elif act == "leave":
+            with pytest.raises(RefusedError, match="No other node takes"):
+                await net.at("ben", leave)
+        else:
+            await net.at("ben", lambda home: anext(leave(home)))
+        for _ in range(3):
+            assert await counts() == before
+            await asyncio.sleep(0.7 * QUICK.collect)
+        if act == "leave":
+            await net.put("ann", "later", copies=2)
+            assert (await net.at("ann", describe, "later")).copies.complete
+        elif act == "interrupted leave":
+            await net.put("ann", "meanwhile", copies=2)
+            await net.at("ben", undo_leaving)
+            await net.circle.completed("ann", within=60)
+
+
+def test_emptying_the_bin_names_what_no_other_computer_has(among):
+    @among("ann ben")
+    async def story(net):
+        await net.put("ann", "copied")
+        await net.put("ann", "single", copies=0)
+        twin = await net.put("ann", "twin", copies=0)
+        await net.put("ann", "stays", data=twin, copies=0)
+        for key in ("copied", "single"):
+            await net.remove("ann", key)
+        foreseen = await net.at("ann", empty_bin, preview=True)
+        assert (foreseen.loss.files, foreseen.loss.lost, foreseen.loss.names) == (2, 1, ("single",))
+        done = await net.at("ann", empty_bin)
+        assert done.loss == foreseen.loss and done.bytes > 2 * LARGE
+        assert (await net.at("ann", empty_bin)).loss.files == 0
+
+
+def test_both_sides_and_all_commands_have_the_same_figures(among):
+    @among("ann ben cat", copies=2)
+    async def story(net):
+        async def check(home):
+            await asyncio.sleep(20)
+            balance, usage = await net.at(home, ask_balance), await net.at(home, measure)
+            for line in balance.owners:
+                [theirs] = [one for one in (await net.at(line.name, ask_balance)).owners if one.name == "ann"]
+                assert line.kept_by == theirs.kept_for > 3 * LARGE and not line.estimated
+            assert (usage.here, usage.kept_by, usage.estimated) == (balance.here, balance.kept_by, False)
+            assert usage.elsewhere == balance.kept_by + balance.own_computers
+            return balance
+
+        twin = await net.put("ann", "docs/a")
+        await net.put("ann", "docs/b", data=twin)
+        assert (await net.at("ann", measure, "docs")).elsewhere == 2 * LARGE
+        await net.put("ann", "film", copies=1)
+        await net.put("ann", "old")
+        await net.at("ann", make_snapshot)
+        await net.put("ann", "binned")
+        for key in ("old", "binned"):
+            await net.remove("ann", key)
+        whole = await check("ann")
+        await net.offload("ann", "film")
+        assert (await check("ann")).here < whole.here - LARGE
+        await net.switch_off("ann")
+        await net.add("new", of="ann", capacity=0)
+        await check("new")
+        await net.at("new", revoke, net.node("ann"))
+        await check("new")
+
+
+def test_a_holder_that_does_not_tell_is_estimated_by_its_receipts(among, monkeypatch):
+    async def too_old(self, session, message, payload):
+        raise UnknownKindError("This node does not serve that kind of message.")
+
+    monkeypatch.setattr(Balances, "tell", too_old)
+
+    @among("ann ben")
+    async def story(net):
+        await net.put("ann", "film")
+        [line] = (await net.at("ann", ask_balance)).owners
+        assert line.estimated and line.kept_by == (await net.at("ben", ask_balance)).kept_for
+
+
+def test_a_copy_counts_though_its_lost_computer_wanted_no_other(among):
+    @among("ann ben", bare="ann")
+    async def story(net):
+        await net.add("laptop", of="ann")
+        await net.put("laptop", "film", copies=0)
+        await net.offload("laptop", "film")
+        await net.switch_off("laptop")
+        assert (await net.at("ann", predict, ["laptop"])).safe
