@@ -231,6 +231,24 @@ def test_a_put_that_the_lost_computer_never_ended_is_no_fault(story):
     story(main)
 
 
+def test_an_unfinished_put_is_excused_only_until_it_is_continued(story):
+    async def main(ann):
+        await ann.put("ann", "a")
+        contents, options = {"half": ann.world.chance.randbytes(5_000)}, PutOptions(copies=0)
+
+        async def claim_only(client):
+            client.files.recorder.transact = Mock(side_effect=InterruptedError)
+            with suppress(InterruptedError):
+                await client.put(contents, options)
+
+        await ann.circle.run("ann", claim_only)
+        await ann.says("ann", "safe", "Your file is safe")
+        await ann.circle.put("ann", contents, options)
+        assert (await ann.ask("ann", locked=True)).safety == "risk"
+
+    story(main)
+
+
 def test_keys_that_are_always_locked_follow_a_computer_that_answers(story):
     async def main(ann):
         await ann.add("desktop")

@@ -84,8 +84,8 @@ def rest_after(seconds: float) -> float:
 class Marks(Struct, frozen=True, array_like=True):
     """Hashes of what a count depends on.
 
-    These are the newest `heads` of the owner's computers; the `faults`: the claims that lack copies, with the heads of
-    the other computers; and the node's further `knowledge`: of claim parts, and of which holders answer.
+    These are the newest `heads` of the owner's computers; the `faults`: the claims that lack copies, with the heads that
+    may name them; and the node's further `knowledge`: of claim parts, and of which holders answer.
     """
 
     heads: Root = b""

@@ -69,6 +69,8 @@ class StandingHandlers(Component):
         lacking = [fault for fault in faults if fault.grade > Grade.ASLEEP]
         parts = len(await self._storage.store.parts(self._config.owner)) if others else 0
         silent = sorted(node for node, status in statuses.items() if status in SILENT and Grade.ASLEEP in grades)
+        # A put that is continued makes files of claims that the last count excused.
+        may_name = digests if short or self._uncopied[1] else ()
         return g.Standing(
             worst=max((*grades, Grade.SAFE if whole else Grade.SHORT)),
             asleep=Grade.ASLEEP in grades,
@@ -79,7 +81,7 @@ class StandingHandlers(Component):
             unchecked=not set(kept.checked).issuperset(others),
             marks=Marks(
                 _hash(digests),
-                _hash(sorted(others), short, lacking, whole, self._uncopied[1]),
+                _hash(sorted(others), may_name, short, lacking, whole, self._uncopied[1]),
                 _hash(parts, len(self._census), silent, await self._is_sure(), self._search.unasked),
             ),
             count=kept.count,
