@@ -249,6 +249,22 @@ def test_an_unfinished_put_is_excused_only_until_it_is_continued(story):
     story(main)
 
 
+def test_a_restart_at_night_is_calm_and_leaves_no_alarm_behind(story):
+    async def main(ann):
+        await ann.add("desktop", capacity=0)
+        await ann.put("ann", "a")
+        await ann.says("desktop", "safe")
+        await ann.off("ben", "ann")
+        await ann.circle.host("desktop").stop()
+        await ann.on("desktop")
+        assert (await ann.ask("desktop", locked=True)).safety == "working"
+        await ann.says("desktop", "working", "have been off since")
+        await ann.on("ben")
+        assert (await ann.ask("desktop", locked=True)).safety == "safe"
+
+    story(main)
+
+
 def test_keys_that_are_always_locked_follow_a_computer_that_answers(story):
     async def main(ann):
         await ann.add("desktop")

@@ -152,6 +152,12 @@ class Standing(Message, frozen=True, array_like=True):
         return not (self.uploading or self.searching or self.resting) and (self.unchecked or self.current is None)
 
 
+def is_passing(count: FileCount, before: FileCount | None, standing: Standing) -> bool:
+    """Whether what a count did not find is explained by the claims, which will also show without keys that it is back."""
+    knew_all = not standing.unchecked and (before is None or before.worst < Grade.UNKNOWN)
+    return count.worst is Grade.UNKNOWN and knew_all and (standing.asleep or standing.worst >= Grade.UNKNOWN)
+
+
 class GradeClaims(Message, frozen=True, array_like=True):
     """Ask for the grades of claims. One of which the node knows fewer than its `blocks` is not accounted for."""
 

@@ -120,6 +120,8 @@ def judge_files(facts: FileFacts, now: datetime) -> FileJudgment:
 
 def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None, now: datetime) -> FileJudgment:
     """Judge files that are on no computer that is known to have them."""
+    if count is None and grade is Grade.UNKNOWN and any(map(is_resting, facts.silent)):  # as after a restart
+        return _judge_waiting(facts, facts.silent, "Some data may be only there.", now, is_problem=True)
     if count is None:  # it may be the rest of a put that never ended
         sentence = "Some data is on no computer that answers; whether files need it is not known."
         advice = _UNLOCK if facts.locked else "Run 'capsa doctor' to count the files."

@@ -40,6 +40,8 @@ class StandingHandlers(Component):
         self._search = replication.inheritance_search
         self._active = maintenance.active_puts
         self._kept = KeptCount()
+        self._passing: g.FileCount | None = None
+        """A count that missed only what may be on computers that were off. It holds until anything changes."""
         self._recalled = False
         self._rest_until = 0.0
         self._uncopied: tuple[object, bool] = None, False
@@ -47,7 +49,7 @@ class StandingHandlers(Component):
         self.handlers: Handlers = {g.TellStanding: self._tell, g.GradeClaims: self._grade, g.KeepCount: self._keep}
 
     async def _tell(self, session: Session, message: g.TellStanding, payload: memoryview) -> Answer:
-        count = (await self._recall()).count
+        count = self._passing or (await self._recall()).count
         recent = await self._census.catch_up(doubtful=count is not None and count.worst >= Grade.UNKNOWN)
         # A computer that answers has all parts that its head needs.
         await self._remember(checked={head for head in self._census.heard.values() if head})
@@ -71,6 +73,11 @@ class StandingHandlers(Component):
         silent = sorted(node for node, status in statuses.items() if status in SILENT and Grade.ASLEEP in grades)
         # A put that is continued makes files of claims that the last count excused.
         may_name = digests if short or self._uncopied[1] else ()
+        marks = Marks(
+            _hash(digests),
+            _hash(sorted(others), may_name, short, lacking, whole, self._uncopied[1]),
+            _hash(parts, len(self._census), silent, await self._is_sure(), self._search.unasked),
+        )
         return g.Standing(
             worst=max((*grades, Grade.SAFE if whole else Grade.SHORT)),
             asleep=Grade.ASLEEP in grades,
@@ -79,12 +86,8 @@ class StandingHandlers(Component):
             uploading=uploading,
             searching=bool(heads) and (self._search.under_way or not await self._on_disk(self._copies.are_counted)),
             unchecked=not set(kept.checked).issuperset(others),
-            marks=Marks(
-                _hash(digests),
-                _hash(sorted(others), may_name, short, lacking, whole, self._uncopied[1]),
-                _hash(parts, len(self._census), silent, await self._is_sure(), self._search.unasked),
-            ),
-            count=kept.count,
+            marks=marks,
+            count=self._passing if self._passing and self._passing.marks == marks else kept.count,
             resting=loop_time() < self._rest_until,
         )
 
@@ -123,7 +126,9 @@ class StandingHandlers(Component):
         if count.marks.heads == standing.marks.heads:
             if count.marks != standing.marks or standing.uploading:  # its grades may be those of any moment between
                 count = replace(count, marks=Marks(count.marks.heads))
-            await self._remember(checked=set(others.values()), count=count)
+            self._passing = count if g.is_passing(count, self._kept.count, standing) else None
+            if self._passing is None:
+                await self._remember(checked=set(others.values()), count=count)
         return Done(), ()
 
     async def _recall(self) -> KeptCount:
