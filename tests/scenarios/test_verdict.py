@@ -23,9 +23,10 @@ from capsa.core.control.commands import BinEmptied, EmptyBin, Greet, Greeted, Op
 from capsa.core.copies.grades import Grade, GradeClaims, Grades
 from capsa.core.members.statements import revoke
 from capsa.core.messages import Find, GetPart, Have
-from capsa.errors import UnknownKindError
+from capsa.errors import DiskError, UnknownKindError
 from capsa.node.control.standing import StandingHandlers
 from capsa.node.peer_handlers import PeerHandlers
+from capsa.stores.segments import SegmentStore
 from capsa.testing.swarm.snapshots.cast import MemoryNotes
 from capsa.testing.world.inspection import forget_block, lose_store
 from capsa.testing.world.members import SHAPE, TIMING, Circle
@@ -261,6 +262,21 @@ def test_a_restart_at_night_is_calm_and_leaves_no_alarm_behind(story):
         await ann.says("desktop", "working", "have been off since")
         await ann.on("ben")
         assert (await ann.ask("desktop", locked=True)).safety == "safe"
+
+    story(main)
+
+
+def test_a_store_that_cannot_be_read_has_a_verdict(story, monkeypatch):
+    async def fail(*_):
+        raise DiskError("The index cannot be read.")
+
+    async def main(ann):
+        await ann.add("desktop")
+        await ann.put("desktop", "a")
+        with monkeypatch.context() as patch:
+            patch.setattr(SegmentStore, "parts", fail)
+            patch.setattr(SegmentStore, "stats", fail)
+            await ann.says("ann", "risk", "The index cannot be read.")
 
     story(main)
 

@@ -69,7 +69,9 @@ class StandingHandlers(Component):
         grades |= {fault.grade for fault in faults}
         grades |= {grade for grade, so in ((Grade.ASLEEP, asleep), (Grade.UNCOPIED, self._uncopied[1])) if so}
         lacking = [fault for fault in faults if fault.grade > Grade.ASLEEP]
-        parts = len(await self._storage.store.parts(self._config.owner)) if others else 0
+        parts = 0
+        with suppress(DiskError):  # the status tells of that
+            parts = len(await self._storage.store.parts(self._config.owner)) if others else 0
         silent = sorted(node for node, status in statuses.items() if status in SILENT and Grade.ASLEEP in grades)
         # A put that is continued makes files of claims that the last count excused.
         may_name = digests if short or self._uncopied[1] else ()
