@@ -168,6 +168,12 @@ def test_the_owner_is_not_told_of_computers_that_are_expected_back():
     assert Problem.COPIES in judge(facts(count(alone=2), NIGHT, alive=0), NOW).problems
 
 
+def test_the_owner_is_told_of_missing_copies_whatever_else_the_sentence_says():
+    assert not judge(facts(count(safe=2, uncopied=1), wanted=0), NOW).problems
+    assert Problem.COPIES in judge(facts(count(alone=2, uncopied=1)), NOW).problems
+    assert Problem.COPIES in judge(facts(count(alone=2), searching=True), NOW).problems
+
+
 def test_times_are_told_as_people_do() -> None:
     ends = {30: "in a minute", 1200: "in 20 minutes", 4 * 3600: "by 19:00", 86400: "by tomorrow"}
     assert {seconds: tell_end(NOW, seconds) for seconds in ends} == ends

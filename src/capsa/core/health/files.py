@@ -89,16 +89,17 @@ def weigh(standing: Standing) -> tuple[Grade, FileCount | None]:
 def judge_files(facts: FileFacts, now: datetime) -> FileJudgment:
     """Return how safe the files are; times are told in the time zone of `now`."""
     standing, (grade, count) = facts.standing, weigh(facts.standing)
+    lacking = grade >= Grade.SHORT and standing.wanted > 0
     if standing.searching and facts.status.alive and not (count and grade >= Grade.UNKNOWN):
-        return FileJudgment(Safety.WORKING, "The other computers are being asked for your files.")
+        return FileJudgment(Safety.WORKING, "The other computers are being asked for your files.", "", lacking)
     if grade >= Grade.UNKNOWN:
         return _judge_missing(facts, grade, count, now)
     if grade >= Grade.SHORT and not facts.others:
         sentence = f"Only on this computer: {_some(count, '', Grade.SHORT, Grade.ALONE, Grade.UNCOPIED).lower()}."
-        return FileJudgment(Safety.RISK, sentence, _INVITE, is_problem=standing.wanted > 0)
+        return FileJudgment(Safety.RISK, sentence, _INVITE, lacking)
     if grade is Grade.UNCOPIED:
         sentence = f"{_some(count, 'is', Grade.UNCOPIED)} on one computer only: no copies were asked for."
-        return FileJudgment(Safety.RISK, sentence, "Store files with --copies 1 or more.")
+        return FileJudgment(Safety.RISK, sentence, "Store files with --copies 1 or more.", lacking)
     if grade >= Grade.SHORT:
         return _judge_lacking(facts, count, now)
     if standing.uploading:
