@@ -20,7 +20,6 @@ _RESTING_SECONDS: Final = 3 * 86400
 """For how long computers that are off are no cause for alarm: people are away at weekends."""
 _PLURALS: Final = {"is": "are", "has": "have"}
 _INVITE: Final = "Invite a person who will keep copies for you."
-_UNLOCK: Final = "Run 'capsa unlock', then 'capsa doctor' to count the files."
 
 
 class Safety(StrEnum):
@@ -108,7 +107,7 @@ def judge_files(facts: FileFacts, now: datetime) -> FileJudgment:
         return FileJudgment(Safety.EMPTY, "Nothing is stored yet.", "" if facts.others else _INVITE)
     if standing.unchecked:
         sentence = "The files from your other computers have not been counted since they changed."
-        return FileJudgment(Safety.WORKING, sentence, _UNLOCK if facts.locked else "Run 'capsa doctor' to count them.")
+        return FileJudgment(Safety.WORKING, sentence, _count_anew(facts))
     keepers = {one.node for one in facts.status.keepers}
     off = [line for line in facts.silent if line.node in keepers]
     if grade is Grade.ASLEEP or not facts.status.alive:
@@ -125,18 +124,17 @@ def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None, now:
         return _judge_waiting(facts, facts.silent, "Some data may be only there.", now, is_problem=True)
     if count is None:  # it may be the rest of a put that never ended
         sentence = "Some data is on no computer that answers; whether files need it is not known."
-        advice = _UNLOCK if facts.locked else "Run 'capsa doctor' to count the files."
-        return FileJudgment(Safety.RISK, sentence, advice, is_problem=True)
-    old = count is not facts.standing.current and facts.locked
+        return FileJudgment(Safety.RISK, sentence, _count_anew(facts), is_problem=True)
+    old = count is not facts.standing.current
     when = f" at the last count ({tell_since(now, moment(count.at))})" if old else ""
     if grade is Grade.UNKNOWN and facts.silent:
         unknown = f"{_some(count, '', grade)} could not be found{when}."
         judged = _judge_waiting(facts, facts.silent, unknown, now, is_problem=True)
-        return replace(judged, advice=_UNLOCK) if old else judged
+        return replace(judged, advice=_count_anew(facts)) if old else judged
     advice = "Switch on all computers that had copies." if facts.silent else "Run 'capsa verify' to see which."
     sentence = f"{_some(count, '', grade)} could not be found on any computer{when}."
     safety = Safety.LOST if grade is Grade.LOST else Safety.RISK
-    return FileJudgment(safety, sentence, f"{advice} {_UNLOCK}" if old else advice, is_problem=True)
+    return FileJudgment(safety, sentence, f"{advice} {_count_anew(facts)}" if old else advice, is_problem=True)
 
 
 def _judge_lacking(facts: FileFacts, count: FileCount | None, now: datetime) -> FileJudgment:
@@ -186,6 +184,11 @@ def _tell_silence(facts: FileFacts, silent: Sequence[PeerLine], now: datetime) -
         return f"{computers} {'does' if len(silent) == 1 else 'do'} not answer."
     since = tell_since(now, now - timedelta(seconds=min(seen)))
     return f"{computers} {'has' if len(silent) == 1 else 'have'} been off since {since}."
+
+
+def _count_anew(facts: FileFacts) -> str:
+    unlock = "'capsa unlock', then " if facts.locked else ""
+    return f"Run {unlock}'capsa doctor' to count the files."
 
 
 def _leave_on(facts: FileFacts) -> str:
