@@ -7,6 +7,7 @@ import os
 import shutil
 import stat
 from contextlib import asynccontextmanager, suppress
+from pathlib import Path
 
 import pytest
 
@@ -392,6 +393,20 @@ async def test_without_a_readable_record_the_snapshots_name_the_folders(house):
         await client.resume_backup("work/documents", new.documents)
     assert tree(new.documents) == tree(laptop.documents)
     assert read_settings(new.root).keep[0].mirror is None
+
+
+async def test_a_folder_whose_name_is_not_utf_8_is_offered(house):
+    laptop = await house.first("")
+    laptop.write(letter=b"Monday")
+    folder = laptop.documents.rename(laptop.user / os.fsdecode(b"caf\xe9"))
+    async with laptop.client() as client:
+        assert [one async for one in client.put_folder(folder, snapshot=True)]
+    new = await house.next("new", "laptop")
+    async with new.client() as client:
+        [paused] = (await client.status()).backups
+        await client.restore_backup(paused.key)
+        assert await client.resume_backup(paused.key)
+    assert tree(Path(paused.target)) == tree(folder)
 
 
 async def test_a_running_node_follows_its_settings_and_stores_them(house, monkeypatch):

@@ -28,7 +28,6 @@ from capsa.api.schedule.status import (
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.files.disk_paths import name_of
 from capsa.client.members import read_roster
 from capsa.client.snapshots.lookup import StoredSnapshot, by_number
 from capsa.client.snapshots.settings import read_settings_records, write_settings_record
@@ -125,7 +124,7 @@ async def find_backups(connection: HomeConnection, circumstances: str = "") -> t
 def _guessed(device: NodeId, snapshots: Sequence[StoredSnapshot]) -> SettingsRecord:
     """Return a record, never `written`, of the folders that a computer made snapshots of: capsa 0.2.0 stores none."""
     keys = list(dict.fromkeys(one.prefix for one in reversed(snapshots) if one.device == device))[:FOLDERS_MAX]
-    folders = tuple(FolderRecord(f"~/{name_of(last_part(key))}", key) for key in keys)
+    folders = tuple(FolderRecord(f"~/{last_part(key)}", key) for key in keys)
     return SettingsRecord(VERSION, device, folders=folders)
 
 
