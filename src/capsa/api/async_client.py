@@ -391,6 +391,7 @@ class AsyncClient(OpenHome):
         """Return the kept folders of all of the owner's computers; those of one that this one replaces are paused."""
         return await list_backups(await self._unlocked())
 
+    @may_be_incomplete
     async def restore_backup(
         self,
         key: str,
@@ -401,6 +402,7 @@ class AsyncClient(OpenHome):
         """Restore the last whole backup of a paused folder, by default to its old place; nothing is overwritten."""
         return await restore_backup(await self._unlocked(), key, folder, progress)
 
+    @may_be_incomplete
     async def resume_backup(
         self, key: str, folder: str | os.PathLike[str] | None = None, *, anyway: bool = False
     ) -> Resumption:

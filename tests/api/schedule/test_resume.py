@@ -18,11 +18,12 @@ from capsa.api.keystore.unlock import unlock_with
 from capsa.api.schedule import run, supervisor
 from capsa.api.schedule.backups import store_settings
 from capsa.api.schedule.status import KeptRecords, known_backups, noted_settings, write_records
+from capsa.client.link import HomeLink
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.ids import format_id
 from capsa.core.schedule import FolderHistory, RunOrder
 from capsa.core.snapshots.rules import KeepRules
-from capsa.errors import NotFoundError, RefusedError, UsageError
+from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError, RefusedError, UnreachableError, UsageError
 
 pytestmark = pytest.mark.full
 
@@ -237,6 +238,33 @@ async def test_files_are_not_given_up_while_a_member_may_have_them(house):
         await client.restore_backup("documents")
         assert "No computer that answers has" in (await client.resume_backup("documents")).notes[0]
         assert await keys(client) == ["letter", "new"]
+
+
+async def test_no_schedule_is_guessed_while_its_record_is_on_a_computer_that_is_off(house, monkeypatch):
+    laptop = await house.first()
+    laptop.write(letter=b"Monday")
+    await laptop.night()
+    async with laptop.connected() as connection:
+        view = await (await connection.contents()).look_up(f".capsa-settings/{format_id(connection.home.node)}")
+    new, away = await house.next("new", "laptop"), view.snapshots[0].root
+    fetch, fetch_several = HomeLink.fetch, HomeLink.fetch_several
+
+    async def fetch_unless_away(link, block, **options):
+        if block == away:
+            raise UnreachableError("Its holder is off.")
+        return await fetch(link, block, **options)
+
+    async with new.client() as client:
+        with monkeypatch.context() as patch:
+            patch.setattr(HomeLink, "fetch", fetch_unless_away)
+            patch.setattr(HomeLink, "fetch_several", lambda link, ids: fetch_several(link, [*{*ids} - {away}]))
+            with pytest.warns(IncompleteWarning):
+                await client.restore_backup("documents", new.documents)
+            with pytest.raises(IncompleteError, match="not resumed"):
+                await client.resume_backup("documents", new.documents)
+            assert known_backups(new.root).folders == new.recovered.backups.folders
+        await client.resume_backup("documents")
+    assert read_settings(new.root).keep[0].exclude
 
 
 async def test_a_snapshot_whose_files_were_still_being_copied_is_not_the_last_whole_one(house):

@@ -95,6 +95,7 @@ async def refresh_backups(connection: HomeConnection, contents: CurrentContents,
 
 async def find_backups(connection: HomeConnection, circumstances: str = "") -> tuple[Backups, list[FoundBackup]]:
     """Return what `list_backups` does, and the records behind it. Notes the folders for `known_backups`."""
+    gaps, before = connection.link.gaps, connection.link.gaps.mark
     home, contents, now = connection.home, await connection.contents(), connection.clock.now()
     roster = await read_roster(connection.link, home.network)
     devices = roster.revoked_devices(home.owner) | {node for node, owner in roster.nodes.items() if owner == home.owner}
@@ -112,7 +113,7 @@ async def find_backups(connection: HomeConnection, circumstances: str = "") -> t
         if mark_of(record.device, one.shown.key) not in settled
     ]
     found.sort(key=lambda one: one.shown.key)
-    if not contents.gaps:
+    if not gaps.since(before):
         note_backups(
             home.root, KnownBackups(tuple(one.shown for one in found if one.shown.state != "here"), circumstances)
         )

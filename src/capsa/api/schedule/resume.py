@@ -42,6 +42,7 @@ from capsa.client.members import read_roster
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.core.backups import describe_schedule, mark_of
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.gaps import incomplete
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR, spellings
 from capsa.core.files.pages import Kind
@@ -104,9 +105,10 @@ async def resume_backup(
 ) -> Resumption:
     """Back up a paused folder from this computer as before, by default from its old place.
 
-    Raises `RefusedError`, with nothing changed, while the folder lacks files of its last whole backup, unless it is to
-    be resumed `anyway`.
+    Unless it is to be resumed `anyway`, raises with nothing changed: `RefusedError` while the folder lacks files of its
+    last whole backup, `IncompleteError` while its schedule or a later backup may be on computers that are off.
     """
+    mark = connection.link.gaps.mark
     found = await _find(connection, key, "paused")
     backup, root = found[0], connection.home.root
     key, place = backup.shown.key, _place(backup, folder)
@@ -114,6 +116,8 @@ async def resume_backup(
     whole = await _contents(connection, snapshot)
     later = await _find_later(connection, key, whole if snapshot else None, await connection.contents())
     if not anyway:
+        if awaited := [gap for gap in connection.link.gaps.since(mark) if gap.revoked]:
+            raise incomplete(awaited, f"{key} is not resumed")
         await _check_restored(connection, whole, key, place, () if snapshot else later.lost)
     rule, rules = replace(backup.folder, folder=str(place)), KeepRules(*backup.record.forget)
     add_folder(root, rule, rules, dry_run=True)
