@@ -281,6 +281,22 @@ def test_a_store_that_cannot_be_read_has_a_verdict(story, monkeypatch):
     story(main)
 
 
+def test_open_keys_have_figures_while_no_count_is_due(story):
+    async def main(ann):
+        await ann.put("ann", "a")
+        await ann.says("ann", "safe")
+        await ann.put("ann", "b")
+
+        async def begin(client):
+            await client.link.ask(OpenPuts((bytes(32),), (bytes(16),)), PutsOpened)
+            return await ann.ask("ann")
+
+        health = await ann.circle.run("ann", begin)
+        assert (health.safety, health.files, health.complete) == ("working", 1, 1)
+
+    story(main)
+
+
 def test_keys_that_are_always_locked_follow_a_computer_that_answers(story):
     async def main(ann):
         await ann.add("desktop")

@@ -41,9 +41,10 @@ class Health(Struct, frozen=True):
     """The verdict: `safety` is safe, empty, working, risk or lost; a `sentence` says why, and `advice` what helps.
 
     Of all `files`, `away` ones have a copy on another computer, `complete` ones all copies that they should have, and
-    `lost` ones none; the copies of `unknown` further ones may be on computers that are off. These are None if the files
-    have changed, and could not be counted since. `missing_bytes` are still to be sent, in about `seconds_left`: None if
-    that cannot be told. `keepers` are the people whose computers have copies; `answering` of `others` are there.
+    `lost` ones none; the copies of `unknown` further ones may be on computers that are off. They lag during a put, and
+    where counting takes long; they are None before the first count, and with locked keys once the files have changed.
+    `missing_bytes` are still to be sent, in about `seconds_left`: None if that cannot be told. `keepers` are the people
+    whose computers have copies; `answering` of `others` are there.
     """
 
     safety: Safety
@@ -76,6 +77,8 @@ async def ask_health(connection: HomeConnection) -> Health:
     """Return the verdict. With open keys the files are counted, however many they are."""
     assessment = await _assess(connection, None)
     verdict, facts, count = assessment.verdict, assessment.facts, weigh(assessment.facts.standing)[1]
+    if count is None and not facts.locked:
+        count = facts.standing.count
 
     def files(*grades: Grade) -> int | None:
         return None if count is None else count.of(*grades)
