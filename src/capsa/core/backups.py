@@ -54,6 +54,11 @@ class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
     kept: Count = 0
     failed: bool = False
 
+    @property
+    def period(self) -> int:
+        """Return the seconds from one run to the next."""
+        return self.every if self.at is None else DAY
+
 
 class SettingsRecord(msgspec.Struct, frozen=True, array_like=True):
     """What a `device` backs up, as it was `written` (Unix seconds). Grows.
@@ -129,9 +134,13 @@ def describe_problem(folder: FolderRecord, written: int, computer: str, now: flo
     """Say that another computer's backup failed or is overdue, by its record; a day is granted."""
     if folder.failed:
         return f"The backup of {folder.key} failed on {computer}"
-    since = folder.kept or written
-    if since and now >= since + (folder.every if folder.at is None else DAY) + DAY:
-        return f"{computer} has not backed up {folder.key} for {count_of(int(now - since) // DAY, 'day')}"
+    return describe_lapse(folder.key, computer, folder.period, folder.kept or written, now)
+
+
+def describe_lapse(key: str, computer: str, period: int, since: int, now: float) -> str:
+    """Say that a folder is overdue which has had no backup `since` a time; nothing if that or its `period` is 0."""
+    if since and period and now >= since + period + DAY:
+        return f"{computer} has not backed up {key} for {count_of(int(now - since) // DAY, 'day')}"
     return ""
 
 

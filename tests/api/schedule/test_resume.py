@@ -6,6 +6,7 @@ import asyncio
 import os
 import shutil
 import stat
+import time
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
@@ -15,13 +16,14 @@ import capsa
 from capsa.api.home.connection import connect_home
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unlock import unlock_with
+from capsa.api.runtime import SystemClock
 from capsa.api.schedule import run, supervisor
 from capsa.api.schedule.backups import store_settings
 from capsa.api.schedule.status import KeptRecords, known_backups, noted_settings, write_records
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.ids import format_id
-from capsa.core.schedule import FolderHistory, RunOrder
+from capsa.core.schedule import DAY, FolderHistory, RunOrder
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError, RefusedError, UnreachableError, UsageError
 
@@ -384,6 +386,19 @@ async def test_status_tells_of_a_failure_elsewhere_also_once_the_keys_are_locked
     async with desktop.client() as client:
         assert (await client.keys()).passphrase
         assert "The backup of documents failed on laptop." in (await client.status()).sentence
+
+
+async def test_locked_keys_notice_that_the_backups_elsewhere_have_ceased(house, monkeypatch):
+    laptop = await house.first()
+    laptop.write(letter=b"Monday")
+    await laptop.night()
+    desktop = await house.next("desktop", passphrase="correct horse battery")
+    async with desktop.client() as client:
+        assert (await client.status()).safety == "safe"
+        monkeypatch.setattr(SystemClock, "now", lambda clock: time.time() + 3.5 * DAY)
+        status = await client.status()
+    assert (status.safety, "capsa unlock" in status.advice) == ("working", True)
+    assert status.sentence.startswith("laptop has not backed up documents for 3 days.")
 
 
 @pytest.mark.parametrize("path", ["~/.ssh", "~/link", "~/no/../.capsa/keys", "/no such disk/photos"])

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 import math
 import threading
+from collections.abc import Iterable
+from pathlib import Path
 from typing import Final
 
 from capsa.api.home.folder import Home
 from capsa.api.results import KeysState
 from capsa.api.schedule.status import kept_histories, known_backups, read_records, watched_folders
+from capsa.core.backups import describe_lapse
+from capsa.core.catalog.heads import Head
 from capsa.core.health.backups import check_backup
 from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.ids import format_id
 from capsa.core.schedule import next_run_by
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError
@@ -19,15 +24,15 @@ _LOOK_SECONDS: Final = 0.2
 
 
 def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bool) -> list[Finding]:
-    """Return the findings on the folders of all computers. This blocks, but does not wait for a disk that hangs."""
-    known, findings = kept_histories(home.root, now), []
+    """Return the findings on the folders of this computer. This blocks, but does not wait for a disk that hangs."""
+    known, records, findings = kept_histories(home.root, now), read_records(home.root), []
     if known and not serving:
         message = f"No node runs, so {count_of(len(known), 'folder is', 'folders are')} not kept."
         findings.append(Finding("backup", Level.ERROR, message, "Start the node with 'capsa up'."))
-    if not known and read_records(home.root).folders:
+    if not known and records.folders:
         findings += _check_settings(home)
     until = math.inf
-    if known and keys is not None and keys.passphrase and not read_records(home.root).has_passphrase:
+    if known and keys is not None and keys.passphrase and not records.has_passphrase:
         from capsa.api.keystore.keychain import recall_keys  # here, since few homes need it
 
         until = keys.until.timestamp() if keys.until else 0.0
@@ -39,9 +44,20 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
     for one in watched_folders(home.root):
         if one.problem:
             findings.append(Finding("backup", Level.ERROR, f"{one.folder} is not being stored: {one.problem}."))
-    for other in known_backups(home.root).folders:
-        if other.problem:
-            findings.append(Finding("backup", Level.WARNING, f"{other.problem}.", "Run 'capsa status' there."))
+    return findings
+
+
+def check_other_backups(root: Path, heads: Iterable[Head], now: float, *, locked: bool) -> list[Finding]:
+    """Return the findings on the folders of the owner's other computers, as they were last seen with open keys.
+
+    While these are `locked`, the `heads` show that backups have ceased: each run has its record written anew.
+    """
+    known, written, findings = known_backups(root), {format_id(head.device): head.created for head in heads}, []
+    remedy = "Run 'capsa status' there" + (", or here after 'capsa unlock': it may be over." if locked else ".")
+    for other in known.folders:
+        period, since = known.periods.get(other.device + other.key, 0), written.get(other.device, 0)
+        if problem := other.problem or describe_lapse(other.key, other.computer, period, since, now):
+            findings.append(Finding("backup", Level.WARNING, f"{problem}.", remedy))
         elif other.state == "paused" or (other.state == "stopped" and other.schedule):
             message = f"The backup of {other.key} from {other.computer} is {other.state}."
             findings.append(Finding("backup", Level.WARNING, message, "'capsa resume' says how to go on."))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -12,7 +13,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.api.drill.record import read_drills
-from capsa.api.health.backups import check_backups
+from capsa.api.health.backups import check_backups, check_other_backups
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
@@ -117,17 +118,19 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     link, home, mark = connection.link, connection.home, connection.link.gaps.mark
     standing, keys = await _count(connection, patience), None
     status, now = await ask_status(link), connection.clock.now()
-    findings = check_gaps(link.gaps.since(mark))
+    findings, locked = check_gaps(link.gaps.since(mark)), connection.opened is None
+    heads = [Head.parse(head, home.network) for head in await ask_heads(link)] if locked or standing is None else []
     if standing is None:
-        standing = await _guess_standing(connection, status, findings)
+        standing = _guess_standing(connection, status, heads, findings)
     with suppress(HomeError, LockedError):
         keys = await look_at_keys(connection)
     check = partial(check_backups, home, keys, now, serving=status.serving)
     findings += await connection.workers.run(Lane.DISK, check)
+    findings += check_other_backups(home.root, heads, now, locked=locked)
     findings += check_drills(drills := read_drills(home.root))
     peers = await ask_peers(link) if status.suspect or status.gone else ()
     silent = tuple(line for line in peers if line.state != "alive")
-    facts = FileFacts(status, standing, home.owner, silent, locked=connection.opened is None)
+    facts = FileFacts(status, standing, home.owner, silent, locked)
     verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal), moment(now).astimezone())
     return Assessment(verdict, facts, keys, moment_if(drills.passed))
 
@@ -151,9 +154,10 @@ async def _count(connection: HomeConnection, patience: float | None) -> Standing
     return standing
 
 
-async def _guess_standing(connection: HomeConnection, status: NodeStatus, findings: list[Finding]) -> Standing:
+def _guess_standing(
+    connection: HomeConnection, status: NodeStatus, heads: Sequence[Head], findings: list[Finding]
+) -> Standing:
     """Return what the status of an older node shows of its own claims; add a finding if there are others."""
-    heads = [Head.parse(head, connection.home.network) for head in await ask_heads(connection.link)]
     entries = sum(head.entries for head in heads)
     own = sum(head.entries for head in heads if head.device == connection.home.node)
     if own < entries:

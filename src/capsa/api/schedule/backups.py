@@ -114,9 +114,10 @@ async def find_backups(connection: HomeConnection, circumstances: str = "") -> t
     ]
     found.sort(key=lambda one: one.shown.key)
     if not gaps.since(before):
-        note_backups(
-            home.root, KnownBackups(tuple(one.shown for one in found if one.shown.state != "here"), circumstances)
-        )
+        folders = tuple(one.shown for one in found if one.shown.state != "here")
+        scheduled = [one for one in found if one.shown.state == "elsewhere" and one.shown.schedule]
+        periods = {one.shown.device + one.shown.key: one.folder.period for one in scheduled}
+        note_backups(home.root, KnownBackups(folders, circumstances, periods))
     others = [record for record in reversed(newest_first) if record.on_problem and record.device != home.node]
     commands = {computers.name_of(record.device): record.on_problem for record in others}
     return Backups(tuple(one.shown for one in found), commands), found

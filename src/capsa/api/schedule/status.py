@@ -56,10 +56,14 @@ class KeptRecords(Struct, frozen=True):
 
 
 class KnownBackups(Struct, frozen=True):
-    """Some `folders`, and a digest of the `circumstances` in which they were listed."""
+    """Some `folders`, and a digest of the `circumstances` in which they were listed.
+
+    `periods` has the seconds between the runs of those that are scheduled elsewhere, by their devices and keys.
+    """
 
     folders: tuple[Backup, ...] = ()
     circumstances: str = ""
+    periods: Mapping[str, int] = {}
 
 
 def read_records(root: Path) -> KeptRecords:

@@ -84,8 +84,8 @@ def rest_after(seconds: float) -> float:
 class Marks(Struct, frozen=True, array_like=True):
     """Hashes of what a count depends on.
 
-    These are the newest `heads` of the owner's computers; the `faults`: the claims that lack copies, with the heads that
-    may name them; and the node's further `knowledge`: of claim parts, and of which holders answer.
+    These are the newest `heads` of the owner's computers; the `faults`: the claims that lack copies, with the heads
+    that may name them; and the node's further `knowledge`: of claim parts, and of which holders answer.
     """
 
     heads: Root = b""
@@ -153,7 +153,7 @@ class Standing(Message, frozen=True, array_like=True):
 
 
 def is_passing(count: FileCount, before: FileCount | None, standing: Standing) -> bool:
-    """Whether what a count did not find is explained by the claims, which will also show without keys that it is back."""
+    """Whether the claims explain what a count did not find: then they also show, without keys, when it is back."""
     knew_all = not standing.unchecked and (before is None or before.worst < Grade.UNKNOWN)
     return count.worst is Grade.UNKNOWN and knew_all and (standing.asleep or standing.worst >= Grade.UNKNOWN)
 
