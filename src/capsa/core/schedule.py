@@ -129,7 +129,7 @@ def is_overdue(rule: FolderRule, history: FolderHistory, now: float, zone: tzinf
 def describe_gap(rule: FolderRule, history: FolderHistory, now: float, zone: tzinfo | None = None) -> str:
     """Say since when an overdue folder has not been stored, and why: `Photos not backed up since Tuesday: …`."""
     if not history.kept:
-        unread = "the node is still at it, or was not restarted since the folder was added"
+        unread = "the node is still at it, or did not run since the folder was added"
         return f"{rule.key} was never backed up: {history.problem or unread}"
     why = history.problem or "the node did not run, or is still at it"
     day = datetime.fromtimestamp(history.kept, UTC).astimezone(zone)

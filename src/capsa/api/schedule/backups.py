@@ -28,7 +28,6 @@ from capsa.api.schedule.status import (
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.members import read_roster
 from capsa.client.snapshots.lookup import StoredSnapshot, by_number
 from capsa.client.snapshots.settings import read_settings_records, write_settings_record
 from capsa.core.backups import (
@@ -97,7 +96,7 @@ async def find_backups(connection: HomeConnection, circumstances: str = "") -> t
     """Return what `list_backups` does, and the records behind it. Notes the folders for `known_backups`."""
     gaps, before = connection.link.gaps, connection.link.gaps.mark
     home, contents, now = connection.home, await connection.contents(), connection.clock.now()
-    roster = await read_roster(connection.link, home.network)
+    roster = await connection.roster()
     devices = roster.revoked_devices(home.owner) | {node for node, owner in roster.nodes.items() if owner == home.owner}
     records = await read_settings_records(connection.link, contents, devices)
     settled = {mark for record in records.values() for mark in record.settled}

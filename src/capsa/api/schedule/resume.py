@@ -38,7 +38,6 @@ from capsa.client.copies.verification import CopyVerifier
 from capsa.client.files.disk_paths import name_of
 from capsa.client.gets.restore import selected
 from capsa.client.gets.target_tree import UNFINISHED
-from capsa.client.members import read_roster
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.core.backups import describe_schedule, mark_of
 from capsa.core.catalog.entries import VersionEntry
@@ -231,8 +230,7 @@ async def _find_later(connection: HomeConnection, key: str, before: Contents | N
             later.readable += 1
             del later.lost[verified.key]
     if later.lost and not verifier.away:
-        roster = await read_roster(connection.link, connection.home.network)
-        later.certain = (await ask_status(connection.link)).alive >= len(roster.nodes) - 1
+        later.certain = (await ask_status(connection.link)).alive >= len((await connection.roster()).nodes) - 1
     return later
 
 

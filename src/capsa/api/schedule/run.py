@@ -33,7 +33,6 @@ from capsa.api.schedule.status import as_note
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot
 from capsa.api.snapshots.notes import snapshots_turn
-from capsa.client.members import read_roster
 from capsa.client.puts.jobs import PutOptions
 from capsa.core.files.mirror import MirrorLimit
 from capsa.core.files.names import SEPARATOR
@@ -154,7 +153,7 @@ async def _check_first_run(connection: HomeConnection, rule: FolderRule) -> None
 async def _check_own(connection: HomeConnection, key: str) -> None:
     """Raise if another device of the owner has files there: the two would add versions in turn, without end."""
     contents, looked_at, home = await connection.contents(), 0, connection.home
-    own = (await read_roster(connection.link, home.network)).predecessors(home.node) | {home.node}
+    own = (await connection.roster()).predecessors(home.node) | {home.node}
     async for view in contents.scan(key + SEPARATOR):
         if view.versions[0].dot.device not in own:
             raise UsageError(
