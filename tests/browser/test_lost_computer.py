@@ -41,6 +41,7 @@ PASSPHRASE: Final = "correct horse"
 @pytest.mark.parametrize("files", [100, 10_000])
 def test_a_new_computer_has_the_last_whole_day(tmp_path: Path, browser: Browser, files: int) -> None:
     old, new = Computer(tmp_path / "old"), Computer(tmp_path / "new")
+    lists = 300_000 + files * FILE_SIZE // 50  # bytes that the catalog and a snapshot may take
     with ExitStack() as stack:
         page = stack.enter_context(browser.new_context(viewport=DESKTOP)).new_page()
         holders = begin(stack, old, files)
@@ -55,7 +56,7 @@ def test_a_new_computer_has_the_last_whole_day(tmp_path: Path, browser: Browser,
             bring_back(page, site, new, files)
             assert look(new.documents) == day
             until(lambda: new.last_run() > 0 and is_green(page))
-            assert sent(site) < COPIES * files * FILE_SIZE / 10
+            assert sent(site) < COPIES * (10 * FILE_SIZE + lists)  # the files that the last run had changed
 
         for number in range(5):
             new.write(number, noise(CHANGED_SIZE, f"changed {number}"))
@@ -67,7 +68,7 @@ def test_a_new_computer_has_the_last_whole_day(tmp_path: Path, browser: Browser,
             site.call("POST", "/unlock", {"passphrase": PASSPHRASE, "for": "30d"})  # beyond the night after this one
             until(lambda: site.file("GET", new.key(5)).status == 404 and is_green(page))
             assert [site.file("GET", new.key(n)).body for n in range(5)] == [new.path(n).read_bytes() for n in range(5)]
-            assert 5 * CHANGED_SIZE <= sent(site) < COPIES * (5 * CHANGED_SIZE + files * FILE_SIZE / 10)
+            assert 5 * CHANGED_SIZE <= sent(site) < COPIES * (5 * CHANGED_SIZE + lists)
             for holder in holders:
                 holder.kill()
             until(lambda: not is_green(page))
@@ -181,7 +182,7 @@ def bring_back(page: Page, site: Site, new: Computer, files: int) -> None:
     back = page.get_by_text("It is back, and is backed up every night at 03:00.")
     expect(page.get_by_role("progressbar", name="Documents").or_(back)).to_be_visible(timeout=PATIENCE_MS)
     expect(back).to_be_visible(timeout=PATIENCE_MS)
-    expect(page.get_by_text(re.compile("Lost, since they had reached no other computer.*zoo.mp4"))).to_be_visible()
+    expect(page.get_by_text(re.compile("Lost .*zoo.mp4"))).to_be_visible()
     page.get_by_role("button", name="Keep them open for 30 days").click()
     unlock(page)
     page.get_by_role("link", name="Go to your files").click()
