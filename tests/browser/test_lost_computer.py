@@ -34,6 +34,8 @@ PATIENCE_MS: Final = 1000 * PATIENCE_SECONDS
 FILE_SIZE: Final = 20_000
 CHANGED_SIZE: Final = 100_000
 COPIES: Final = 2
+OVERHEAD: Final = 500_000
+"""Bytes of a run that are not in proportion to anything: pages of the catalog, and its snapshot."""
 SETTINGS: Final = '\n[[keep]]\nfolder = "~/Documents"\nat = "03:00"\nmirror = true\n'
 PASSPHRASE: Final = "correct horse"
 
@@ -41,7 +43,6 @@ PASSPHRASE: Final = "correct horse"
 @pytest.mark.parametrize("files", [100, 10_000])
 def test_a_new_computer_has_the_last_whole_day(tmp_path: Path, browser: Browser, files: int) -> None:
     old, new = Computer(tmp_path / "old"), Computer(tmp_path / "new")
-    lists = 300_000 + files * FILE_SIZE // 50  # bytes that the catalog and a snapshot may take
     with ExitStack() as stack:
         page = stack.enter_context(browser.new_context(viewport=DESKTOP)).new_page()
         holders = begin(stack, old, files)
@@ -56,7 +57,8 @@ def test_a_new_computer_has_the_last_whole_day(tmp_path: Path, browser: Browser,
             bring_back(page, site, new, files)
             assert look(new.documents) == day
             until(lambda: new.last_run() > 0 and is_green(page))
-            assert sent(site) < COPIES * (10 * FILE_SIZE + lists)  # the files that the last run had changed
+            # The ten files that the last run had changed, and the list of files, which is now this computer's.
+            assert sent(site) < COPIES * (10 * FILE_SIZE + 1000 * files + OVERHEAD)
 
         for number in range(5):
             new.write(number, noise(CHANGED_SIZE, f"changed {number}"))
@@ -68,7 +70,7 @@ def test_a_new_computer_has_the_last_whole_day(tmp_path: Path, browser: Browser,
             site.call("POST", "/unlock", {"passphrase": PASSPHRASE, "for": "30d"})  # beyond the night after this one
             until(lambda: site.file("GET", new.key(5)).status == 404 and is_green(page))
             assert [site.file("GET", new.key(n)).body for n in range(5)] == [new.path(n).read_bytes() for n in range(5)]
-            assert 5 * CHANGED_SIZE <= sent(site) < COPIES * (5 * CHANGED_SIZE + lists)
+            assert 5 * CHANGED_SIZE <= sent(site) < COPIES * (5 * CHANGED_SIZE + 200 * files + OVERHEAD)
             for holder in holders:
                 holder.kill()
             until(lambda: not is_green(page))
@@ -135,7 +137,7 @@ def back_up_once(old: Computer, page: Page, files: int) -> str:
     with old.night() as (_, site):
         log_in(page, site)
         until(lambda: old.last_run() > 0 and is_green(page))
-        assert site.call("GET", "/health").json["files"] >= files
+        assert read_records(old.home).folders["Documents"].files >= files
         return site.call("GET", "/kit").body.decode()
 
 
