@@ -21,7 +21,7 @@ from tests.walks.walking import Walker, by_night, walking
 TUTORIAL = walk("three machines")
 SEA, FILM = noise(2_500_000), noise(9_000_000)
 PHRASE = re.compile(r"(?:\b[a-z]{3,8}\b\s+){24}")
-ASKED = {"find": 1, "init": 2, "unlock": 1, "join": 2, "recover": 4, "ls": 1, "get": 1}
+ASKED = {"find": 1, "init": 2, "unlock": 1, "join": 2, "recover": 4, "ls": 1, "get": 1, "resume": 1}
 """Which commands of the walk ask a person, and how often at most; no other does."""
 
 
