@@ -21,6 +21,7 @@ from capsa.api.members.revoke import revoke
 from capsa.api.members.roster import ask_members
 from capsa.api.search.usage import measure
 from capsa.api.snapshots.create import make_snapshot
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.client.puts.jobs import Job, PutOptions
 from capsa.core.ids import format_id
 from capsa.core.messages import Parts
@@ -368,3 +369,22 @@ def test_a_copy_counts_though_its_lost_computer_wanted_no_other(among):
         await net.offload("laptop", "film")
         await net.switch_off("laptop")
         assert (await net.at("ann", predict, ["laptop"])).safe
+
+
+@pytest.mark.parametrize("goes", ["the file", "the snapshot"])
+def test_a_sold_computer_leaves_all_its_claims_on_the_same_blocks(among, goes):
+    @among("ann ben")
+    async def story(net):
+        await net.add("laptop", of="ann")
+        await net.put("laptop", "film", copies=0)
+        await net.at("laptop", make_snapshot, "", "then")
+        assert (await net.at("ann", revoke, net.node("laptop"))).loss.safe
+        await net.circle.cut_power("laptop")
+        await asyncio.sleep(60)
+        if goes == "the file":
+            await net.remove("ann", "film")
+        else:
+            await net.at("ann", forget_snapshots, SnapshotChoice(names=["then"]))
+        await asyncio.sleep(60)
+        await net.at("ann", empty_bin)
+        assert (await net.at("ann", predict, ["ben"])).safe

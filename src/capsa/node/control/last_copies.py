@@ -61,7 +61,11 @@ class LastCopyHandlers(Component):
             async with asyncio.timeout(_STEP_SECONDS):
                 async for part in self._parts_at(source, self._config.owner, after):
                     if part.owner == self._config.owner:
-                        if last := await self._find_last(part, source, message.nodes):
+                        last = await self._find_last(part, source, message.nodes)
+                        # Nobody else may have a claim of a computer that goes, though other claims keep its blocks.
+                        if part.home != self._config.node and (last or part.home in message.nodes):
+                            await self._store.claim(part)
+                        if last:
                             await self._fetch(part, last)
                         after = part.digest
                         if last:
@@ -108,8 +112,6 @@ class LastCopyHandlers(Component):
 
     async def _fetch(self, part: ClaimPart, last: Mapping[BlockId, int]) -> None:
         """Keep blocks here for as long as their claims last. Files that this home offloaded come back as a whole."""
-        if part.home != self._config.node:
-            await self._store.claim(part)
         blocks = [(block, item.claim) for block, _, item in part.blocks if block in last]
         silent = (NotFoundError, UnreachableError)
         await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=silent)
