@@ -17,6 +17,7 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import find_snapshots, list_snapshots
 from capsa.api.snapshots.point_in_time import look_back
+from capsa.client.copies.counts import ask_copies
 from capsa.client.puts.jobs import ignore_progress
 from capsa.client.snapshots.lookup import open_snapshot, read_snapshots
 from capsa.client.snapshots.maker import Claimer
@@ -127,18 +128,32 @@ async def test_a_file_is_taken_out_of_them_and_they_keep_their_name_time_and_oth
         assert await read_gone(house, new, after[0], tmp_path / "back") == LARGE
 
 
-async def test_they_stay_as_they_are_while_new_claims_lack_copies(tmp_path, monkeypatch):
-    async with after_the_loss(tmp_path) as (_, new, _):
+@pytest.mark.parametrize("copies", [1, 3], ids=["they had their copies", "the network is too small"])
+async def test_they_stay_as_they_are_while_new_claims_have_fewer_copies(tmp_path, copies):
+    async with household(tmp_path) as house:
+        docs = fill(tmp_path / "docs", "diary", "letter", "note")
+        await put(await house.connect("ann"), docs, snapshot=True, copies=copies)
+        await house.lose("ann")
+        new = await house.recover("new")
         await revoke(new, "ann")
-        before, claim = await list_snapshots(new), Claimer.claim
 
-        async def with_a_holder_off(claimer, requests):
-            return changed(await claim(claimer, requests), lacking=1)
+        async def has_own_copies():
+            [snapshot] = await find_snapshots(new)
+            versions = [view.versions[0] async for view in open_snapshot(new.link, snapshot).scan()]
+            counts = await ask_copies(new.link, versions, home=new.home.node, prove=False)
+            return all(one.durable == 2 for one in counts)
 
-        monkeypatch.setattr(Claimer, "claim", with_a_holder_off)
-        with pytest.raises(UnreachableError, match="stays as it is"):
-            await remove(new, "docs/diary", from_snapshots=True)
-        assert await list_snapshots(new) == before
+        for key, left in (("docs/diary", "letter note"), ("docs/note", "letter")):
+            await until(has_own_copies)
+            before = await list_snapshots(new)
+            await house.lose("bob")
+            with pytest.raises(UnreachableError, match="stays as it is"):
+                await remove(new, key, from_snapshots=True)
+            assert await list_snapshots(new) == before
+            await house.network.up("bob", bootstrap=(house.network.address("new"),))
+            await house.connect("bob")
+            await remove(new, key, from_snapshots=True)
+            assert await shown(new) == [left]
 
 
 async def test_two_computers_that_take_files_out_at_once_lose_no_other(tmp_path, monkeypatch):

@@ -15,6 +15,7 @@ from msgspec.structs import asdict, replace
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.recorder import Recorder
+from capsa.client.copies.counts import ask_copies
 from capsa.client.files.blocks import blocks_of
 from capsa.client.puts.file_writer import Files
 from capsa.client.snapshots.forget import Forgetter
@@ -35,6 +36,7 @@ from capsa.core.catalog.scan import KeyRange
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
 from capsa.core.control.claims import Adopt, ClaimBlocks, TakeBack, TakenBack, TellBlocks
 from capsa.core.control.commands import Committed
+from capsa.core.control.status import Unfinished, UnfinishedReply
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, ends_leaf, pages_of, spans_of, versions_on
@@ -166,8 +168,6 @@ class SnapshotService:
                 if old.device == here:  # another's would count as forgotten then (`was_forgotten`)
                     await self._files.write_all([(replace(old.record, lacking=max(1, old.record.files)), old)])
                 continue
-            if old.device != here and whole.lacking and not old.record.lacking:  # this home has no copy to go by
-                raise _out_of_reach()
             written, _ = await self._files.write_all(
                 [(whole, begun), (replace(old.record, state=SnapshotState.ENDING), old)]
             )
@@ -292,10 +292,12 @@ class _Draft:
             claimed = await self._claimer.claim(requests)
             self._lacking += claimed.lacking
             failed = claimed.failed
-            if self._without and any(
-                request.claim in failed and request.version.claim != UNCLAIMED for request in requests
-            ):
-                raise _out_of_reach()
+            if self._without and claimed.lacking and await self._keep_less(requests, failed):
+                # The old snapshot would take the claims with it that keep these files now.
+                raise UnreachableError(
+                    "Other files of a snapshot are out of reach, and would be lost: it stays as it is.",
+                    "Run the command again when more nodes answer, or forget the snapshot.",
+                )
         for one in waiting:
             if isinstance(one, Child):
                 self._writer.take_over(one)
@@ -303,16 +305,23 @@ class _Draft:
                 self._writer.add(replace(one, claim=UNCLAIMED) if one.claim in failed else one)
         await store_written(self._recorder, self._writer)
 
+    async def _keep_less(self, requests: Sequence[ClaimRequest], failed: Collection[ClaimId]) -> bool:
+        """Whether any new claim failed or, of a revoked computer's snapshot, may have fewer copies than the old one."""
+        link, home = self._recorder.link, self._recorder.owner.device
+        requests = [one for one in requests if one.version.claim != UNCLAIMED]
+        if any(one.claim in failed for one in requests):
+            return True
+        if not isinstance(self._record, InheritedRecord):
+            return False
+        search = await link.ask(Unfinished(), UnfinishedReply)
+        all_counted = not search.inheriting and not search.unasked
+        old = await ask_copies(link, [one.version for one in requests], home=home)
+        new = await ask_copies(link, [replace(one.version, claim=one.claim) for one in requests], home=home)
+        lacking = [(now, before) for now, before in zip(new, old, strict=True) if now.under_replicated]
+        return not all(all_counted and now.durable >= before.durable for now, before in lacking)
+
     def _new_claim(self) -> ClaimId:
         return new_claim_in(self._recorder, self._record.batch)
-
-
-def _out_of_reach() -> UnreachableError:
-    """Return why a snapshot is not written anew: the old one would take the claims with it that keep its files."""
-    return UnreachableError(
-        "Other files of a snapshot are out of reach, and would be lost: it stays as it is.",
-        "Run the command again when more nodes answer, or forget the snapshot.",
-    )
 
 
 def _last_of(found: Sequence[StoredSnapshot], prefix: str) -> StoredSnapshot | None:
