@@ -70,3 +70,17 @@ def test_a_revoked_computer_keeps_its_name_or_has_that_of_its_owner():
     cast = household("ae")
     cast.statements.append(certify(cast.key("ann"), cast.device("e"), cast.network, created=NOW, name="laptop"))
     assert [cast.roster().device_name(cast.node(name)) for name in "aex"] == ["ann", "laptop", ""]
+
+
+@pytest.mark.parametrize("thief", ["a stranger", "ben"])
+def test_who_has_the_key_of_a_stolen_computer_and_is_no_member_neither_replaces_nor_renames_it(thief):
+    cast = household("a", "ab5")
+    key, network = cast.key(thief), cast.network
+    cast.statements += [certify(key, cast.device(name), network, created=NOW, name="mine") for name in "ax"]
+    cast.statements.append(replace_device(key, network, cast.node("a"), cast.node("x"), created=1))
+    cast.revoke(thief, cast.node("a"))
+    cast.revoke("ann", cast.owner("ben"))
+    for created in range(8):  # some have a lower digest than Ann's
+        cast.statements.append(certify(key, cast.device("a"), network, created=created, name="mine"))
+    roster = cast.roster()
+    assert (roster.successor_of(cast.node("a")), roster.device_name(cast.node("a"))) == (cast.node("b"), "ann")

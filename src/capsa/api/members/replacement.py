@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from datetime import datetime
 
 from msgspec import Struct
@@ -68,7 +68,7 @@ async def replace_computer(connection: HomeConnection, name: str) -> Replacement
     heard = await link.ask(HearAll(), HeardAll)
     roster, devices = await _own_devices(connection)
     named = _find(name, {node: one for node, one in devices.items() if node != home.node}, roster)
-    old = _to_replace(named, home.node, roster)
+    old = _to_replace(named, home.node, roster.revoked_devices(home.owner), roster)
     if devices[old].state == "alive":
         raise RefusedError(
             f"{_called(old, roster)} still answers, so it was not replaced.",
@@ -117,12 +117,12 @@ def _find(word: str, devices: Mapping[NodeId, MemberDevice], roster: Roster) -> 
     raise NotFoundError(f"No other computer of yours is called {word!r}.", f"You have {listed or 'no other'}.")
 
 
-def _to_replace(named: NodeId, here: NodeId, roster: Roster) -> NodeId:
+def _to_replace(named: NodeId, here: NodeId, revoked: Container[NodeId], roster: Roster) -> NodeId:
     """Return the computer that holds the place of a named one; `RefusedError` if that is another that is in use."""
     last = roster.successor_of(named)
     if last == here:
         return named
-    if last != named and roster.owner_of(last) is not None:
+    if last != named and last not in revoked:
         raise _replaced_by_another(named, roster)
     return last
 

@@ -6,19 +6,24 @@ second that with the lowest digest. So all nodes find the same single successor,
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 
 from capsa.core.ids import NodeId
 from capsa.core.members.ledger import Ledger
 
 
-def find_successors(ledger: Ledger) -> dict[NodeId, NodeId]:
-    """Return, for each computer that was replaced, the one that took its place directly."""
+def find_successors(ledger: Ledger, members: Container[bytes]) -> dict[NodeId, NodeId]:
+    """Return, for each computer that was replaced, the one that took its place directly.
+
+    Only `members` have a say: the thief of a computer can certify it with any key.
+    """
     successors: dict[NodeId, NodeId] = {}
     for statement in sorted(ledger.replacements, key=lambda each: each.body.created):
         owner, old, new = statement.signer, NodeId(statement.body.old), NodeId(statement.body.new)
+        if owner not in members or ledger.device_scope(owner, old) is None:
+            continue
         are_own = all(any(each.signer == owner for each in ledger.certificates.get(one, ())) for one in (old, new))
-        if are_own and ledger.device_scope(owner, old) is not None and last_successor(successors, new) != old:
+        if are_own and last_successor(successors, new) != old:
             successors.setdefault(old, new)
     return successors
 

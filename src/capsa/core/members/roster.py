@@ -69,7 +69,7 @@ class Roster:
         self._needed: set[bytes] = set()
         """Digests of what makes owners members, and of what the leader keeps."""
         self._index()
-        self._successors = find_successors(ledger)
+        self._successors = find_successors(ledger, self._full)
         self.alarms: tuple[InviteConflict, ...] = tuple(self._find_alarms())
 
     @classmethod
@@ -188,11 +188,9 @@ class Roster:
         return frozenset(wanted & self._successors.keys()) - self.predecessors(node)
 
     def device_name(self, node: NodeId) -> str:
-        """Return the name with which a device, a revoked one too, was certified, or else its owner's."""
-        names = (
-            each.body.name or self.name_of(OwnerId(each.signer)) for each in self.ledger.certificates.get(node, ())
-        )
-        return next(names, "")
+        """Return the name with which a member certified a device, a revoked one too, or else that member's."""
+        certificates = (each for each in self.ledger.certificates.get(node, ()) if each.signer in self._full)
+        return next((each.body.name or self.name_of(OwnerId(each.signer)) for each in certificates), "")
 
     def was_admitted(self, node: NodeId) -> bool:
         """Whether this is or once was a device of a member; one that was and has no `owner_of` is revoked."""
