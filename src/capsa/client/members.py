@@ -3,21 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 
 from capsa.client.link import HomeLink
 from capsa.core.control.members import ListStatements, PublishStatements, StatementList, StatementsPublished
 from capsa.core.ids import NetworkId
 from capsa.core.members.roster import Roster
+from capsa.core.members.statements import read_statement
 from capsa.core.signatures import Signed, decode_signed, encode_signed
+from capsa.errors import FormatError
 
 
 async def read_statements(link: HomeLink) -> list[Signed]:
-    """Return all statements that the home's node knows, in the order of their digests."""
+    """Return all statements that the home's node knows, in the order of their digests, except malformed ones.
+
+    Nodes keep those, too, if their kind is one that an older capsa passes on unread.
+    """
     statements: list[Signed] = []
     last = b""
     while True:
         reply = await link.ask(ListStatements(last), StatementList)
-        statements += map(decode_signed, reply.statements)
+        for signed in map(decode_signed, reply.statements):
+            with suppress(FormatError):
+                read_statement(signed)
+                statements.append(signed)
         if not reply.last:
             return statements
         last = reply.last

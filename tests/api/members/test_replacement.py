@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import sqlite3
+from contextlib import closing
 from dataclasses import replace
 
 import pytest
@@ -16,9 +18,12 @@ from capsa.api.members.replacement import list_replaceable, replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.members.roster import ask_members
 from capsa.core.control.commands import Greet, Greeted
+from capsa.core.control.members import ListStatements, StatementList
+from capsa.core.gossip.values import digest_of
 from capsa.core.health.diagnosis.machine import DiskFacts
 from capsa.core.ids import format_id
 from capsa.core.members.cards import format_card
+from capsa.core.signatures import encode_signed, sign
 from capsa.errors import NotFoundError, RefusedError, UnreachableError, UsageError
 from tests.api.household import fill, household, put
 from tests.node.network import secret_of, until
@@ -159,3 +164,17 @@ async def test_a_revoked_computer_that_is_found_says_so_and_gives_up_what_it_nev
         assert "probably revoked" in health.sentence and health.safety != "safe"
         assert (await house.command("ann", "get", "-r", ".", "-o", str(tmp_path / "rescued"))).code == 0
         assert (tmp_path / "rescued" / "late" / "note").read_text() == "note"
+
+
+@pytest.mark.parametrize("kind", ["replacement", "naming", "features"])
+async def test_a_malformed_statement_that_nodes_pass_on_keeps_nobody_from_revoking(tmp_path, kind):
+    async with household(tmp_path) as house:
+        bob = await house.connect("bob")
+        malformed = encode_signed(sign(bob.keys.signing, kind, bob.home.network, b"\x91\x01"))
+        await house.lose("ann")
+        with closing(sqlite3.connect(house.network.root / "ann" / "state.db")) as state, state:
+            state.execute("INSERT INTO statements (digest, signed) VALUES (?, ?)", (digest_of(malformed), malformed))
+        await house.network.up("ann")
+        ann = await house.connect("ann")
+        assert malformed in (await ann.link.ask(ListStatements(b""), StatementList)).statements
+        assert (await revoke(ann, "bob")).changed

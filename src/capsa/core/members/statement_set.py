@@ -169,7 +169,11 @@ class StatementSet(Generic[R]):
         return kept, gone
 
     def _late(self, value: Kept) -> bool:
-        return value.signed.kind == KIND_NAMING and self.roster.comes_too_late(value.signed)
+        return (
+            isinstance(value, Statement)
+            and value.signed.kind == KIND_NAMING
+            and self.roster.comes_too_late(value.signed)
+        )
 
     def _add(self, digest: bytes, statement: Statement) -> None:
         self._statements[digest] = statement
