@@ -296,7 +296,7 @@ class WatchedFolder(Struct, frozen=True):
 class Peer(Struct, frozen=True):
     """A node of the network; `state` is alive, suspect or gone, `free` and `capacity` are bytes.
 
-    `away_until` is when it will be back, by its own word; None if it announced no absence.
+    `seen` is as in `MemberDevice`. `away_until` is when it will be back, by its own word, or None.
     """
 
     node: str

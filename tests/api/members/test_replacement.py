@@ -14,6 +14,7 @@ from capsa.api.health.doctor.network_checks import check_network
 from capsa.api.health.verdict import ask_health
 from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.members import replacement
+from capsa.api.members.network import ask_peers
 from capsa.api.members.replacement import list_replaceable, replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.members.roster import ask_members
@@ -53,6 +54,7 @@ async def test_a_lost_computer_is_listed_revoked_and_replaced_once(tmp_path):
         [lost] = await list_replaceable(new)
         assert (lost.node, lost.name, lost.files, lost.answers, lost.revoked) == (id_of(ann), "ann", 2, False, False)
         assert lost.seen is not None
+        assert {one.node: one.seen for one in await ask_peers(new)}[lost.node] == lost.seen
 
         first = await replace_computer(new, " ANN")
         known = (await new.roster()).statements

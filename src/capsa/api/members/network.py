@@ -9,6 +9,7 @@ from msgspec.structs import astuple
 
 from capsa.api.home import node_status
 from capsa.api.home.connection import HomeConnection
+from capsa.api.members.roster import ask_last_stored, last_seen
 from capsa.api.members.rotation import newest_secret
 from capsa.api.results import Balance, Invitation, OwnerBalance, Peer, moment_if, peer_of
 from capsa.core.control.status import Balance as AskBalance
@@ -28,8 +29,8 @@ _SEED_SIZE = 32
 
 async def ask_peers(connection: HomeConnection) -> list[Peer]:
     """Return every node that this one knows, itself first if it listens, the others by name."""
-    now = connection.clock.now()
-    return [peer_of(line, now) for line in await node_status.ask_peers(connection.link)]
+    now, stored = connection.clock.now(), await ask_last_stored(connection)
+    return [last_seen(peer_of(line, now), stored) for line in await node_status.ask_peers(connection.link)]
 
 
 async def ask_balance(connection: HomeConnection) -> Balance:

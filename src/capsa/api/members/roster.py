@@ -6,13 +6,14 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from difflib import get_close_matches
-from typing import Final
+from typing import Final, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import PeerLine, ask_peers
+from capsa.api.results import Peer
 from capsa.client.catalog.current import ask_heads
 from capsa.client.members import read_roster
 from capsa.core.catalog.heads import Head
@@ -58,19 +59,28 @@ class Member(Struct, frozen=True):
     leads: bool = False
 
 
+_Seen = TypeVar("_Seen", MemberDevice, Peer)
+
+
 async def ask_members(connection: HomeConnection, *, revoked: bool = False) -> list[Member]:
     """Return the members, each behind its inviter; with `revoked`, past members and devices as well."""
     roster = await read_roster(connection.link, connection.home.network)
     peers = {peer.node: peer for peer in await ask_peers(connection.link)}
+    now, stored = connection.clock.now(), await ask_last_stored(connection)
+    members = [member_of(entry, peers, now, roster) for entry in list_members(roster, revoked=revoked)]
+    return [replace(one, devices=tuple(last_seen(device, stored) for device in one.devices)) for one in members]
+
+
+async def ask_last_stored(connection: HomeConnection) -> dict[str, datetime]:
+    """Return when each computer of the owner last stored something, by its id."""
     now = connection.clock.now()
     heads = [Head.parse(head, connection.home.network) for head in await ask_heads(connection.link)]
-    stored = {format_id(head.device): moment(min(head.created, now)) for head in heads if head.created}
+    return {format_id(head.device): moment(min(head.created, now)) for head in heads if head.created}
 
-    def with_stores(device: MemberDevice) -> MemberDevice:
-        return replace(device, seen=max(filter(None, (device.seen, stored.get(device.node))), default=None))
 
-    members = [member_of(entry, peers, now, roster) for entry in list_members(roster, revoked=revoked)]
-    return [replace(one, devices=tuple(map(with_stores, one.devices))) for one in members]
+def last_seen(computer: _Seen, stored: Mapping[str, datetime]) -> _Seen:
+    """Return a computer as seen when it last answered or `stored`: a new home has never met the one that was lost."""
+    return replace(computer, seen=max(filter(None, (computer.seen, stored.get(computer.node))), default=None))
 
 
 def find_subjects(word: str, entries: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]) -> list[bytes]:
