@@ -98,3 +98,13 @@ async def test_files_of_a_computer_that_is_not_replaced_stay_until_it_is(tmp_pat
         assert await mirror(new, docs) == ([], {"docs/a": "another computer's"})
         await replace_computer(new, "ann")
         assert await mirror(new, docs) == (["docs/a"], {})
+
+
+async def test_a_look_at_the_files_in_another_place_does_not_end_the_mirror(tmp_path):
+    async with after_the_loss(tmp_path) as (_, new):
+        docs = await restored(new, "docs", tmp_path / "new")
+        await mirror(new, docs)
+        await restored(new, "docs", tmp_path / "elsewhere")
+        await mirror(new, docs)
+        (docs / "a").unlink()
+        assert await mirror(new, docs) == (["docs/a"], {})
