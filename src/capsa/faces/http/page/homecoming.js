@@ -68,7 +68,7 @@ export async function show(_place, main) {
       h("ul", { class: "items" }, own.map(folderRow)),
       ready.length > 0 && h("p", {}, button("Bring my folders back", () => act(ready, "/restorations"), { look: "primary", picture: "download" })),
       keys.passphrase && own.length > left.length && new Date(keys.until) - Date.now() < SOON_MS && h("p", { class: "actions" },
-        "A backup needs your keys, and they lock again soon.", button("Keep them open for 30 days …", () => unlockForLong().then(again, () => {}), { picture: "lock" })),
+        "A backup needs your keys, and they lock again soon.", button("Keep them open …", () => unlockForLong().then(again, () => {}), { picture: "lock" })),
       Object.entries(backups.on_problem).map(([name, command]) =>
         h("p", { class: "note" }, `When something was wrong, “${name}” ran `, h("span", { class: "mono" }, command.join(" ")), ". To run it here, set it as on_problem in capsa.toml.")));
     follow();
