@@ -141,6 +141,7 @@ def walk_the_keys(walk: Walk, opened: tuple[str, ...]) -> None:
         ("verify", ()),
         ("repair", ()),
         ("offload", ("small",)),
+        ("drill", ()),
         ("resume", ()),
         ("what-if", ("Ben",)),
         ("revoke", ("Ben",)),
@@ -336,6 +337,10 @@ def walk_the_way_back(walk: Walk, opened: tuple[str, ...]) -> None:
     has(walk("ann", "kit", "-o", kit, "--format", "text", *opened)[0], "path format")
     [made] = walk("ann", "kit", *opened)
     phrase, card = walk.write("phrase", made["phrase"]), walk("ann", "card")[0]["card"]
+    everything = ("--all", "--phrase-file", phrase, *opened)
+    drilled = run(walk.folder / "ann", "drill", *everything)
+    assert drilled.code in (0, 4) and drilled.last["words_checked"], drilled  # 4 while copies are on their way
+    walk.note("drill", everything)
     has(walk("again", "recover", "--kit", kit, "--no-passphrase")[0], "owner node network files answered warnings")
     [third] = walk("third", "recover", card, "--phrase-file", phrase, "--name", "spare", *opened)
     has(third, "owner node files answered")
@@ -347,6 +352,8 @@ def walk_the_way_back(walk: Walk, opened: tuple[str, ...]) -> None:
     assert (revoked["revoked"], revoked["name"]) == (third["node"], "spare")
     [again] = walk("ann", "revoke", third["node"], "--stolen", "--yes", *opened)
     assert revoked["secret"] and (again["changed"], again["secret"]) == (False, None)
+    assert not walk("ann", "revoke", third["node"], "--now", "--yes", *opened)[0]["changed"]
+    has(walk("ann", "revoke", third["node"], "--if-safe", "--yes", *opened)[0], "loss fetched hindrance")
     [replaced] = walk("again", "recover", "--replaces", "spare")
     assert replaced["replaced"] == third["node"]
     walk("ben", "revoke", "Ann", "--with-invitees", "--yes", code=7)
