@@ -13,7 +13,7 @@ import capsa
 from capsa.api.health.doctor.network_checks import check_network
 from capsa.api.health.verdict import ask_health
 from capsa.api.home.recovery_phrase import phrase_of
-from capsa.api.members import replacement
+from capsa.api.members import loss, replacement
 from capsa.api.members.network import ask_peers
 from capsa.api.members.replacement import list_replaceable, replace_computer
 from capsa.api.members.revoke import revoke
@@ -122,6 +122,21 @@ async def test_a_crash_after_the_revocation_is_healed_by_a_repeat(tmp_path, monk
         assert [one.revoked for one in await list_replaceable(new)] == [True]
         await replace_computer(new, "ann")
         assert await predecessors(new) == {house.network.node("ann")}
+
+
+async def test_a_lost_computer_is_replaced_before_the_long_look_at_what_it_took_with_it(tmp_path, monkeypatch):
+    async with household(tmp_path) as house:
+        await put(await house.connect("ann"), fill(tmp_path / "docs", "a"), copies=0)
+        await house.lose("ann")
+        new, foresee, replaced = await house.recover("new"), loss.foresee, []
+
+        async def watched(connection, nodes):
+            replaced.extend(await predecessors(connection))
+            return await foresee(connection, nodes)
+
+        monkeypatch.setattr(loss, "foresee", watched)
+        assert "docs/a" in (await replace_computer(new, "ann")).revocation.loss.names
+        assert replaced == [house.network.node("ann")]
 
 
 async def test_of_two_that_replace_one_computer_at_once_one_wins_and_the_other_is_told(tmp_path, monkeypatch):

@@ -7,8 +7,10 @@ from collections.abc import Container, Mapping
 from datetime import datetime
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.members.loss import try_to_foresee
 from capsa.api.members.revoke import Revocation, revoke
 from capsa.api.members.roster import ID_SHOWN, MemberDevice, ask_members, is_called
 from capsa.client.members import publish
@@ -77,15 +79,16 @@ async def replace_computer(connection: HomeConnection, name: str) -> Replacement
         )
     if heard.others and not heard.answered:
         raise UnreachableError("No member answers, so nothing was replaced.", "Try again when one is online.")
-    revocation = await revoke(connection, format_id(old))
-    roster = await _newest_roster(connection)  # revoking takes its time
+    revocation = await revoke(connection, format_id(old), now=True)  # it is silent: nothing can be fetched first
+    roster = await _newest_roster(connection)
     if roster.successor_of(old) == old:
         now = int(connection.clock.now())
         await publish(link, [replace_device(connection.keys.signing, home.network, old, home.node, created=now)])
         roster = await _newest_roster(connection)
     if roster.successor_of(old) != home.node:
         raise _replaced_by_another(old, roster)
-    return Replacement(devices[old].node, devices[old].name, revocation)
+    loss = await try_to_foresee(connection, {old}) if revocation.changed else None  # last, since it may take long
+    return Replacement(devices[old].node, devices[old].name, replace(revocation, loss=loss))
 
 
 async def _own_devices(connection: HomeConnection) -> tuple[Roster, dict[NodeId, MemberDevice]]:
