@@ -403,3 +403,15 @@ def test_files_are_counted_beside_a_snapshot_that_has_lost_its_list(story):
         assert (health.safety, health.files, health.lost) == ("lost", 2, 1)
 
     story(main)
+
+
+def test_a_lost_file_that_is_removed_is_not_missed_while_the_node_rests(story, monkeypatch):
+    async def main(ann):
+        stored = await ann.circle.put("ann", {"a": b"stays", "b": b"is lost"})
+        await lose_with_the_computer(ann, stored["b"].cap.root)
+        monkeypatch.setattr("capsa.node.control.standing.rest_after", lambda _: 600.0)
+        await ann.says("new", "lost")
+        await ann.circle.run("new", lambda client: anext(client.files.remover.remove(["b"])))
+        await ann.says("new", "safe", "Your file is safe")
+
+    story(main)

@@ -97,7 +97,10 @@ CASES = [
     (facts(count(safe=1, lost=1, marks=OLD), worst=Grade.SAFE, locked=True), "lost",
      "One file could not be found on any computer at the last count (13:59).",
      f"Run 'capsa verify' to see which. {UNLOCK}"),
-    (facts(count(safe=30_000, lost=1, marks=OLD), worst=Grade.SAFE), "lost",
+    (facts(count(safe=30_000, lost=1, marks=OLD), worst=Grade.SAFE), "working",
+     "Your files have changed since the last count (13:59), which did not find everything.",
+     "Run 'capsa doctor' to count the files."),
+    (facts(count(safe=30_000, lost=1, marks=Marks(b"heads")), worst=Grade.SAFE), "lost",
      "One file could not be found on any computer at the last count (13:59).",
      "Run 'capsa verify' to see which. Run 'capsa doctor' to count the files."),
     (facts(None, worst=Grade.UNKNOWN, locked=True), "risk",
@@ -175,6 +178,7 @@ def test_the_owner_is_told_of_missing_copies_whatever_else_the_sentence_says():
     assert not judge(facts(count(safe=2, uncopied=1), wanted=0), NOW).problems
     assert Problem.COPIES in judge(facts(count(alone=2, uncopied=1)), NOW).problems
     assert Problem.COPIES in judge(facts(count(alone=2), searching=True), NOW).problems
+    assert Problem.COPIES in judge(facts(count(lost=1, marks=OLD)), NOW).problems
 
 
 def test_times_are_told_as_people_do() -> None:

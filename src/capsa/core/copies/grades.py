@@ -126,7 +126,7 @@ class Standing(Message, frozen=True, array_like=True):
     Those that lack copies are to be on up to `wanted` other nodes. `entries` are those of all catalogs. `uploading`: a
     put is under way. `searching`: the members are being asked for the claims of the owner's other computers.
     `unchecked`: one of these has a head of which neither itself nor a count showed that the node knows all claims.
-    `count` is the last one; while the node is `resting` from it, no other should be made.
+    `count` is the last one; while the node is `resting` from it, only an outdated loss is worth another.
     """
 
     code = 251
@@ -147,9 +147,17 @@ class Standing(Message, frozen=True, array_like=True):
         return self.count if self.count is not None and self.count.marks == self.marks else None
 
     @property
+    def is_loss_outdated(self) -> bool:
+        """Whether the last count missed something, and the catalog has changed since: it may be needed no more."""
+        return (
+            self.count is not None and self.count.worst >= Grade.UNKNOWN and self.count.marks.heads != self.marks.heads
+        )
+
+    @property
     def is_count_due(self) -> bool:
         """Whether the files should be counted now. During a put or a search, the result would be outdated at once."""
-        return not (self.uploading or self.searching or self.resting) and (self.unchecked or self.current is None)
+        resting = self.resting and not self.is_loss_outdated
+        return not (self.uploading or self.searching or resting) and (self.unchecked or self.current is None)
 
 
 def is_passing(count: FileCount, before: FileCount | None, standing: Standing) -> bool:

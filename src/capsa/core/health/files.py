@@ -125,8 +125,11 @@ def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None, now:
     if count is None:  # it may be the rest of a put that never ended
         sentence = "Some data is on no computer that answers; whether files need it is not known."
         return FileJudgment(Safety.RISK, sentence, _count_anew(facts), is_problem=True)
-    old = count is not facts.standing.current
-    when = f" at the last count ({tell_since(now, moment(count.at))})" if old else ""
+    old, last = count is not facts.standing.current, f"the last count ({tell_since(now, moment(count.at))})"
+    if facts.standing.is_loss_outdated and not facts.locked:
+        sentence = f"Your files have changed since {last}, which did not find everything."
+        return FileJudgment(Safety.WORKING, sentence, _count_anew(facts), is_problem=True)
+    when = f" at {last}" if old else ""
     if grade is Grade.UNKNOWN and facts.silent:
         unknown = f"{_some(count, '', grade)} could not be found{when}."
         judged = _judge_waiting(facts, facts.silent, unknown, now, is_problem=True)
