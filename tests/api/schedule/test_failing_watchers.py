@@ -231,7 +231,7 @@ def test_a_folder_that_was_added_without_a_restart_is_named_after_a_day(tmp_path
     (tmp_path / "capsa.toml").write_text('[[keep]]\nfolder = "/photos"\n')
     written = (tmp_path / "capsa.toml").stat().st_mtime
     assert not faults(tmp_path, written + HOUR)
-    assert "not restarted" in faults(tmp_path, written + DAY)[0]
+    assert "did not run since the folder was added" in faults(tmp_path, written + DAY)[0]
 
 
 def test_a_schedule_follows_the_time_zone(tmp_path, monkeypatch):
