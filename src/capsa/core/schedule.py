@@ -132,8 +132,9 @@ def describe_gap(rule: FolderRule, history: FolderHistory, now: float, zone: tzi
         unread = "the node is still at it, or did not run since the folder was added"
         return f"{rule.key} was never backed up: {history.problem or unread}"
     why = history.problem or "the node did not run, or is still at it"
-    day = datetime.fromtimestamp(history.kept, UTC).astimezone(zone)
-    return f"{rule.key} not backed up since {day:{'%A' if 0 <= now - history.kept < 6 * DAY else '%Y-%m-%d'}}: {why}"
+    day, today = (datetime.fromtimestamp(time, UTC).astimezone(zone) for time in (history.kept, now))
+    form = "%H:%M" if day.date() == today.date() else "%A" if 0 <= now - history.kept < 6 * DAY else "%Y-%m-%d"
+    return f"{rule.key} not backed up since {day:{form}}: {why}"
 
 
 def describe_slower(reason: str) -> str:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import math
 
+from msgspec.structs import replace
+
 from capsa.core.drill import DrillHistory
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.schedule import FolderHistory, FolderRule, describe_failures, describe_gap, is_overdue, next_run_by
@@ -22,6 +24,8 @@ def check_backup(
     rule: FolderRule, history: FolderHistory, now: float, *, unreadable: str = "", open_until: float = math.inf
 ) -> Finding:
     """Check a folder that may be `unreadable` now, for this reason; a run has the keys `open_until` a Unix time."""
+    if history.locked and open_until > now:
+        history = replace(history, problem="the keys were locked at the last try")
     if is_overdue(rule, history, now):
         return Finding("backup", Level.ERROR, f"{describe_gap(rule, history, now)}.")
     if history.problem:
