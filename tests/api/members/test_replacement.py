@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
+import subprocess
+import sys
 from contextlib import closing
 from dataclasses import replace
 
@@ -177,6 +179,11 @@ async def test_a_revoked_computer_that_is_found_says_so_and_gives_up_what_it_nev
         await until(knows)
         stored = await house.command("ann", "put", "-r", str(fill(tmp_path / "late", "note")))
         assert (stored.code, "probably revoked" in stored.stderr) == (4, True)
+        put = [sys.executable, "-m", "capsa", "--home", ann.home.root, "put", tmp_path / "late" / "note"]
+        shown = await asyncio.to_thread(subprocess.run, put, capture_output=True, text=True, check=False)
+        assert "members refuse the others" in shown.stdout
+        findings, _ = await check_network(ann.home.root, DiskFacts(10**12, 10**12))
+        assert not {"peers", "roads"} & {finding.name for finding in findings}
         health = await ask_health(ann)
         assert "probably revoked" in health.sentence and health.safety != "safe"
         assert (await house.command("ann", "get", "-r", ".", "-o", str(tmp_path / "rescued"))).code == 0

@@ -12,6 +12,7 @@ from capsa.core.control.status import NamedNode, PeerLine, SlowedOwner, StatusRe
 from capsa.core.copies.grades import FileCount, Grade, Marks, Standing
 from capsa.core.health.alarms import Problem
 from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT
 from capsa.core.health.files import FileFacts, Safety, tell_end, tell_since
 from capsa.core.health.verdict import HealthFacts, judge
 
@@ -157,6 +158,12 @@ def test_what_is_amiss_with_the_node_is_told_first(changes, safety, says, proble
     assert verdict.sentence.startswith(says)
     assert [reason.startswith(says) for reason in verdict.reasons] == [True]
     assert verdict.problems == ({problem: verdict.reasons[0]} if problem else {})
+
+
+def test_a_computer_that_is_shut_out_does_not_say_that_the_others_are_off():
+    verdict = judge(facts(count(asleep=2, alone=1), NIGHT, alive=0, status={"shut_out": True}), NOW)
+    assert verdict.sentence == f"{SHUT_OUT} This computer cannot tell whether your files are safe at the others."
+    assert (verdict.safety, verdict.advice, set(verdict.problems)) == (Safety.RISK, RESCUE, {Problem.COPIES})
 
 
 def test_a_lost_file_stays_the_worst_of_many_problems():

@@ -89,6 +89,9 @@ def judge_files(facts: FileFacts, now: datetime) -> FileJudgment:
     """Return how safe the files are; times are told in the time zone of `now`."""
     standing, (grade, count) = facts.standing, weigh(facts.standing)
     lacking = grade >= Grade.SHORT and standing.wanted > 0
+    if facts.status.shut_out:  # the others seem to be off, and are not
+        sentence = "This computer cannot tell whether your files are safe at the others."
+        return FileJudgment(Safety.WORKING, sentence, is_problem=True)
     if standing.searching and facts.status.alive and not (count and grade >= Grade.UNKNOWN):
         return FileJudgment(Safety.WORKING, "The other computers are being asked for your files.", "", lacking)
     if grade >= Grade.UNKNOWN:

@@ -90,6 +90,7 @@ class PutReport(Report):
         serving: bool,
         wait: bool = True,
         retain_until: int = 0,
+        shut_out: bool = False,
     ) -> None:
         """Begin; `serving` is whether the home's node goes on running, and `wait` and `retain_until` were asked for.
 
@@ -99,6 +100,8 @@ class PutReport(Report):
         self._shown = is_terminal(sys.stdout)
         self._later = "the node makes the others" if serving else "'capsa up' makes the others"
         self._later += ", and 'capsa wait' waits for them" if serving and not wait else ""
+        if shut_out:
+            self._later = "members refuse the others"
         self._many = many
         self._retain_until = retain_until
         self._retained_longer = 0

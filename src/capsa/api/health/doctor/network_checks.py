@@ -82,9 +82,10 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> tuple[list[Findi
             findings.append(machine.check_capacity(capacity=facts.capacity, used=facts.used, disk=disk))
             if status.admitted:  # else it does not even let itself in
                 findings.append(own.result())
-        findings += judge.check_peers([_peer(line) for line in others], copies=facts.copies, owners=facts.owners)
-        findings += judge.check_answers(answers.result())
-        findings += check_routes(routes.result())
+        if not status.shut_out:  # else the verdict says why nobody answers
+            findings += judge.check_peers([_peer(line) for line in others], copies=facts.copies, owners=facts.owners)
+            findings += judge.check_answers(answers.result())
+            findings += check_routes(routes.result())
         findings += judge.check_secret([_called(node) for node in await _without_secret(link)])
         findings += await _successions(connection)
         patience.reschedule(None)  # a million files take their time

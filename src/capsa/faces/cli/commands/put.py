@@ -207,6 +207,7 @@ async def _put_once(
             serving=facts.serving,
             wait=how.wait,
             retain_until=how.retain_until,
+            shut_out=facts.shut_out,
         )
         async with nullcontext() if dry_run else progress.watching(connection, wanted=wanted):
             async for result in put_sources(
