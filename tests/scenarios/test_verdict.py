@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from capsa.api.health.verdict import ask_health
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
+from capsa.client.copies.offload import FileOffloader
 from capsa.client.members import publish, read_roster
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.puts.upload import Upload
@@ -29,7 +30,7 @@ from capsa.node.peer_handlers import PeerHandlers
 from capsa.stores.segments import SegmentStore
 from capsa.testing.swarm.snapshots.cast import MemoryNotes
 from capsa.testing.world.inspection import forget_block, lose_store
-from capsa.testing.world.members import SHAPE, TIMING, Circle
+from capsa.testing.world.members import PAGE_SIZE, SHAPE, TIMING, Circle
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import simulate
 from tests.scenarios.test_gaps import snapshots_of
@@ -415,3 +416,31 @@ def test_a_lost_file_that_is_removed_is_not_missed_while_the_node_rests(story, m
         await ann.says("new", "safe", "Your file is safe")
 
     story(main)
+
+
+def test_an_offloaded_file_whose_holders_stay_off_is_not_called_lost(story):
+    async def main(ann):
+        old = ann.circle.members["ann"]
+
+        async def offload(client):
+            contents = await client.files.catalog.contents()
+            offloader = FileOffloader(client.link, contents, home=old.device.node, small=PAGE_SIZE)
+            assert (await anext(offloader.offload(["film"]))).error is None
+
+        ann.circle.change("ann", timing=replace(QUICK, repair_after=30.0))
+        await ann.off("ann", "dora")
+        await ann.on("ann")
+        await ann.put("ann", "film")
+        await ann.circle.run("ann", offload)
+        await ann.says("ann", "safe")
+        await ann.off("ben", "cleo")
+        await ann.on("dora")
+        await asyncio.sleep(60)
+        health = await ann.says("ann", "working", "One file could not be found.")
+        assert (health.lost, health.unknown) == (0, 1)
+        gone = [ann.circle.members[name].keys.owner for name in ("ben", "cleo")]
+        statements = [revoke(old.keys.signing, ann.circle.network, subject=one, created=int(START)) for one in gone]
+        await ann.circle.run("ann", lambda client: publish(client.link, statements))
+        await ann.says("ann", "lost")
+
+    story(main, "ann ben cleo dora")

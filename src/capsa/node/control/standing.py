@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from capsa.core.control.commands import Done
 from capsa.core.copies import grades as g
 from capsa.core.copies.grades import Grade, KeptCount, Marks, grade_own, rest_after
-from capsa.core.copies.holder_status import SILENT
+from capsa.core.copies.holder_status import SILENT, HolderStatus
 from capsa.errors import DiskError, NoSpaceError, ProtocolError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -69,7 +69,7 @@ class StandingHandlers(Component):
         grades |= {fault.grade for fault in faults}
         grades |= {grade for grade, so in ((Grade.ASLEEP, asleep), (Grade.UNCOPIED, self._uncopied[1])) if so}
         lacking = [fault for fault in faults if fault.grade > Grade.ASLEEP]
-        parts = 0
+        parts, members = 0, len(self._members.others())
         with suppress(DiskError):  # the status tells of that
             parts = len(await self._storage.store.parts(self._config.owner)) if others else 0
         silent = sorted(node for node, status in statuses.items() if status in SILENT and Grade.ASLEEP in grades)
@@ -78,7 +78,7 @@ class StandingHandlers(Component):
         marks = Marks(
             _hash(digests),
             _hash(sorted(others), may_name, short, lacking, whole, self._uncopied[1]),
-            _hash(parts, len(self._census), silent, await self._is_sure(), self._search.unasked),
+            _hash(parts, len(self._census), members, silent, await self._is_sure(), self._search.unasked),
         )
         return g.Standing(
             worst=max((*grades, Grade.SAFE if whole else Grade.SHORT)),
@@ -112,11 +112,15 @@ class StandingHandlers(Component):
         offloaded = await self._on_disk(self._state.offloaded.whole, claims)
         watched, whole, sure = await self._census.grade(claims), await self._is_whole(), await self._is_sure()
         grades, unasked = [], self._search.unasked
-        for claim, blocks, status, found in zip(claims, message.blocks, own, counted, strict=True):
+        everyone = dict.fromkeys(self._members.others(), HolderStatus.OFFLINE)
+        is_any_gone = any(status is not None and not status.durable for status in own)
+        hoped = (await self._on_disk(self._copies.statuses, claims, everyone))[0] if is_any_gone else own
+        for claim, blocks, status, hope, found in zip(claims, message.blocks, own, hoped, counted, strict=True):
             grade, known = watched.get(claim, (Grade.UNKNOWN, 0))
             if status is not None and found >= blocks:
                 grade = grade_own(status, at_home=claim not in offloaded, whole=whole)
-                grade = min(grade, Grade.UNKNOWN) if unasked else grade  # they may have what a revoked computer stored
+                # The unasked may have what a revoked computer stored, and holders that are off for long may return.
+                grade = min(grade, Grade.UNKNOWN) if unasked or (hope and hope.offline) else grade
             elif grade is Grade.UNKNOWN or known < blocks:
                 grade = Grade.LOST if sure else Grade.UNKNOWN
             grades.append(grade)
