@@ -444,3 +444,13 @@ def test_an_offloaded_file_whose_holders_stay_off_is_not_called_lost(story):
         await ann.says("ann", "lost")
 
     story(main, "ann ben cleo dora")
+
+
+def test_snapshots_without_a_current_file_are_something_stored(story):
+    async def main(ann):
+        await ann.put("ann", "a")
+        await ann.circle.run("ann", lambda client: snapshots_of(client).make())
+        await ann.circle.run("ann", lambda client: anext(client.files.remover.remove(["a"])))
+        await ann.says("ann", "safe", "Your snapshots are safe at ben's.")
+
+    story(main)

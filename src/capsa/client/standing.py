@@ -51,7 +51,8 @@ async def count_files(link: HomeLink, contents: CurrentContents, standing: Stand
             rest = rest if is_file else max(rest, grade)
     if contents.gaps or contents.awaited:
         rest = max(rest, Grade.UNKNOWN)
-    count = FileCount(tuple(files), rest, standing.marks, int(now))
+    only_snapshots = not any(files) and rest < Grade.UNKNOWN and bool(await read_snapshots(link, contents))
+    count = FileCount(tuple(files), rest, standing.marks, int(now), only_snapshots)
     await link.ask(KeepCount(count, round(1000 * (loop.time() - began))), Done)
 
 

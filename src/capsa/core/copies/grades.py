@@ -97,12 +97,14 @@ class FileCount(Struct, frozen=True, array_like=True):
     """How many current `files` had each grade, `at` a Unix time.
 
     `rest` is the worst grade of all else that the catalog needs: earlier versions, snapshots, and its own pages.
+    `only_snapshots`: there are some, and no current file.
     """
 
     files: Annotated[tuple[Count, ...], Meta(min_length=_GRADES, max_length=_GRADES)]
     rest: Grade = Grade.SAFE
     marks: Marks = Marks()
     at: Count = 0
+    only_snapshots: bool = False
 
     @property
     def worst(self) -> Grade:

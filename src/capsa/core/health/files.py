@@ -106,7 +106,8 @@ def judge_files(facts: FileFacts, now: datetime) -> FileJudgment:
         return _judge_lacking(facts, count, now)
     if standing.uploading:
         return FileJudgment(Safety.WORKING, "Files are being stored.", _leave_on(facts))
-    if not standing.entries or (count is not None and not any(count.files) and not standing.unchecked):
+    only_snapshots = count is not None and count.only_snapshots
+    if not standing.entries or (count is not None and not (any(count.files) or only_snapshots or standing.unchecked)):
         return FileJudgment(Safety.EMPTY, "Nothing is stored yet.", "" if facts.others else _INVITE)
     if standing.unchecked:
         sentence = "The files from your other computers have not been counted since they changed."
@@ -117,6 +118,7 @@ def judge_files(facts: FileFacts, now: datetime) -> FileJudgment:
         return _judge_waiting(facts, off, f"{_some(count, 'has', grade)} copies there.", now)
     files = sum(count.files) if count else 0
     yours = "Your file is" if files == 1 else f"Your {files:,} files are" if files else "Your files are"
+    yours = "Your snapshots are" if only_snapshots else yours
     friends = [line for line in off if line.owner != facts.owner]
     return FileJudgment(Safety.SAFE, f"{yours} safe {_where(facts)}. {_tell_silence(facts, friends, now)}".strip())
 
