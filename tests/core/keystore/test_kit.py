@@ -126,6 +126,15 @@ def test_a_mistyped_card_is_told_by_its_line(number: int, slip: Callable[[str], 
             parse_card(text.replace(f"  {groups}  ", f"  {slip(groups)}  "))
 
 
+def test_the_lines_are_found_without_their_heading_among_the_words() -> None:
+    words, lines = " ".join(WORDS), _typed(KIT.lines)
+    for text in (TEXT.replace("capsa-card:", ""), f"{words}\r\n{lines.upper()}", f"{lines}{words}"):
+        assert (parse_card(text), read_phrase(text)) == (KIT.card, ENTROPY)
+    for number, groups, _ in KIT.lines[:3]:
+        with pytest.raises(UsageError, match=f"^Line {number} of the contact card"):
+            parse_card(f"{words}\n{lines}".replace(groups, "ab"[groups[0] == "a"] + groups[1:]))
+
+
 def test_lines_that_are_left_out_or_swapped_are_told() -> None:
     first, second, third, *rest = KIT.lines
     for lines in ([first, third, *rest], [first, third, second, *rest], [first, (2, *third[1:]), *rest]):

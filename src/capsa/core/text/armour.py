@@ -36,6 +36,8 @@ _BEGINNING: Final = re.compile(
 )
 """A scheme, maybe broken at its dash, or with the dash of a word processor."""
 _PIECE: Final = re.compile(r"[a-z0-9]+", re.ASCII | re.IGNORECASE)
+_FIRST_LINE: Final = re.compile(r"^[ \t>]*+(?:1[ \t.):]*+)?(?:\w{5}[ \t]*+){8}\w{3}\s", re.ASCII | re.MULTILINE)
+"""How numbered lines begin that were typed without the scheme."""
 _MEANT_LENGTH: Final = 16
 """With fewer letters behind it, a scheme within a text is only mentioned."""
 _DIGITS: Final = re.compile("[^a-z2-7]")
@@ -57,6 +59,11 @@ def has_scheme(scheme: str, text: str) -> bool:
         not _PIECE.search(text, 0, begins) or len("".join(_pieces(text[ends:stops], _MEANT_LENGTH))) >= _MEANT_LENGTH
         for begins, ends, stops in _places(scheme, text)
     )
+
+
+def has_card(text: str) -> bool:
+    """Whether a card is meant in `text`: by its scheme, or as numbered lines."""
+    return has_scheme(SCHEME_CARD, text) or _FIRST_LINE.search(text) is not None
 
 
 def unarmour(scheme: str, text: str, *, size_max: int) -> bytes:
@@ -136,8 +143,9 @@ def _typed_card(text: str, size_max: int) -> bytes | None:
     """Return the data of a card in numbered lines, if there is one; `UsageError` names the line that is wrong."""
     *_, shown = readings(text)
     headed = [shown[begins:ends] for _, begins, ends in islice(_places(SCHEME_CARD, shown), _TYPED_MAX)]
+    bare = [shown[line.start() :] for line in islice(_FIRST_LINE.finditer(shown), _TYPED_MAX)]
     error = None
-    for part in headed or [shown]:
+    for part in headed or [shown, *bare]:
         typed = "".join(_pieces(part, _length(size_max)))
         lines = read_lines(typed)
         body = lines.text + lines.rest[:LINE_LENGTH]
@@ -146,7 +154,7 @@ def _typed_card(text: str, size_max: int) -> bytes | None:
                 return data[:-CHECKSUM_SIZE]
         if lines.right and not lines.rest:
             error = UsageError(f"The contact card goes on after line {lines.right}.", "Type the other lines, too.")
-        elif lines.right or (headed and typed.startswith("1")):
+        elif lines.right or ((headed or bare) and typed.startswith("1")):
             error = UsageError(
                 f"Line {lines.right + 1} of the contact card is missing or mistyped.",
                 "Compare it with the paper, from its number to its last three characters.",

@@ -11,6 +11,7 @@ import pytest
 
 from capsa.core.members.cards import Contact, format_card, make_card, parse_card
 from capsa.faces.cli.demo.processes import NodeProcess, Outcome
+from tests.core.keystore.test_kit import KIT, TEXT
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import Network, start, until_alive
 from tests.faces.cli.terminals import AtTerminal
@@ -141,6 +142,13 @@ def test_what_cannot_be_recovered_leaves_nothing(network: Network, tmp_path: Pat
         assert outcome.last["answered"] >= 3
     assert run(network.home("ben"), "recover", card, "--phrase-file", str(tmp_path / "anns")).code == 7
     assert (network.home("ben") / "home.json").exists()
+
+
+@pytest.mark.parametrize("heading", ["capsa-card:", ""])
+def test_a_typing_error_in_a_kit_is_to_be_compared_with_the_paper(tmp_path: Path, heading: str) -> None:
+    (tmp_path / "kit").write_text(TEXT.replace("capsa-card:", heading).replace(KIT.lines[2][1], "x" * 40))
+    told = run(tmp_path / "anew", "recover", "--kit", str(tmp_path / "kit"))
+    assert (told.code, "Line 3 of" in told.stderr, "Compare it with the paper" in told.stderr) == (2, True, True)
 
 
 def test_a_kit_never_replaces_a_file(tmp_path: Path) -> None:

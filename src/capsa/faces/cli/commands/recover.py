@@ -19,7 +19,7 @@ from capsa.api.schedule.backups import list_backups
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import ContactCard, parse_card_or_invite
-from capsa.core.text.armour import SCHEME_CARD, has_scheme
+from capsa.core.text.armour import SCHEME_CARD, has_card, has_scheme
 from capsa.core.text.quantities import count_of
 from capsa.errors import UsageError
 from capsa.faces.cli.commands.init import ids_of, show_ids
@@ -175,9 +175,9 @@ def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
     try:
         return entropy, _card(kit)
     except UsageError as error:
-        problem = error.message if has_scheme(SCHEME_CARD, kit) else "This kit has no contact card."
-        hint = "Ask any member for another ('capsa card'), and give it as CARD in addition to --kit."
-        raise UsageError(problem, hint) from None
+        problem, advice = (error.message, error.hint) if has_card(kit) else ("This kit has no contact card.", "")
+        hint = f"{advice} A card from any member ('capsa card') does as well: give it as CARD in addition to --kit."
+        raise UsageError(problem, hint.strip()) from None
 
 
 def _card_text(given: str | None) -> str:
