@@ -165,6 +165,14 @@ def test_the_longest_kit_is_one_sheet(browser: Browser, paper: str) -> None:
         assert len(re.findall(rb"/Type\s*/Page\b", sheet.pdf(format=paper))) == 1
 
 
+@pytest.mark.parametrize("width", [720, 1200])
+def test_the_screen_shows_the_lines_of_a_kit_whole(browser: Browser, width: int) -> None:
+    with browser.new_context(viewport={"width": width, "height": 900}) as context:
+        sheet = context.new_page()
+        sheet.set_content(draw_kit(long_kit()))
+        assert sheet.locator("pre").evaluate("(lines) => lines.scrollWidth - lines.clientWidth") == 0
+
+
 PHOTOS: Final = {
     "the whole sheet": "",
     "askew": "transform: scale(1.6) rotate(31deg)",

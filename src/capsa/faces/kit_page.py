@@ -16,7 +16,7 @@ _STYLE: Final = """
 @page { margin: 12mm 16mm; }
 * { box-sizing: border-box; }
 html { background: #fff; color: #111; }
-body { font: 10pt/1.3 Georgia, "Times New Roman", serif; max-width: 178mm; margin: 0 auto; padding: 1em; }
+body { font: 10pt/1.3 Georgia, "Times New Roman", serif; max-width: 190mm; margin: 0 auto; padding: 1em; }
 h1 { font-size: 17pt; margin: 0 0 .2em; }
 h2 { font-size: 11.5pt; margin: .7em 0 .3em; border-bottom: 1px solid #999; }
 p { margin: .3em 0; }
@@ -33,7 +33,7 @@ code, pre, .words, .facts td { font-family: "DejaVu Sans Mono", Menlo, Consolas,
 .card pre { margin: 0; line-height: 1.22; overflow-x: auto; }
 ol { margin: .3em 0; padding-left: 1.4em; }
 @media print { body { max-width: none; padding: 0; } }
-@media screen and (max-width: 44em) {
+@media screen and (max-width: 47em) {
   .card { grid-template-columns: minmax(0, 1fr); }
   .words tr { display: grid; grid-template-columns: 1fr 1fr; }
 }
