@@ -164,6 +164,7 @@ def test_a_computer_that_is_shut_out_does_not_say_that_the_others_are_off():
     verdict = judge(facts(count(asleep=2, alone=1), NIGHT, alive=0, status={"shut_out": True}), NOW)
     assert verdict.sentence == f"{SHUT_OUT} This computer cannot tell whether your files are safe at the others."
     assert (verdict.safety, verdict.advice, set(verdict.problems)) == (Safety.RISK, RESCUE, {Problem.COPIES})
+    assert "if you were revoked yourself, ask for a new invite" in verdict.advice
 
 
 def test_a_lost_file_stays_the_worst_of_many_problems():

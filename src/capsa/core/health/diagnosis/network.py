@@ -22,7 +22,8 @@ _TOLD_SECONDS: Final = 30 * 86400
 SHUT_OUT: Final = "Members refuse this computer: it was probably revoked, and nothing that it stores reaches them."
 RESCUE: Final = (
     "Check that with 'capsa members --all' on another computer. Before you delete this home, run 'capsa get -r . -o "
-    "rescued' here: some files may be only on this disk. To use this computer again, run 'capsa recover' in a new home."
+    "rescued' here: some files may be only on this disk. To use this computer again, run 'capsa recover' in a new "
+    "home; if you were revoked yourself, ask for a new invite."
 )
 
 
