@@ -388,3 +388,16 @@ def test_a_sold_computer_leaves_all_its_claims_on_the_same_blocks(among, goes):
         await asyncio.sleep(60)
         await net.at("ann", empty_bin)
         assert (await net.at("ann", predict, ["ben"])).safe
+
+
+def test_an_owner_keeps_her_name_when_her_first_computer_is_gone(among):
+    @among("ann ben")
+    async def story(net):
+        await net.put("ann", "film")
+        await net.switch_off("ann")
+        await net.add("third", of="ann")
+        await net.at("third", revoke, net.node("ann"))
+        await asyncio.sleep(20)
+        assert [one.name for one in (await net.at("ben", predict, ["Ann"])).nodes] == ["third"]
+        assert [one.name for one in await net.at("ben", evict, ["Ann"])] == ["ann"]
+        assert await net.at("ben", evict, ["third"], undo=True) == []

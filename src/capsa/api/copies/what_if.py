@@ -9,6 +9,7 @@ from capsa.api.home.node_status import ask_peers
 from capsa.api.members.loss import foresee
 from capsa.api.members.roster import find_nodes
 from capsa.api.results import Loss
+from capsa.client.members import read_roster
 from capsa.core.ids import NodeId
 from capsa.errors import UsageError
 
@@ -18,8 +19,8 @@ async def predict(connection: HomeConnection, names: Iterable[str]) -> Loss:
 
     Raises `NotFoundError` and `UsageError` as `find_nodes`.
     """
-    peers = await ask_peers(connection.link)
-    lost = {NodeId(peer.node) for name in names for peer in find_nodes(name, peers)}
+    peers, roster = await ask_peers(connection.link), await read_roster(connection.link, connection.home.network)
+    lost = {NodeId(peer.node) for name in names for peer in find_nodes(name, peers, roster.name_of)}
     if not lost:
         raise UsageError("No node was named.", "Name a node, an owner or a zone, as 'capsa peers' lists them.")
     return await foresee(connection, lost)

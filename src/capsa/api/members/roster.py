@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from difflib import get_close_matches
 from typing import Final, TypeVar
@@ -17,7 +17,7 @@ from capsa.api.results import Peer
 from capsa.client.catalog.current import ask_heads
 from capsa.client.members import read_roster
 from capsa.core.catalog.heads import Head
-from capsa.core.ids import format_id
+from capsa.core.ids import OwnerId, format_id
 from capsa.core.members.member_list import DeviceEntry, MemberEntry, list_members
 from capsa.core.members.roster import Roster
 from capsa.core.text.times import moment
@@ -143,15 +143,19 @@ def device_of(device: DeviceEntry, peers: Mapping[bytes, PeerLine], now: float) 
     return MemberDevice(format_id(device.node), name, moment(device.since), seen, state, successor)
 
 
-def find_nodes(word: str, peers: Sequence[PeerLine]) -> list[PeerLine]:
-    """Return the nodes that a word names, in upper or lower case.
+def find_nodes(
+    word: str, peers: Sequence[PeerLine], name_of: Callable[[OwnerId], str] = lambda _: ""
+) -> list[PeerLine]:
+    """Return the nodes that a word names, in upper or lower case; by the `name_of` their owner if no node has that.
 
     Raises `NotFoundError` if it names nothing, `UsageError` if it could mean different nodes.
     """
     wanted = word.strip().casefold()
     meanings: defaultdict[tuple[str, bytes], set[bytes]] = defaultdict(set)
+    owners = {peer.node: name_of(OwnerId(peer.owner)) for peer in peers}
+    is_taken = any(wanted in (peer.name.casefold(), peer.zone.casefold()) for peer in peers)
     for peer in peers if wanted else ():
-        if peer.name.casefold() == wanted:
+        if (peer.name if is_taken else owners[peer.node]).casefold() == wanted:
             meanings["name", peer.owner].add(peer.node)
         if peer.zone.casefold() == wanted:
             meanings["zone", b""].add(peer.node)
@@ -160,7 +164,7 @@ def find_nodes(word: str, peers: Sequence[PeerLine]) -> list[PeerLine]:
                 meanings[kind, identifier].add(peer.node)
     different = {frozenset(nodes) for nodes in meanings.values()}
     if not different:
-        known = {name.casefold(): name for peer in peers for name in (peer.name, peer.zone) if name}
+        known = {name.casefold(): name for peer in peers for name in (peer.name, peer.zone, owners[peer.node]) if name}
         near = " or ".join(f"'{known[name]}'" for name in get_close_matches(wanted, known))
         hint = f"Did you mean {near}?" if near else "'capsa peers' lists them."
         raise NotFoundError(f"No node, owner or zone is called {word!r}.", hint)
