@@ -401,3 +401,20 @@ def test_an_owner_keeps_her_name_when_her_first_computer_is_gone(among):
         assert [one.name for one in (await net.at("ben", predict, ["Ann"])).nodes] == ["third"]
         assert [one.name for one in await net.at("ben", evict, ["Ann"])] == ["ann"]
         assert await net.at("ben", evict, ["third"], undo=True) == []
+
+
+def test_who_leaves_counts_a_block_once_however_many_claims_keep_it(among):
+    @among("ann ben")
+    async def story(net):
+        await net.put("ann", "twin", data=await net.put("ann", "film"))
+        await net.at("ann", make_snapshot)
+        await asyncio.sleep(20)
+        kept, seen = (await net.at("ben", ask_balance)).kept_for, []
+
+        async def follow(home):
+            async for one in leave(home):
+                seen.append(one)
+
+        with pytest.raises(RefusedError, match="No other node takes"):
+            await net.at("ben", follow)
+        assert LARGE < seen[-1].stuck <= kept < 2 * LARGE and max(one.moving for one in seen) <= kept

@@ -181,25 +181,25 @@ class Rebalancer(Component):
 
     async def _move_everything(self, departure: Backlog) -> None:
         """Move all that is here for others, as far as others take it, and count what only this node would keep."""
-        sizes = dict[bytes, int]()
+        sizes, seen = dict[bytes, int](), set[BlockId]()
         for digest in await self._store.parts():
             if (part := await self._storage.readable_part(digest)) is None:
                 continue
             if part.owner == self._config.owner:
                 sizes[digest] = 0
             elif self._peers.members.roster.is_member(part.owner):  # no node takes a former member's
-                sizes[digest] = distinct_size(part, await self._survey.claimed_here(part))
+                sizes[digest] = _size_of_new(part, await self._survey.claimed_here(part), seen)
         if not departure.looked:
             departure.moving = sum(sizes.values())
-        stuck = 0
+        stuck, seen = 0, set()
         for digest, size in sizes.items():
             if self.departure is not departure:  # it was called off
                 return
             if (part := await self._storage.readable_part(digest)) is not None:
-                if size:
+                if part.owner != self._config.owner and await self._survey.claimed_here(part):
                     with _staying():
                         await self._move(part, surplus=False)
-                stuck += await self._leave_behind(part, departure)
+                stuck += _size_of_new(part, await self._leave_behind(part, departure), seen)
             departure.moving = max(0, departure.moving - size)
         departure.moving, departure.stuck, departure.looked = 0, stuck, True
 
@@ -298,8 +298,8 @@ class Rebalancer(Component):
                 await self._storage.segments.give_up(sorted(free), part.owner, claims)
             return sum(sizes[block] for block in free)
 
-    async def _leave_behind(self, part: ClaimPart, departure: Backlog) -> int:
-        """Have others hold what is not deleted here, such as retained blocks; return the bytes that too few hold."""
+    async def _leave_behind(self, part: ClaimPart, departure: Backlog) -> set[int]:
+        """Have others hold what is not deleted here, such as retained blocks; return the indexes that too few hold."""
         async with self._handed_over(part, partial(self._find_left_behind, part)) as found:
             needed = set(found.needed)
             new = [index for index in found.ready if part.ids[index] not in departure.left_behind]
@@ -312,7 +312,7 @@ class Rebalancer(Component):
             # From now on, no node that leaves as well may rely on this one.
             departure.left_behind |= _blocks_at(part, found.ready)
             departure.left_behind -= _blocks_at(part, needed)
-            return distinct_size(part, needed)
+            return needed
 
     async def _let_go(self, part: ClaimPart, found: _Elsewhere, indexes: Sequence[int]) -> None:
         """Give a part to the nodes that hold these blocks in this one's place, and tell its home; raise if that fails.
@@ -349,6 +349,13 @@ def _staying() -> Iterator[None]:
         yield
     except CapsaError as error:
         _log.debug("blocks of a claim stay here for now: %s", error.message)
+
+
+def _size_of_new(part: ClaimPart, indexes: Iterable[int], seen: set[BlockId]) -> int:
+    """Return the bytes of those blocks that were not `seen`, and add them: a snapshot's are also a file's."""
+    new = [index for index in indexes if part.ids[index] not in seen]
+    seen |= _blocks_at(part, new)
+    return distinct_size(part, new)
 
 
 def _blocks_at(part: ClaimPart, indexes: Iterable[int]) -> set[BlockId]:
