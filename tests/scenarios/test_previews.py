@@ -25,7 +25,9 @@ from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.client.puts.jobs import Job, PutOptions
 from capsa.core.ids import format_id
 from capsa.core.messages import Parts
+from capsa.core.text.quantities import show_size
 from capsa.errors import CapsaError, RefusedError, UnknownKindError
+from capsa.faces.cli.commands.revoke import explain
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.node.store.owner_limits import Balances
 from capsa.testing.world.homes import connect, lay_out_home
@@ -418,3 +420,12 @@ def test_who_leaves_counts_a_block_once_however_many_claims_keep_it(among):
         with pytest.raises(RefusedError, match="No other node takes"):
             await net.at("ben", follow)
         assert LARGE < seen[-1].stuck <= kept < 2 * LARGE and max(one.moving for one in seen) <= kept
+
+
+def test_a_revocation_tells_no_size_that_is_only_a_small_disk(among):
+    @among("ann ben")
+    async def story(net):
+        await net.put("ann", "film")
+        found = await net.at("ann", revoke, "ben", preview=True)
+        said = " ".join(explain(replace(found, stored=601_000_000)).split())
+        assert "601" not in said and f"about {show_size((await net.at('ben', ask_balance)).kept_for)} for you" in said

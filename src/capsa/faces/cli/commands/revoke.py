@@ -175,10 +175,8 @@ def _of_owner(found: Revocation) -> list[str]:
 
 
 def _stored(found: Revocation) -> list[str]:
-    if not found.stored:
-        return []
-    size = f"at most {show_size(found.stored)}"
-    return [f"Copies of other members' files are lost with it ({size}): other nodes make them again from the rest."]
+    """Without a size: where a disk is smaller than its node's capacity, `stored` is far too much."""
+    return ["Any copies of other members' files are lost with it: other nodes make them again."] if found.stored else []
 
 
 def _who(found: Revocation) -> str:

@@ -20,7 +20,7 @@ export async function openRemoval(person, changed) {
       found.leaving.length > 0 && `${several ? "Their computers" : `${name}'s computers`} can no longer connect to anybody's here.`,
       found.inviters.length > 0 && `${name} remains a member until ${list(found.inviters)} removes them, too.`,
       found.staying > 0 && `${count(found.staying, "person", "people")} whom ${name} invited will stay.`,
-      found.stored > 0 && `Copies that they keep for others are lost (at most ${size(found.stored)}${found.kept_by ? `, about ${size(found.kept_by)} of them yours` : ""}). The other computers make new ones.`,
+      found.stored > 0 && `Copies that they keep for others are lost${found.kept_by ? ` (about ${size(found.kept_by)} of yours)` : ""}. The other computers make new ones.`,
       found.leaving.length > 0 && "Their own files are deleted from your computers after 30 days.",
       "What they have read or copied already stays with them.",
       ...fate(found.loss).map((line) => h("strong", { class: "bad" }, line)),
@@ -50,7 +50,7 @@ export async function openTheft(device, name, leads, changed) {
   const lines = (found) => [
     "It can no longer connect to anybody's computer here, and fetch no files.",
     "The files that you stored from it stay yours.",
-    found.stored > 0 && `Copies that it keeps for others are lost (at most ${size(found.stored)}). The other computers make new ones.`,
+    found.stored > 0 && "Copies that it keeps for others are lost. The other computers make new ones.",
   ];
   const end = () => "This cannot be undone. If you find it again, set it up anew with your 24 recovery words.";
   await open({ id: device.node, title: `Was “${name}” lost or stolen?`, go: "Shut it out", lines, end, stolen: true }, (done) => advise(name, leads, done), changed);
