@@ -28,6 +28,7 @@ from capsa.core.messages import Parts
 from capsa.core.text.quantities import show_size
 from capsa.errors import CapsaError, RefusedError, UnknownKindError
 from capsa.faces.cli.commands.revoke import explain
+from capsa.faces.cli.losses import warnings_of
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.node.store.owner_limits import Balances
 from capsa.testing.world.homes import connect, lay_out_home
@@ -429,3 +430,15 @@ def test_a_revocation_tells_no_size_that_is_only_a_small_disk(among):
         found = await net.at("ann", revoke, "ben", preview=True)
         said = " ".join(explain(replace(found, stored=601_000_000)).split())
         assert "601" not in said and f"about {show_size((await net.at('ben', ask_balance)).kept_for)} for you" in said
+
+
+@pytest.mark.parametrize(("names", "short"), [("ann ben cat", 1), ("ann ben cat dan", 0)])
+def test_a_revocation_tells_of_offloaded_files_for_which_too_few_computers_stay(among, names, short):
+    @among(names)
+    async def story(net):
+        for key in ("film", "song"):
+            await net.put("ann", key)
+        await net.offload("ann", "film")
+        assert not (await net.at("ann", predict, ["ann"])).offloaded_short
+        loss = (await net.at("ann", revoke, "cat")).loss
+        assert loss.safe and loss.offloaded_short == short == sum("offload --undo" in one for one in warnings_of(loss))

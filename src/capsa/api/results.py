@@ -371,6 +371,7 @@ class Loss(Struct, frozen=True):
     cannot be read.
 
     `others` are the last copies of other members' files; there may be more unless `others_counted`.
+    `offloaded_short` files want more copies than other computers stay.
     """
 
     nodes: tuple[Peer, ...]
@@ -387,6 +388,7 @@ class Loss(Struct, frozen=True):
     unlisted: int = 0
     others: tuple[LastCopies, ...] = ()
     others_counted: bool = False
+    offloaded_short: int = 0
 
     @property
     def endangered(self) -> int:

@@ -33,10 +33,14 @@ _NAMED_MAX: Final = 8
 
 
 class LossCount:
-    """Adds up what would be left of versions. Unless `all_answer`, a silent node may have what no other proves."""
+    """Adds up what would be left of versions. Unless `all_answer`, a silent node may have what no other proves.
 
-    def __init__(self, *, all_answer: bool) -> None:
+    `holders` other computers stay that keep copies; None if this one goes.
+    """
+
+    def __init__(self, *, all_answer: bool, holders: int | None = None) -> None:
         self._all_answer = all_answer
+        self._holders = holders
         self._counts = Counter[str]()
         self._names: dict[bool, dict[str, None]] = {False: {}, True: {}}
         """Some keys without a copy, by whether they can still be read."""
@@ -48,6 +52,8 @@ class LossCount:
             counts["files"] += 1
             counts["one_copy"] += copies.present == copies.durable == 1
             counts["fewer"] += copies.present > 0 and copies.under_replicated
+            if copies.offloaded and copies.present and self._holders is not None:
+                counts["offloaded_short"] += copies.wanted > self._holders
         if not copies.present:
             counts[kind if not copies.durable and (left.certain or self._all_answer) else "unknown"] += 1
             counts["fetchable"] += left.readable
@@ -65,7 +71,9 @@ async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss
     """Return what would be left without some nodes: of all that any computer of this owner stored, and of others'."""
     link, home = connection.link, connection.home.node
     peers, contents = await ask_peers(link), await connection.contents()
-    count = LossCount(all_answer=all(peer.state == "alive" or peer.node in nodes for peer in peers))
+    staying = [peer for peer in peers if peer.node not in nodes]
+    holders = None if home in nodes else sum(peer.node != home and peer.capacity > 0 for peer in staying)
+    count = LossCount(all_answer=all(peer.state == "alive" for peer in staying), holders=holders)
     async for batch in abatched(_kept_versions(link, contents), BATCH_MAX):
         found = await forecast(link, [version for version, _ in batch], home=home, without=nodes)
         for (_, kind), left in zip(batch, found, strict=True):

@@ -17,7 +17,7 @@ _OWNERS_MAX: Final = 8
 
 
 def warnings_of(loss: Loss | None, *, what: str = "file") -> list[str]:
-    """Return what has no copy left, or may have none, of the owner's and of others'; nothing if all is safe."""
+    """Return what has no copy left, or may have none, of the owner's and of others'; and what stays short of copies."""
     if loss is None:
         return []
     lost = [
@@ -32,6 +32,9 @@ def warnings_of(loss: Loss | None, *, what: str = "file") -> list[str]:
         loss.names and f"Among them: {', '.join(map(safe_line, loss.names))}.",
         loss.unlisted and f"Not known: the newest files of {count_of(loss.unlisted, 'computer')} of yours.",
         loss.others and f"Of other members' files, no other computer that answers has {', '.join(others)}.",
+        loss.offloaded_short
+        and f"Too few other computers stay for all copies of {count_of(loss.offloaded_short, 'offloaded file')}. "
+        "Invite another person, or run 'capsa offload --undo'.",
     ]
     return [each for each in sentences if each]
 

@@ -15,6 +15,7 @@ export function lossLines(loss) {
     loss.names.length && `Among them: ${loss.names.join(", ")}.`,
     loss.unlisted && `Not known: the newest files of ${count(loss.unlisted, "computer")} of yours.`,
     loss.others.length && `Of other people's files, no other computer that is on has ${loss.others.slice(0, 8).map((one) => `${size(one.size)} of ${one.name}'s`).join(", ")}.`,
+    loss.offloaded_short && `Too few other computers stay for all copies of ${count(loss.offloaded_short, "offloaded file")}. Invite another person.`,
   ].filter(Boolean);
 }
 
