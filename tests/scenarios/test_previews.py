@@ -442,3 +442,17 @@ def test_a_revocation_tells_of_offloaded_files_for_which_too_few_computers_stay(
         assert not (await net.at("ann", predict, ["ann"])).offloaded_short
         loss = (await net.at("ann", revoke, "cat")).loss
         assert loss.safe and loss.offloaded_short == short == sum("offload --undo" in one for one in warnings_of(loss))
+
+
+def test_an_eviction_says_that_it_stands_still_until_another_node_takes_the_copies(among):
+    @among("ann ben")
+    async def story(net):
+        await net.put("ann", "film")
+        [begun] = await net.at("ben", evict, ["ann"])
+        await asyncio.sleep(20)
+        [later] = await net.at("ben", evict, [])
+        assert not begun.stuck and later.stuck and later.left == begun.left > LARGE
+        await net.add("attic", of="ben")
+        await asyncio.sleep(2 * QUICK.collect)
+        [done] = await net.at("ben", evict, [])
+        assert not done.stuck and done.left < LARGE

@@ -344,13 +344,14 @@ class Balance(Struct, frozen=True):
 class EvictedOwner(Struct, frozen=True):
     """An owner for whom this computer stores nothing more, and the bytes of theirs that are `left` to be moved.
 
-    At least `last` of these are on no other computer that answers.
+    At least `last` of these are on no other computer that answers. They are `stuck` if none took them at the last try.
     """
 
     owner: str
     name: str
     left: int
     last: int = 0
+    stuck: bool = False
 
 
 class LastCopies(Struct, frozen=True):

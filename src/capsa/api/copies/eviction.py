@@ -26,7 +26,13 @@ async def evict(connection: HomeConnection, names: Sequence[str], *, undo: bool 
     found, _ = await find_last_copies(connection.link, {connection.home.node}, left) if left else ((), True)
     last = {parse_id(one.owner): one.size for one in found}
     lines = [
-        EvictedOwner(format_id(one.owner), roster.name_of(OwnerId(one.owner)), one.size_bytes, last.get(one.owner, 0))
+        EvictedOwner(
+            format_id(one.owner),
+            roster.name_of(OwnerId(one.owner)),
+            one.size_bytes,
+            last.get(one.owner, 0),
+            one.owner in reply.stuck,
+        )
         for one in reply.owners
     ]
     return sorted(lines, key=lambda line: (line.name, line.owner))

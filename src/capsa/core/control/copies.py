@@ -109,10 +109,11 @@ class OwnerSize(Struct, frozen=True, array_like=True):
 
 
 class Evicted(Message, frozen=True, array_like=True):
-    """All evicted owners, with the bytes of theirs that are still here."""
+    """All evicted owners, with the bytes of theirs that are still here. Of `stuck` ones, the last try left blocks."""
 
     code = 181
     owners: Annotated[tuple[OwnerSize, ...], Meta(max_length=LIST_MAX)]
+    stuck: Ids = ()
 
 
 class FindLastCopies(Message, frozen=True, array_like=True):

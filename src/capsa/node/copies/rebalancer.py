@@ -93,6 +93,8 @@ class Rebalancer(Component):
         self._in_doubt = frozenset[BlockId]()
         """Blocks that may be about to be deleted here."""
         self.evicted: set[OwnerId] = set()
+        self._stuck = set[OwnerId]()
+        """Evicted owners of whom the last try left blocks here, while nothing has moved since."""
         self.departure: Backlog | None = None
         """What is left to move before this node leaves the network; None if it stays."""
         self.handlers: Handlers = {Evict: self._evict}
@@ -124,12 +126,14 @@ class Rebalancer(Component):
             await self._on_disk(self._state.set_value, _EVICTED, b"".join(sorted(changed)))
             self.evicted.clear()
             self.evicted.update(changed)
+            self._stuck &= changed
             self._worker.wake()
             if message.undo:
                 self._peers.links.renew(owners)
         held = (await self._store.stats()).size_bytes
         sizes = {owner: held - (await self._store.stats(owner)).size_bytes for owner in sorted(self.evicted)}
-        return Evicted(tuple(OwnerSize(owner, size) for owner, size in sizes.items())), ()
+        stuck = tuple(owner for owner, size in sizes.items() if size and owner in self._stuck)
+        return Evicted(tuple(OwnerSize(owner, size) for owner, size in sizes.items()), stuck), ()
 
     def check_welcome(self, owner: OwnerId) -> None:
         """Raise `RefusedError` for an owner who was evicted."""
@@ -159,8 +163,16 @@ class Rebalancer(Component):
         self._worker.pause = self._timing.collect
         for owner in sorted(self.evicted):
             await self._move_all(await self._store.parts(owner), surplus=False)
+            if await self._keeps_any(owner) and owner in self.evicted:
+                self._stuck.add(owner)
         if self._is_fuller_than(_CROWDED_PERCENT):
             await self._move_all(await self._store.parts(), surplus=True)
+
+    async def _keeps_any(self, owner: OwnerId) -> bool:
+        for digest in await self._store.parts(owner):
+            if (part := await self._storage.readable_part(digest)) and await self._survey.claimed_here(part):
+                return True
+        return False
 
     def _is_fuller_than(self, percent: int) -> bool:
         return self._store.full or self._storage.guests.used * 100 > self._config.capacity * percent
@@ -175,6 +187,7 @@ class Rebalancer(Component):
                 is_own = part.home == self._config.node or part.owner == self._config.owner
                 if not is_own and (size := await self._move(part, surplus=surplus)):
                     freed += size
+                    self._stuck.discard(part.owner)
                     await self._storage.guests.measure()  # which tells when there is room again
         if freed:
             _log.info("%d bytes of others' blocks were deleted here: other nodes hold them", freed)

@@ -23,6 +23,7 @@ EXAMPLES: Final = (
     ("capsa evict", "see how much is still to be moved"),
     ("capsa evict --undo Ben", "store Ben's files again"),
 )
+_ADVICE: Final = "Invite another person, or ask others for more space. The node tries again."
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -42,5 +43,7 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 def _line(one: EvictedOwner) -> str:
     left = f"{show_size(one.left)} to be moved to other nodes" if one.left else "nothing is stored here"
+    if one.stuck:
+        left = f"{show_size(one.left)} stay here for now: no other node takes them.\n  {_ADVICE}"
     last = f"\n  {show_size(one.last)} are on no other computer that answers, and stay until one has them."
     return f"{show_name(one.name, one.owner)}: {left}{last if one.last else ''}"
