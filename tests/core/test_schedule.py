@@ -152,10 +152,15 @@ def test_folders_that_always_change_make_one_snapshot_an_hour_together_and_one_e
         assert {place for when, place in made if when == night + 3 * HOUR} == set(range(10))
 
 
-def test_a_short_schedule_makes_one_snapshot_an_hour_and_a_clock_that_was_ahead_holds_up_none() -> None:
-    often = FolderRule("/photos", "photos", every=60)
+@pytest.mark.parametrize("rule", [FolderRule("/photos", "photos", every=60), DAILY])
+def test_every_run_of_a_folder_that_is_not_watched_may_make_a_snapshot(rule: FolderRule) -> None:
+    assert may_snapshot(rule, FolderHistory(snapshot=1000.0), 1060.0, watched=3)
+
+
+def test_a_watched_folder_gets_one_snapshot_an_hour_and_a_clock_that_was_ahead_holds_up_none() -> None:
+    often = FolderRule("/photos", "photos", every=60, watch=True)
     made = FolderHistory(snapshot=1000.0)
-    assert [may_snapshot(often, made, now, watched=0) for now in (10.0, 1060.0, 1000.0 + HOUR)] == [True, False, True]
+    assert [may_snapshot(often, made, now, watched=1) for now in (10.0, 1060.0, 1000.0 + HOUR)] == [True, False, True]
     changed = Run(1, changed=True).after(made, 2000.0)
     assert (changed.snapshot, changed.changed) == (1000.0, True)
     assert Run(1, snapshot=True).after(changed, 3000.0) == FolderHistory(kept=3000.0, files=1, snapshot=3000.0)

@@ -97,16 +97,16 @@ class FolderHistory(Struct, frozen=True):
 def may_snapshot(
     rule: FolderRule, history: FolderHistory, now: float, *, watched: int, zone: tzinfo | None = None
 ) -> bool:
-    """Whether a run that begins now may make a snapshot: as scheduled, though not often, or because of changes.
+    """Whether a run that begins now may make a snapshot: always, unless its folder is watched.
 
-    `watched` folders share what there is for changes.
+    Those get one as scheduled, though not often, and all `watched` folders share what there is for changes.
     """
     last = history.snapshot
-    if not 0 < last <= now:
+    if not rule.watch or not 0 < last <= now:
         return True
     if now >= next_time(rule, last, zone) and (rule.at is not None or now >= last + _SNAPSHOT_S):
         return True
-    return rule.watch and now >= last + _SNAPSHOT_S * watched
+    return now >= last + _SNAPSHOT_S * watched
 
 
 def history_of(rule: FolderRule, histories: Mapping[str, FolderHistory], now: float) -> FolderHistory:

@@ -23,7 +23,7 @@ from capsa.api.schedule.status import KeptRecords, known_backups, noted_settings
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.ids import format_id
-from capsa.core.schedule import DAY, FolderHistory, RunOrder
+from capsa.core.schedule import DAY, FolderHistory, RunOrder, may_snapshot
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError, RefusedError, UnreachableError, UsageError
 
@@ -42,6 +42,7 @@ exclude = ["*.tmp", 'a "b"']
 mirror = true
 mirror_max = "30%"
 """
+OFTEN = "[[keep]]\nfolder = '~/Documents'\nkey = 'documents'\nevery = '1m'\nmirror = true\n"
 
 
 class Computer:
@@ -51,6 +52,7 @@ class Computer:
         self.house, self.name = house, name
         self.user = house.folder / name
         self.root, self.documents = self.user / ".capsa", self.user / "Documents"
+        self.history = FolderHistory()
         self.user.mkdir()
 
     def sit_down(self):
@@ -77,6 +79,15 @@ class Computer:
             settings = read_settings(self.root)
             order = RunOrder(str(self.root), settings.keep[0], history or FolderHistory(), 0.0, True, KeepRules())
             return await run.keep_folder(connection, order)
+
+    async def next_run(self):
+        """A run as the node orders it, after those before."""
+        async with self.connected() as connection:
+            [rule], now = read_settings(self.root).keep, time.time()
+            snapshot = may_snapshot(rule, self.history, now, watched=1)
+            done = await run.keep_folder(connection, RunOrder(str(self.root), rule, self.history, 0.0, snapshot))
+        self.history = done.after(self.history, now)
+        return done
 
 
 class House:
@@ -226,6 +237,43 @@ async def test_the_run_in_which_the_computer_was_lost_is_not_restored_and_not_lo
         assert [await client.read(f"documents/{name}", at="interrupted") for name in ("letter", "new")] == [
             b"Tuesday"
         ] * 2
+
+
+@pytest.mark.parametrize("by_hand", [False, True])
+async def test_the_last_run_is_restored_however_soon_it_came_and_whoever_stored_its_changes(house, by_hand):
+    laptop = await house.first(OFTEN)
+    laptop.write(letter=b"Monday", draft=b"Monday")
+    await laptop.next_run()
+    laptop.write(letter=b"a minute later", plan=b"new")
+    (laptop.documents / "draft").unlink()
+    if by_hand:
+        async with laptop.client() as client:
+            assert [one async for one in client.put_folder(laptop.documents, "documents", mirror=True)]
+    assert (await laptop.next_run()).snapshot
+    assert not (await laptop.next_run()).snapshot
+    new = await house.next("new", "laptop")
+    async with new.client() as client:
+        assert not (await client.restore_backup("documents")).notes
+    assert tree(new.documents) == tree(laptop.documents)
+
+
+async def test_a_run_is_restored_though_copies_were_missing_and_waiting_for_them_piles_up_no_snapshots(
+    house, monkeypatch
+):
+    monkeypatch.setattr(run, "_COPIES_S", 0.0)
+    laptop = await house.first(OFTEN)
+    laptop.write(letter=b"Monday", draft=b"Monday")
+    await laptop.next_run()
+    async with laptop.client() as client:
+        await client.write("documents/plan", b"new", copies=2)  # there is only one other computer
+    (laptop.documents / "draft").unlink()
+    assert "Not all files have their copies" in (first := await laptop.next_run()).kept_back
+    second = await laptop.next_run()
+    assert (first.snapshot, second.snapshot, second.kept_back) == (True, False, first.kept_back)
+    new = await house.next("new", "laptop")
+    async with new.client() as client:
+        await client.restore_backup("documents")
+    assert (new.documents / "plan").read_bytes() == b"new"
 
 
 async def test_files_are_not_given_up_while_a_member_may_have_them(house):

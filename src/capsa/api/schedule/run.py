@@ -31,13 +31,24 @@ from capsa.api.schedule.backups import RESUME_LOCK, list_backups, store_settings
 from capsa.api.schedule.settled import SettledSources, check_folder
 from capsa.api.schedule.status import as_note
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
-from capsa.api.snapshots.listing import Snapshot
+from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.client.puts.jobs import PutOptions
-from capsa.core.files.mirror import MirrorLimit
+from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapshot
+from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR
 from capsa.core.schedule import FolderRule, Run, RunOrder
-from capsa.errors import CapsaError, ChangedError, LockedError, NoSpaceError, NotFoundError, RefusedError, UsageError
+from capsa.core.snapshots.differences import Differences
+from capsa.errors import (
+    CapsaError,
+    ChangedError,
+    IntegrityError,
+    LockedError,
+    NoSpaceError,
+    NotFoundError,
+    RefusedError,
+    UsageError,
+)
 
 _NICENESS: Final = 10
 _KEYS_LOOKED_AT: Final = 100
@@ -47,6 +58,10 @@ _WORK_S: Final = 0.25
 _COPIES_S: Final = 120.0
 """How long to wait for the copies of what was just stored: a snapshot is made in any case, but without them nothing is
 taken out of the view."""
+_WAITING_SHARE: Final = 10
+"""At most one part in so many of the time between two runs is spent on that."""
+_RETRY_S: Final = 3600.0
+"""A mirror that waits for copies makes a snapshot with each try: until they are there, it tries only this often."""
 
 
 async def run_once(order: RunOrder | str) -> Run:
@@ -117,10 +132,10 @@ async def _keep(connection: HomeConnection, order: RunOrder) -> Run:
     done = Run(files, failed, len(settled.busy), failure=failure, changed=changed, kept_back=left)
     if not order.snapshot:
         return done
-    return await _finish(connection, settled, rule.mirror, done)
+    return await _finish(connection, settled, rule, done)
 
 
-async def _finish(connection: HomeConnection, sources: PutSources, mirror: MirrorLimit | None, done: Run) -> Run:
+async def _finish(connection: HomeConnection, sources: PutSources, rule: FolderRule, done: Run) -> Run:
     """Make a snapshot if anything changed since the last one, and remove what is gone; return what became of it.
 
     A failure leaves it to a later run: all files are stored.
@@ -128,9 +143,14 @@ async def _finish(connection: HomeConnection, sources: PutSources, mirror: Mirro
     made, changed = False, done.changed
     kept_back = ""
     try:
-        if done.changed:
-            await wait_for_copies(connection, (), _COPIES_S)
-        async for one in finish_put(connection, sources, snapshot=done.changed, mirror=mirror):
+        last = None if changed else await _snapshot_as_stored(connection, rule.key)
+        if last is None:
+            changed = True
+        elif done.kept_back and last.record.lacking and 0 <= connection.clock.now() - last.created < _RETRY_S:
+            return done
+        if changed:
+            await wait_for_copies(connection, (), min(_COPIES_S, rule.every / _WAITING_SHARE))
+        async for one in finish_put(connection, sources, snapshot=changed, mirror=rule.mirror):
             if isinstance(one, Snapshot):
                 made, changed = True, False
             elif isinstance(one, RemovedFile):
@@ -138,6 +158,17 @@ async def _finish(connection: HomeConnection, sources: PutSources, mirror: Mirro
     except CapsaError as error:
         kept_back = error.message.rstrip(".")
     return msgspec.structs.replace(done, snapshot=made, changed=changed, kept_back=kept_back)
+
+
+async def _snapshot_as_stored(connection: HomeConnection, key: str) -> StoredSnapshot | None:
+    """Return this computer's last snapshot of a folder, unless it is outdated: a put by hand may have followed."""
+    made = [one for one in await find_snapshots(connection) if (one.prefix, one.device) == (key, connection.home.node)]
+    if last := max((one for one in made if not one.name), key=by_number, default=None):
+        then, now = open_snapshot(connection.link, last), await connection.contents()
+        differences = Differences([*then.roots.values()], [*now.roots.values()], KeyRange.under(key + SEPARATOR))
+        with suppress(IntegrityError, NotFoundError):  # its list of files is lost
+            return None if await now.drive(differences.next_one()) else last
+    return None
 
 
 async def _check_first_run(connection: HomeConnection, rule: FolderRule) -> None:
