@@ -211,8 +211,9 @@ async def test_a_folder_comes_back_paused_then_whole_and_its_next_backup_follows
         assert [len(await client.history(f"documents/{name}")) for name in ("film", "letter")] == [1, 2]
 
 
-async def test_the_run_in_which_the_computer_was_lost_is_not_restored_and_not_lost(house):
-    laptop = await house.first()
+@pytest.mark.parametrize("watch", ["", "watch = true"])
+async def test_the_run_in_which_the_computer_was_lost_is_not_restored_and_not_lost(house, watch):
+    laptop = await house.first(NIGHTLY + watch)
     laptop.write(letter=b"Monday", plan=b"Monday", note=b"Monday")
     await laptop.night()
     monday = tree(laptop.documents)
@@ -224,7 +225,8 @@ async def test_the_run_in_which_the_computer_was_lost_is_not_restored_and_not_lo
 
     new = await house.next("new", "laptop")
     async with new.client() as client:
-        await client.restore_backup("documents")
+        [newer] = (await client.restore_backup("documents")).notes
+        assert "Not restored: 2 files" in newer and "documents/letter, documents/new" in newer
         assert tree(new.documents) == monday
         lost, kept, _ = (await client.resume_backup("documents")).notes
         assert lost.startswith("Lost") and "documents/plan, documents/sub/only here" in lost
@@ -274,6 +276,25 @@ async def test_a_run_is_restored_though_copies_were_missing_and_waiting_for_them
     async with new.client() as client:
         await client.restore_backup("documents")
     assert (new.documents / "plan").read_bytes() == b"new"
+
+
+@pytest.mark.parametrize("how", ["watched", "no record"])
+async def test_where_runs_end_without_a_snapshot_the_folder_is_restored_as_it_was_last_stored(house, monkeypatch, how):
+    laptop = await house.first(OFTEN + "watch = true")
+    if how == "no record":  # as capsa 0.2.0
+        monkeypatch.setattr(run, "store_settings", lambda connection: asyncio.sleep(0))
+    laptop.write(letter=b"Monday")
+    await laptop.next_run()
+    laptop.write(letter=b"a minute later", plan=b"new")
+    assert not (await laptop.next_run()).snapshot
+    async with laptop.client() as client:
+        await client.wait()
+    new = await house.next("new", "laptop")
+    async with new.client() as client:
+        done = await client.restore_backup("documents", new.documents)
+        assert tree(new.documents) == tree(laptop.documents)
+        assert done.made is None and "as it was last stored" in done.notes[0]
+        assert not (await client.resume_backup("documents", new.documents)).notes
 
 
 async def test_files_are_not_given_up_while_a_member_may_have_them(house):

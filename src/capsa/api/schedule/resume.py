@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace as with_fields
 from itertools import pairwise
@@ -73,13 +73,13 @@ async def restore_backup(
     """
     backup = (await _find(connection, key, "paused"))[0]
     key, place = backup.shown.key, _place(backup, folder)
-    snapshot = await _last_whole(connection, backup.snapshots)
+    snapshot, later = await _choose(connection, backup)
     contents = await _contents(connection, snapshot)
     done = Restoration(key, str(place), moment_if(snapshot.created if snapshot else 0))
     files = size = 0
     async for version in selected(contents, Selection(key)):
         files, size = files + (not version.is_folder_metadata), size + version.size
-    done = replace(done, files_total=files, size_total=size, notes=_choice_notes(backup, snapshot))
+    done = replace(done, files_total=files, size_total=size, notes=tuple(_choice_notes(backup, snapshot, later)))
 
     def count(size: int, files: int = 0) -> None:
         nonlocal done
@@ -111,9 +111,8 @@ async def resume_backup(
     found = await _find(connection, key, "paused")
     backup, root = found[0], connection.home.root
     key, place = backup.shown.key, _place(backup, folder)
-    snapshot = await _last_whole(connection, backup.snapshots)
+    snapshot, later = await _choose(connection, backup)
     whole = await _contents(connection, snapshot)
-    later = await _find_later(connection, key, whole if snapshot else None, await connection.contents())
     if not anyway:
         if awaited := [gap for gap in connection.link.gaps.since(mark) if gap.revoked]:
             raise incomplete(awaited, f"{key} is not resumed")
@@ -121,10 +120,11 @@ async def resume_backup(
     rule, rules = replace(backup.folder, folder=str(place)), KeepRules(*backup.record.forget)
     add_folder(root, rule, rules, dry_run=True)
     notes = await _drop_lost(connection, later)
-    if snapshot and later.readable:
+    if later.readable and (snapshot or anyway):
         await make_snapshot(connection, key, INTERRUPTED)
         notes.append(
-            f"The snapshot '{INTERRUPTED}' keeps {count_of(later.readable, 'file')} stored after the last whole backup:"
+            f"The snapshot '{INTERRUPTED}' keeps {count_of(later.readable, 'file')} stored after the last whole backup."
+            " The next backup makes what is in the folder current instead; to get them:"
             f" capsa get -r {quote(key)} --at {INTERRUPTED} -o FOLDER"
         )
     async with snapshots_turn(root, RESUME_LOCK):
@@ -176,8 +176,20 @@ def _place(backup: FoundBackup, folder: str | os.PathLike[str] | None) -> Path:
 
 
 async def _contents(connection: HomeConnection, snapshot: StoredSnapshot | None) -> Contents:
-    """Return what a snapshot shows; without one, what the first run had stored."""
+    """Return what a snapshot shows; without one, what is stored now."""
     return open_snapshot(connection.link, snapshot) if snapshot else await connection.contents()
+
+
+async def _choose(connection: HomeConnection, backup: FoundBackup) -> tuple[StoredSnapshot | None, _Later]:
+    """Return the snapshot to restore, None for what is stored now; and what came after the last whole one.
+
+    Runs of a watched folder, and of capsa 0.2.0, finish without a snapshot: what they stored counts if none is lost.
+    """
+    snapshot = await _last_whole(connection, backup.snapshots)
+    before = open_snapshot(connection.link, snapshot) if snapshot else None
+    later = await _find_later(connection, backup.shown.key, before, await connection.contents())
+    is_finished = (backup.folder.watch or not backup.record.written) and not later.lost
+    return None if is_finished and (later.readable or later.removed) else snapshot, later
 
 
 async def _last_whole(connection: HomeConnection, snapshots: Sequence[StoredSnapshot]) -> StoredSnapshot | None:
@@ -194,40 +206,63 @@ async def _last_whole(connection: HomeConnection, snapshots: Sequence[StoredSnap
     return snapshots[-1] if snapshots else None
 
 
-def _choice_notes(backup: FoundBackup, snapshot: StoredSnapshot | None) -> tuple[str, ...]:
+def _choice_notes(backup: FoundBackup, snapshot: StoredSnapshot | None, later: _Later) -> Iterator[str]:
+    key, computer = backup.shown.key, backup.shown.computer
+    if not backup.snapshots:
+        yield f"{computer} never finished a backup of {key}: files may be missing."
+        return
+    newest = show_moment(backup.snapshots[0].created)
     if snapshot is None:
-        return (f"{backup.shown.computer} never finished a backup of {backup.shown.key}: files may be missing.",)
-    if snapshot is backup.snapshots[0]:
-        return ()
-    newest, used = show_moment(backup.snapshots[0].created), show_moment(snapshot.created)
-    return (f"The backup of {newest} has files that no computer that answers has; that of {used} is used.",)
+        yield (
+            f"{key} is restored as it was last stored, which is later than its snapshot of {newest}. Files that were"
+            f" deleted since may be back; if {computer} was lost during a backup, only a part is of that one."
+        )
+        return
+    if snapshot is not backup.snapshots[0]:
+        used = show_moment(snapshot.created)
+        yield f"The backup of {newest} has files that no computer that answers has; that of {used} is used."
+    if later.readable:
+        files = f"{count_of(later.readable, 'file')} stored after the last whole backup"
+        yield f"Not restored: {files} ({_listed(later.first, later.readable)})."
+
+
+def _listed(keys: Sequence[str], count: int) -> str:
+    return ", ".join(keys[:_NAMED_MAX]) + (", …" if count > _NAMED_MAX else "")
 
 
 class _Later(Struct):
-    """What was stored after some moment: how many files are `readable`, and the ids of `lost` versions by their keys.
+    """What followed some moment: how many files are `readable`, the `first` of them, and how many were `removed`.
 
-    These are lost for `certain` if all members answered.
+    `lost` has the ids of versions by their keys; these are lost for `certain` if all members answered.
     """
 
     readable: int
     lost: dict[str, str]
+    first: list[str] = []
+    removed: int = 0
     certain: bool = False
 
 
 async def _find_later(connection: HomeConnection, key: str, before: Contents | None, after: Contents) -> _Later:
     roots = [*before.roots.values()] if before else []
     differences = Differences(roots, [*after.roots.values()], KeyRange.under(key + SEPARATOR))
-    later, verifier = _Later(0, {}), CopyVerifier(connection.link)
+    later, verifier, folders = _Later(0, {}), CopyVerifier(connection.link), set[str]()
 
     async def versions() -> AsyncIterator[VersionEntry]:
         while (found := await after.drive(differences.next_one())) is not None:
-            if found.after is not None:
+            if found.after is None:
+                later.removed += 1
+            else:
                 later.lost[found.key] = version_id(found.after)
+                if found.after.is_folder_metadata:
+                    folders.add(found.key)
                 yield found.after
 
     async for verified in verifier.verify(versions()):
         if not verified.lost and verified.copies.durable > verified.copies.offline:
-            later.readable += 1
+            if verified.key not in folders:
+                later.readable += 1
+                later.first = [*later.first, verified.key][:_NAMED_MAX]
             del later.lost[verified.key]
     if later.lost and not verifier.away:
         later.certain = (await ask_status(connection.link)).alive >= len((await connection.roster()).nodes) - 1
@@ -239,7 +274,7 @@ async def _drop_lost(connection: HomeConnection, later: _Later) -> list[str]:
     if not later.lost:
         return []
     keys = list(later.lost)
-    names = ", ".join(keys[:_NAMED_MAX]) + (", …" if len(keys) > _NAMED_MAX else "")
+    names = _listed(keys, len(keys))
     files = f"{count_of(len(keys), 'file')} that the last run stored"
     if not later.certain:
         return [f"No computer that answers has {files} ({names}). When all answer, run 'capsa verify'."]
