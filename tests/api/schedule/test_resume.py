@@ -11,6 +11,7 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 import capsa
 from capsa.api.home.connection import connect_home
@@ -404,6 +405,24 @@ async def test_a_table_that_is_written_by_hand_waits_for_the_restore(house):
         await client.resume_backup("documents")
     assert (await new.night()).files == 2
     assert not known_backups(new.root).folders and read_settings(new.root).forget is None
+
+
+async def test_a_table_that_ran_before_the_replacement_does_not_hide_the_paused_backup(house):
+    laptop = await house.first()
+    laptop.write(letter=b"Monday")
+    await laptop.night()
+    new = await house.next("new")
+    new.set(OFTEN)
+    new.write(plan=b"written here")
+    await new.next_run()
+    write_records(new.root, KeptRecords({"documents": replace(new.history, folder=str(new.documents))}))
+    async with new.client() as client:
+        await client.replace("laptop")
+        assert sorted(one.state for one in (await client.backups()).folders) == ["here", "paused"]
+        assert not (await client.restore_backup("documents")).notes
+        await client.resume_backup("documents")
+        assert [one.state for one in (await client.backups()).folders] == ["here"]
+    assert sorted(path.name for path in new.documents.iterdir()) == ["letter", "plan"]
 
 
 async def test_the_third_computer_is_offered_what_the_second_left_paused(house):

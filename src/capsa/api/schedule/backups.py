@@ -142,12 +142,12 @@ class _Computers(Struct, frozen=True):
         return self.roster.device_name(device) or format_id(device)[:12]
 
     def backups_of(self, record: SettingsRecord) -> Iterator[FoundBackup]:
-        """Yield the folders of one computer; of a revoked one, those that no other has gone on with."""
+        """Yield the folders of one computer; of a `stopped` one, those that no other has gone on with."""
         device, here, living = record.device, self.home.node, self.roster.nodes
         computer, successor, known = self.name_of(device), self.roster.successor_of(device), bool(record.written)
         state = "here" if device == here else "elsewhere" if device in living else "stopped"
         state = "paused" if state == "stopped" and successor == here else state
-        heirs = {"paused": [here], "stopped": [node for node in self.records if node in living]}.get(state, [])
+        heirs = [node for node in self.records if node in living] if state == "stopped" else []
         continued = {one.key for node in heirs for one in self.records[node].folders if one.kept}
         places = {one.key: one.folder for one in self.records[here].folders}
         snapshots = self._snapshots_of(device)

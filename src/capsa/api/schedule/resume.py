@@ -252,7 +252,7 @@ async def _find_later(connection: HomeConnection, key: str, before: Contents | N
         while (found := await after.drive(differences.next_one())) is not None:
             if found.after is None:
                 later.removed += 1
-            else:
+            elif found.after.dot.device != connection.home.node:  # else its copies may be on their way
                 later.lost[found.key] = version_id(found.after)
                 if found.after.is_folder_metadata:
                     folders.add(found.key)
