@@ -20,6 +20,7 @@ from capsa.client.puts.walk import Found, Skipped, folder_id, walk
 from capsa.core.files.filenames import spell_exactly
 from capsa.core.files.names import folders_of
 from capsa.core.files.pages import Kind
+from capsa.core.files.restore_paths import UNFINISHED
 from capsa.errors import CapsaError, ChangedError, NotFoundError, RefusedError, UsageError
 
 NFC = "caf\N{LATIN SMALL LETTER E WITH ACUTE}"
@@ -580,3 +581,13 @@ def test_only_the_listings_on_the_way_down_are_held(tree: Path) -> None:
     finally:
         tracemalloc.stop()
     assert held < 150_000  # two listings of a hundred
+
+
+def test_folders_that_a_restore_has_not_finished_are_not_stored_but_their_files_are(tree: Path) -> None:
+    fill(tree, "half/file", "private/", "unfilled/")
+    (tree / "private").chmod(0o700)
+    for name in ("half", "unfilled"):
+        (tree / name).chmod(UNFINISHED)
+    found = list(walk(str(tree), ""))
+    assert [one.key for one in found if isinstance(one, Job)] == ["half/file", "private"]
+    assert Skipped("unfilled", "part") in found

@@ -37,7 +37,6 @@ from capsa.client.catalog.versions import version_id
 from capsa.client.copies.verification import CopyVerifier
 from capsa.client.files.disk_paths import name_of
 from capsa.client.gets.restore import selected
-from capsa.client.gets.target_tree import UNFINISHED
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.core.backups import describe_schedule, mark_of
 from capsa.core.catalog.entries import VersionEntry
@@ -45,7 +44,7 @@ from capsa.core.catalog.gaps import incomplete
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR, spellings
 from capsa.core.files.pages import Kind
-from capsa.core.files.restore_paths import Selection
+from capsa.core.files.restore_paths import UNFINISHED, Selection
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.differences import Differences
 from capsa.core.snapshots.moments import show_moment

@@ -20,7 +20,7 @@ from blake3 import blake3
 from capsa.client.files.disk_paths import hint_on_name
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.pages import MODE_MAX
-from capsa.core.files.restore_paths import RestorePath
+from capsa.core.files.restore_paths import UNFINISHED, RestorePath
 from capsa.errors import CapsaError, NotFoundError, RefusedError, from_os_error
 from capsa.stores.durable_files import sync_whole
 
@@ -28,8 +28,6 @@ _OPEN_MAX: Final = 32
 """Folders that are kept open, for the next files in them."""
 _UNSYNCED_MAX: Final = 64
 _FOLDER: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
-UNFINISHED: Final = 0o1700
-"""The mode of a folder that is being restored; the sticky bit distinguishes it from a private folder."""
 _OTHER_PLACE: Final = "Use --force to replace it, or -o for another place."
 _AT_ONCE_SIZE: Final = 1024 * 1024
 _SLICE_SIZE: Final = 64 * 1024 * 1024

@@ -23,7 +23,7 @@ from capsa.client.puts.sources import FileSource, Fingerprint, FolderSource, Lin
 from capsa.core.files.filenames import plain, spell_exactly
 from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR
 from capsa.core.files.pages import NAME_SIZE_MAX
-from capsa.core.files.restore_paths import PART_SUFFIX
+from capsa.core.files.restore_paths import PART_SUFFIX, UNFINISHED
 from capsa.errors import CapsaError, UsageError, from_os_error
 
 _SPECIAL: Final = {
@@ -39,7 +39,7 @@ _READING: Final = os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC
 class Skipped(Struct, frozen=True):
     """Something in the tree that is not stored, which is no failure.
 
-    `what` it is: a `fifo`, a `socket`, a `device`, the `part` file of an unfinished get, or a folder outside the
+    `what` it is: a `fifo`, a `socket`, a `device`, a `part` that an unfinished get left, or a folder outside the
     `Borders`: a `home` of capsa, one of the `kernel`, or a `mount`.
     """
 
@@ -137,7 +137,9 @@ class _Walk:
         if entries:
             here.rest = iter(entries)
             self._open.append(here)
-        if key and (entries or not any(isinstance(line, Stored) for line in reported)):
+        if here.fingerprint and here.fingerprint.mode == UNFINISHED:  # neither its mode nor its emptiness is meant
+            yield from [Skipped(key, "part")] if key and not entries else []
+        elif key and (entries or not any(isinstance(line, Stored) for line in reported)):
             opener = partial(FolderSource, Path(path))
             yield Job(key, opener, 0, fingerprint=here.fingerprint, folder_metadata=bool(entries), place=found_at)
 

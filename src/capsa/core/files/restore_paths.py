@@ -13,6 +13,8 @@ from msgspec import Struct
 from capsa.core.files.names import SEPARATOR, Spellings, as_key, spellings, usual
 from capsa.errors import RefusedError, UsageError
 
+UNFINISHED: Final = 0o1700
+"""The mode of a folder that is being restored; the sticky bit distinguishes it from a private folder."""
 PART_SUFFIX: Final = ".capsa-part"
 """The end of the name of a file that is being fetched; such names begin with a dot."""
 
