@@ -76,6 +76,12 @@ def test_settings_are_stored_at_once_and_runs_seldom(change, later, outdated):
     )
 
 
+def test_a_run_that_ends_a_long_gap_is_stored_at_once():
+    stored = replace(RECORD, written=NOW, folders=(replace(DOCUMENTS, kept=NOW - 30 * DAY),))
+    assert not is_outdated(stored, replace(stored, written=NOW + 60))
+    assert is_outdated(stored, replace(stored, written=NOW + 60, folders=(replace(DOCUMENTS, kept=NOW),)))
+
+
 @pytest.mark.parametrize(
     ("fields", "words"),
     [

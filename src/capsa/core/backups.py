@@ -100,6 +100,9 @@ def is_outdated(stored: SettingsRecord, current: SettingsRecord) -> bool:
 
     if settings(stored) != settings(current):
         return True
+    for old, new in zip(stored.folders, current.folders, strict=True):
+        if old.kept < new.kept and describe_lapse(old.key, "", old.period, old.kept or stored.written, current.written):
+            return True  # the other computers warn of a backup that has run since
     same_failures = [one.failed for one in stored.folders] == [one.failed for one in current.folders]
     lag = _RUN_LAG_S if same_failures else _FAILURE_LAG_S
     return stored.folders != current.folders and not 0 <= current.written - stored.written < lag
