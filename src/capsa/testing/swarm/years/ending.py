@@ -10,6 +10,7 @@ from typing import Final
 from capsa.api.copies.departure import undo_leaving
 from capsa.api.files.remove import remove
 from capsa.api.home.connection import HomeConnection
+from capsa.api.schedule.backups import store_settings
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.client.catalog.versions import version_id
 from capsa.core.health.files import Safety
@@ -23,6 +24,8 @@ from capsa.testing.swarm.years.troubles import Troubles
 from capsa.testing.swarm.years.verdicts import Verdicts
 
 _PATIENCE_SECONDS: Final = 400.0
+_LAG_SECONDS: Final = 3600.0
+"""After which a node tells the owner's other computers that a backup works again."""
 _AGAIN_SECONDS: Final = (2.0, 30.0)
 
 
@@ -51,6 +54,9 @@ class Ending:
         for home in cast.living:
             await self._files.put(Command(home), self._chance)
             await self._backups.settle(home, self._chance)
+        cast.sleep(_LAG_SECONDS)
+        for home in filter(self._backups.is_scheduled, cast.living):
+            await cast.command(Command(home), store_settings)
         await _eventually(Invariant.DRILL_IS_TRUE, self._failed_drill)
         await _eventually(Invariant.GREEN_IN_THE_END, self._not_green)
         await _eventually(Invariant.REPLICATED, self._short)
