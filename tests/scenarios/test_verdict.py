@@ -454,3 +454,17 @@ def test_snapshots_without_a_current_file_are_something_stored(story):
         await ann.says("ann", "safe", "Your snapshots are safe at ben's.")
 
     story(main)
+
+
+def test_copies_at_a_member_who_was_revoked_a_moment_ago_do_not_count_with_locked_keys(story):
+    async def main(ann):
+        await ann.put("ann", "a")
+        ann.circle.change("ann", timing=replace(QUICK, tick=5.0))  # so that it does not look by itself just then
+        await ann.off("ann")
+        await ann.on("ann")
+        key, network = ann.circle.members["ann"].keys.signing, ann.circle.network
+        statement = revoke(key, network, subject=ann.circle.members["ben"].keys.owner, created=int(START) + 1)
+        await ann.circle.run("ann", lambda client: publish(client.link, [statement]))
+        assert (await ann.ask("ann", locked=True)).safety == "working"
+
+    story(main, "ann ben cat", copies=2)

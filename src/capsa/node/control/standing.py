@@ -37,6 +37,7 @@ class StandingHandlers(Component):
         self._members = peers.members
         self._liveness = peers.liveness
         self._census = replication.census
+        self._auditor = replication.auditor
         self._search = replication.inheritance_search
         self._active = maintenance.active_puts
         self._kept = KeptCount()
@@ -51,6 +52,7 @@ class StandingHandlers(Component):
     async def _tell(self, session: Session, message: g.TellStanding, payload: memoryview) -> Answer:
         count = self._passing or (await self._recall()).count
         recent = await self._census.catch_up(doubtful=count is not None and count.worst >= Grade.UNKNOWN)
+        recent &= await self._auditor.catch_up()
         # A computer that answers has all parts that its head needs.
         await self._remember(checked={head for head in self._census.heard.values() if head})
         standing = await self._find_standing()

@@ -26,7 +26,7 @@ from capsa.node.copies.inventories import InventoryComparer, list_parts
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import SPARE, Survey
 from capsa.node.peers.stack import PeerStack
-from capsa.node.periodic import PeriodicWorker
+from capsa.node.periodic import PeriodicWorker, wait_at_most
 from capsa.node.state.copies import HeldBlocks, PartHeld
 
 _log = logging.getLogger(__name__)
@@ -66,6 +66,7 @@ class Auditor(Component):
         self._comparer = InventoryComparer(context, peers)
         self._begun = False
         self._gone = set[tuple[NodeId, HolderStatus]]()
+        self._recounted = asyncio.Event()
         self._met: set[NodeId] = set()
         """The nodes that opened a session since they were asked last."""
         self._asked_at: dict[NodeId, float] = {}
@@ -138,16 +139,27 @@ class Auditor(Component):
         """Count anew the copies of nodes that were lost or came back, and audit the nodes that are due."""
         if not self._begun:
             await self._begin()
-        gone = {(node, status) for node, status in self._liveness.holders().items() if status in LONG_ABSENT}
+        gone = self._long_absent()
         for node in sorted({node for node, _ in gone ^ self._gone}):
             await self._recount(node)
         self._gone = gone
+        self._recounted.set()
         for node in self._peers.links.within_reach():
             if self._is_due(node):
                 self._met.discard(node)
                 self._asked_at[node] = self._now()
                 self._audited.add(node)
                 group.create_task(self._confirm(node))
+
+    async def catch_up(self) -> bool:
+        """Wait a moment if copies still count on a node that is lost or revoked; return whether none do."""
+        if not self._long_absent() <= self._gone:
+            self._recounted.clear()
+            await wait_at_most(self._timing.hedge, self._recounted)
+        return self._long_absent() <= self._gone
+
+    def _long_absent(self) -> set[tuple[NodeId, HolderStatus]]:
+        return {(node, status) for node, status in self._liveness.holders().items() if status in LONG_ABSENT}
 
     def _is_due(self, node: NodeId) -> bool:
         if node in self._audited:
