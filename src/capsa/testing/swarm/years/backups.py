@@ -7,6 +7,7 @@ import os
 import random
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Mapping, Set
+from contextlib import suppress
 
 from msgspec.structs import replace
 
@@ -76,7 +77,7 @@ class Backups:
             if not read_settings(root).keep:
                 keep = f'[[keep]]\nfolder = "~/{how.home}/{folder.key}"\nkey = "{folder.key}"\nmirror = true\n'
                 (root / SETTINGS_FILE).write_text(keep)
-                os.utime(root / SETTINGS_FILE, (began, began))
+                self._date_settings(how.home)
             [rule] = read_settings(root).keep or ()
             history = history_of(rule, read_records(root).folders, began)
             write_records(root, KeptRecords({rule.key: replace(history, changed=True)}))
@@ -87,11 +88,17 @@ class Backups:
             write_records(root, KeptRecords({rule.key: run.after(history, began)}))
             await store_settings(connection)
             if not run.problem and not run.failed:
-                for key, put in puts.items():
+                for key, put in puts.items():  # a run does not tell which files it found unchanged
                     self._book.ledger.acknowledge(key, put, now(), unchanged=True)
             return rule.mirror is not None and not (run.problem or run.failed or run.kept_back)
 
         return await self._store(how, chance, store)
+
+    def _date_settings(self, home: str) -> None:
+        """Give a computer's settings the time of its clock: a backup that never ran is due since then."""
+        time = self._cast.host(home).clock.now()
+        with suppress(FileNotFoundError):
+            os.utime(self._cast.folder_of(home).root / SETTINGS_FILE, (time, time))
 
     def is_scheduled(self, home: str) -> bool:
         """Whether a computer backs up its folder by itself."""
@@ -151,7 +158,10 @@ class Backups:
 
         async with self._turns[how.home]:
             done = await self._cast.command(how, work) is True
-            folder.deleted -= folder.read().keys()
+            for key, data in folder.read().items():
+                self._book.ledger.check_read(key, data, 0.0, how.home)
+                folder.deleted.discard(key)
+            self._date_settings(how.home)
             return done
 
     async def settle(self, home: str, chance: random.Random) -> None:

@@ -126,7 +126,7 @@ class Ending:
     # --- what is left
 
     async def _unmentioned(self) -> str:
-        """Describe a verdict that is green though no computer goes on with a scheduled backup, if there is one."""
+        """Describe a verdict that does not name a backup with which no computer goes on, if there is one."""
         for key in self._backups.orphaned():
             for home in self._cast.living:
                 health = await self._verdicts.ask(home, locked=False)
