@@ -86,7 +86,8 @@ class Cast(Machines):
         self.platters = Platters()
         self.oracle = Oracle(self.keys, self.platters.payloads)
         self._wiped = set[str]()
-        self.observer = Promises(self.circle.network, self.hosts, self._wiped, self.platters, restored=self._wiped)
+        self.promises = Promises(self.circle.network, self.hosts, self._wiped, self.platters, restored=self._wiped)
+        self.observer = self.promises
         self._window = Window()
         self._known: dict[str, Knowledge] = {}
         self._folders: dict[str, Home] = {}

@@ -80,13 +80,18 @@ class Look:
         self._heads = heads
 
     @cached_property
-    def views(self) -> dict[str, KeyView]:
-        """Return all keys, by the newest catalog of each device that is whole."""
+    def roots(self) -> list[PageRef]:
+        """Return where the newest catalog of each device begins that is whole."""
         roots: dict[NodeId, PageRef | None] = {}
         for head in sorted(self._heads, key=lambda head: head.sequence, reverse=True):
             if head.device not in roots and self._scan([root := open_root(head, self._oracle.keys)]) is not None:
                 roots[head.device] = root
-        return {view.key: view for view in self._scan(roots.values()) or ()}
+        return [root for root in roots.values() if root is not None]
+
+    @cached_property
+    def views(self) -> dict[str, KeyView]:
+        """Return all keys of these catalogs."""
+        return {view.key: view for view in self._scan(self.roots) or ()}
 
     @property
     def files(self) -> list[VersionEntry]:
