@@ -555,6 +555,21 @@ def test_a_snapshot_that_is_made_before_its_files_have_come_gets_its_copies_with
         await estate.circle.completed("laptop", within=10)
 
 
+@pytest.mark.full
+def test_a_snapshot_gets_its_last_copy_from_a_computer_without_capacity_that_has_the_file_later():
+    @scenario("ben")
+    async def _(estate):
+        await estate.add(capacity=0)
+        await estate.add("desk", capacity=0)
+        await estate.revoke()
+        await estate.circle.put("laptop", {"letter": estate.world.chance.randbytes(FILM)})
+        await estate.circle.host("laptop").stop()
+        assert (await estate.circle.run("desk", lambda client: snapshots_of(client).make())).record.lacking
+        await asyncio.sleep(SETTLED)
+        await estate.start("laptop")
+        await estate.circle.completed("desk", within=SETTLED)
+
+
 @pytest.mark.gate
 def test_a_computer_that_keeps_nothing_for_others_holds_its_own_files_for_the_snapshot_of_another():
     @scenario("ben")

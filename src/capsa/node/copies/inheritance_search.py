@@ -157,10 +157,16 @@ class InheritanceSearch(Component):
             seen.add(part.digest)
 
     async def _revisit(self) -> None:
-        """Have the inherited parts that lack copies looked at: holders may have made some, or the disk got room."""
-        self._revisited_at = loop_time()
-        short = await self._on_disk(self._copies.under_replicated_parts)
-        self._replicator.revisit([digest for digest in short if await self._inherited(digest)])
+        """Have the inherited parts that lack copies looked at: holders may have made some, or the disk got room.
+
+        So are this home's snapshots of files that are not here: an heir may have fetched these meanwhile.
+        """
+        self._revisited_at, due = loop_time(), []
+        for digest in await self._on_disk(self._copies.under_replicated_parts):
+            adopted = await self._on_disk(self._state.offloaded.adopted, digest)
+            if adopted or await self._inherited(digest):
+                due.append(digest)
+        self._replicator.revisit(due)
 
     async def _inherited(self, digest: bytes) -> ClaimPart | None:
         part = await self._storage.readable_part(digest)
