@@ -10,6 +10,7 @@ from tests.mutants.bugs.members import MEMBERS
 from tests.mutants.bugs.node import NODE
 from tests.mutants.bugs.secrets import SECRETS
 from tests.mutants.bugs.snapshots import SNAPSHOTS
+from tests.mutants.bugs.years import YEARS
 from tests.mutants.mutant import Mutant
 
-BUGS: Final[tuple[Mutant, ...]] = (*DISK, *SECRETS, *NODE, *CLIENT, *MEMBERS, *SNAPSHOTS)
+BUGS: Final[tuple[Mutant, ...]] = (*DISK, *SECRETS, *NODE, *CLIENT, *MEMBERS, *SNAPSHOTS, *YEARS)

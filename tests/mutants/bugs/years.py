@@ -1,0 +1,134 @@
+"""Bugs that show on the day after a computer is lost."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from capsa.testing.swarm.violations import Invariant
+from capsa.testing.swarm.workloads import YEARS as WORKLOAD
+from capsa.testing.swarm.years.plans import Does, YearsPlan
+from tests.mutants.mutant import Edit, Mutant, mutant
+
+
+def _in_order(plan: YearsPlan, *kinds: Does) -> bool:
+    """These acts follow each other, and none of them is killed."""
+    acts = (act.does for act in plan.acts if not act.steps)
+    return all(does in acts for does in kinds)
+
+
+def _a_holder_fails(plan: YearsPlan) -> bool:
+    return plan.copies == 1 and any(_in_order(plan, Does.RECOVER, does) for does in (Does.WIPE, Does.VANISH))
+
+
+def _few_friends(plan: YearsPlan) -> bool:
+    return len(plan.friends) == plan.copies and len(plan.desks) == 1
+
+
+def _a_successor_mirrors(plan: YearsPlan) -> bool:
+    return _in_order(plan, Does.MIRROR, Does.REPLACE, Does.RESTORE, Does.MIRROR)
+
+
+def _a_successor_mirrors_without_restoring(plan: YearsPlan) -> bool:
+    return _in_order(plan, Does.MIRROR, Does.REPLACE, Does.MIRROR) and not _in_order(plan, Does.RESTORE)
+
+
+def _a_backup_is_left(plan: YearsPlan) -> bool:
+    return _in_order(plan, Does.NIGHT, Does.RECOVER) and not _in_order(plan, Does.RECOVER, Does.NIGHT)
+
+
+def _holders_are_revoked(plan: YearsPlan) -> bool:
+    return plan.copies == 1 and any(_in_order(plan, does, Does.REVOKE) for does in (Does.RECOVER, Does.OFFLOAD))
+
+
+YEARS: Final[tuple[Mutant, ...]] = (
+    mutant(
+        "the verdict leaves out the files of other computers",
+        {Invariant.GREEN_IS_TRUE, Invariant.LOSS_TOLD},
+        Edit(
+            "client/standing.py",
+            """
+        for entry in (*view.versions, *view.metadata):
+""",
+            """
+        for entry in (one for one in view.versions if one.dot.device == home):
+""",
+        ),
+        needs=_a_holder_fails,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a recovered computer makes no copy of what it inherits",
+        {Invariant.GREEN_IN_THE_END, Invariant.REPLICATED},
+        Edit(
+            "node/copies/inheritance.py",
+            """
+            if size <= spare:
+""",
+            """
+            if size < 0:
+""",
+        ),
+        needs=_few_friends,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a successor's mirror keeps what was deleted",
+        {Invariant.MIRRORED},
+        Edit(
+            "client/puts/mirror.py",
+            """
+        self._own = {files.device, *predecessors}
+""",
+            """
+        self._own = {files.device}
+""",
+        ),
+        needs=_a_successor_mirrors,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a successor's mirror removes what was never restored",
+        {Invariant.MIRRORED},
+        Edit(
+            "client/puts/mirror.py",
+            """
+            if view.key not in found:
+""",
+            """
+            if view.key not in found and view.key not in own:
+""",
+        ),
+        needs=_a_successor_mirrors_without_restoring,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a lost computer's backup ends without a word",
+        {Invariant.BACKUPS_RETURN},
+        Edit(
+            "api/health/backups.py",
+            """
+    for other in known.folders:
+""",
+            """
+    for other in known.folders[:0]:
+""",
+        ),
+        needs=_a_backup_is_left,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a revocation cuts off last copies without a look",
+        {Invariant.NOTHING_DROPPED, Invariant.LOSS_TOLD},
+        Edit(
+            "api/members/revoke.py",
+            """
+    if plan.nodes and not (now or stolen):
+""",
+            """
+    if plan.nodes and preview:
+""",
+        ),
+        needs=_holders_are_revoked,
+        workload=WORKLOAD,
+    ),
+)
