@@ -468,3 +468,17 @@ def test_copies_at_a_member_who_was_revoked_a_moment_ago_do_not_count_with_locke
         assert (await ann.ask("ann", locked=True)).safety == "working"
 
     story(main, "ann ben cat", copies=2)
+
+
+def test_a_snapshot_that_was_made_while_a_file_was_out_of_reach_is_no_loss(story):
+    async def main(ann):
+        await ann.put("ann", "a")
+        await ann.add("new", capacity=0)
+        await ann.says("new", "safe")
+        await ann.off("ann", "ben")
+        assert (await ann.circle.run("new", lambda client: snapshots_of(client).make())).record.lacking
+        await ann.on("ben")
+        await ann.on("ann")
+        await ann.says("ann", "safe")
+
+    story(main)

@@ -15,7 +15,7 @@ from capsa.core.control.commands import Done
 from capsa.core.copies.grades import FileCount, Grade, GradeClaims, Grades, KeepCount, Standing, TellStanding
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.listing import pages_of, versions_on
+from capsa.core.snapshots.listing import UNCLAIMED, pages_of, versions_on
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 _Needed = tuple[ClaimId, int, bool]
@@ -83,7 +83,8 @@ async def find_needed(
         leaves, pages = await listing.drive(pages_of(snapshot.record.listing))
         for leaf in leaves:
             for entry in () if leaf.child.page.id in seen else await listing.drive(versions_on(leaf)):
-                yield entry.claim, 1, False
+                if entry.claim != UNCLAIMED:  # else it was out of reach, and the snapshot is listed as incomplete
+                    yield entry.claim, 1, False
         for block in pages.keys() - seen:
             yield pages[block].claim, 1, False
         seen.update(map(BlockId, pages))
