@@ -97,6 +97,7 @@ async def test_files_of_a_computer_that_is_not_replaced_stay_until_it_is(tmp_pat
         (docs / "a").unlink()
         assert await mirror(new, docs) == ([], {"docs/a": "another computer's"})
         await replace_computer(new, "ann")
+        assert await wait_for_copies(new, (), PATIENCE_SECONDS) == 0
         assert await mirror(new, docs) == (["docs/a"], {})
 
 
