@@ -48,6 +48,14 @@ def test_a_computer_that_left_may_have_a_secret_that_it_made_itself() -> None:
 
 
 @pytest.mark.full
+def test_a_computer_may_leave_its_files_with_members_of_whose_revocation_it_cannot_know() -> None:
+    unheard = [Act(at, Does.REVOKE, "ann", other, "", 1) for at, other in ((40.0, "ben"), (45.0, "dan"))]
+    acts = Act(1.0, Does.LEAVE, "ann", "ann", "", 0), *unheard, Act(50.0, Does.LEAVE, "cat", "cat", "", 0)
+    account = WORKLOADS[MEMBERS].live(MembersPlan(1, 1, ("ann", "ben", "cat", "dan", "eve"), acts))
+    assert not account.invariant, account.found
+
+
+@pytest.mark.full
 def test_a_founder_who_was_invited_again_does_not_go_with_the_inviter() -> None:
     invite = Act(1.0, Does.INVITE_AGAIN, "ben", "ann", "new1", 0)
     acts = invite, Act(30.0, Does.REVOKE_WITH_INVITEES, "ann", "ben", "", 1)

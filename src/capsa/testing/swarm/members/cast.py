@@ -130,10 +130,15 @@ class Cast:
         return not self._missing_without(lost, {self.owner(home) for home in self.homes if home not in lost})
 
     def only_on(self, home: str) -> int:
-        """Return how many records of its owner and of the other members are on no disk but this home's."""
-        lost = {home, *self.gone, *self.revoked}
-        owners = {self.owner(other) for other in self.homes if other not in lost}
-        return len(self._missing_without(lost, {self.owner(home), *owners}))
+        """Return how many records of its owner and of the other members are on no disk but this home's.
+
+        Disks of revoked homes count while its node takes them for members: a revocation may have reached no one.
+        """
+        out, peers = {home, *self.gone, *self.revoked}, self.window.peers(home)
+        members = peers.members.roster.nodes if peers else {}
+        unheard = {other for other in self.revoked - self.gone if self.device(other) in members}
+        owners = {self.owner(other) for other in self.homes if other not in out}
+        return len(self._missing_without(out - unheard, {self.owner(home), *owners}))
 
     def _missing_without(self, lost: Collection[str], owners: Collection[OwnerId]) -> set[bytes]:
         """Return what was promised to these owners and is on no disk but those of the `lost` homes."""
