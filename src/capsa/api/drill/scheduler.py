@@ -19,7 +19,7 @@ _log = logging.getLogger(__name__)
 async def drill_when_due(root: Path, clock: Clock, size: int, share: float, backing_up: Callable[[], bool]) -> None:
     """Make the tries of an `UnattendedDrill` until cancelled. If one fails, the node goes on."""
     while True:
-        await asyncio.sleep(LOOK_S)  # first: a node that has just started has met nobody
+        await asyncio.sleep(LOOK_S)  # first: a node that has just started has no sessions yet
         try:
             if read_drills(root).is_due(clock.now()):
                 from capsa.api.drill.unattended import UnattendedDrill  # here, since an idle node is to be small

@@ -62,7 +62,7 @@ class LastCopyHandlers(Component):
                 async for part in self._parts_at(source, self._config.owner, after):
                     if part.owner == self._config.owner:
                         last = await self._find_last(part, source, message.nodes)
-                        # Nobody else may have a claim of a computer that goes, though other claims keep its blocks.
+                        # A departing computer may have the only copy of a claim whose blocks other claims keep.
                         if part.home != self._config.node and (last or part.home in message.nodes):
                             await self._store.claim(part)
                         if last:

@@ -72,7 +72,7 @@ class StandingHandlers(Component):
         grades |= {grade for grade, so in ((Grade.ASLEEP, asleep), (Grade.UNCOPIED, self._uncopied[1])) if so}
         lacking = [fault for fault in faults if fault.grade > Grade.ASLEEP]
         parts, members = 0, len(self._members.others())
-        with suppress(DiskError):  # the status tells of that
+        with suppress(DiskError):  # `status` reports a failed disk
             parts = len(await self._storage.store.parts(self._config.owner)) if others else 0
         silent = sorted(node for node, status in statuses.items() if status in SILENT and Grade.ASLEEP in grades)
         # A put that is continued makes files of claims that the last count excused.
