@@ -14,6 +14,7 @@ from capsa.core.control.commands import Copies, CopiesReply
 from capsa.core.control.status import Care, CareReply, Holders, HoldersReply, Status, StatusReply
 from capsa.core.ids import BlockId
 from capsa.errors import CapsaError
+from capsa.runtime import loop_time
 from capsa.testing.swarm.cluster import HEALED, TROUBLED, Cluster
 from capsa.testing.swarm.contents import CANARY
 from capsa.testing.swarm.owners import Owners
@@ -143,6 +144,7 @@ class InvariantChecker:
         """Check that all copies are complete, and no node has anything left to do."""
         cluster = self._cluster
         await self._settle()
+        settled_at = loop_time()  # releases are withheld until the pages of a catalog have their copies
         await self._forks_are_told()
         if cluster.robbed:
             self._reached.note(Sometimes.REFILLED)
@@ -151,7 +153,7 @@ class InvariantChecker:
         if cluster.plan.recovers:
             await self._comes_back()
         await self._idle()
-        since_release = asyncio.get_running_loop().time() - cluster.promises.ended_at
+        since_release = loop_time() - max(settled_at, cluster.promises.ended_at)
         await asyncio.sleep(max(0.0, 3 * HEALED.replicate - since_release))  # nodes are told of releases meanwhile
 
     async def _idle(self) -> None:

@@ -47,6 +47,12 @@ class Promise:
     """Including the home's, as `wanted`."""
     wanted: int
     retain_until: int
+    holders: tuple[frozenset[str], ...]
+    """For the part and for each block, the hosts that had it when it was acknowledged."""
+
+    def was_on(self, hosts: Collection[str]) -> bool:
+        """Whether these hosts together had all of it then."""
+        return not any(holders.isdisjoint(hosts) for holders in self.holders)
 
 
 class Promises:
@@ -178,11 +184,13 @@ class Promises:
 
     def _acknowledged(self, part: ClaimPart, durable: Collection[int]) -> None:
         for item, copies in zip(part.items, durable, strict=True):
-            promise = Promise(part.home, item.claim, part.digest, item.ids, copies, item.copies + 1, item.retain_until)
-            self._promises[item.claim, part.digest] = promise
-            for record in (part.digest, *item.ids):
-                holders = {*self._platters.holders(record, self._hosts()), *self._excused}
-                if len(holders) < copies:
+            records = (part.digest, *item.ids)
+            found = tuple(frozenset(self._platters.holders(record, self._hosts())) for record in records)
+            self._promises[item.claim, part.digest] = Promise(
+                part.home, item.claim, part.digest, item.ids, copies, item.copies + 1, item.retain_until, found
+            )
+            for record, hosts in zip(records, found, strict=True):
+                if len(holders := {*hosts, *self._excused}) < copies:
                     violated(
                         Invariant.COPIES_EXIST,
                         f"{record.hex()[:_SHOWN]} was told to be on {copies} disks and is on {sorted(holders)}",

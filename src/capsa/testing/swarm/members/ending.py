@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from capsa.core.ids import BlockId
@@ -54,18 +54,49 @@ class Ending:
             violated(Invariant.BOUNDED, f"{tasks} tasks for {len(cast.homes)} idle nodes")
 
     async def _agree(self) -> None:
-        if not await until(lambda: not self._judge.disagreement(), within=AGREEING_SECONDS, every=5.0):
+        if not await self._come_to_agree() and not (await self._introduce() and await self._come_to_agree()):
             violated(Invariant.AGREED, self._judge.disagreement())
+
+    async def _come_to_agree(self) -> bool:
+        return await until(lambda: not self._judge.disagreement(), within=AGREEING_SECONDS, every=5.0)
+
+    async def _introduce(self) -> bool:
+        """Give an address to members who cannot find the others, as their owners would; whether there were any.
+
+        The only member that a newcomer knows may move, or be revoked, before it has told it of the others.
+        """
+        _, inside = self._judge.truth()
+        acquainted = inside[:1]
+        for home in acquainted:
+            acquainted += [
+                other
+                for other in inside
+                if other not in acquainted and (self._finds(home, other) or self._finds(other, home))
+            ]
+        strangers = [home for home in inside if home not in acquainted]
+        await self._restart(strangers, [self._cast.circle.members[home].config.listen[0] for home in acquainted])
+        return bool(strangers)
+
+    def _finds(self, home: str, other: str) -> bool:
+        """Whether one node knows an address at which the other listens."""
+        cast, peers = self._cast, self._cast.window.peers(home)
+        told = peers.members.addresses(cast.device(other)) if peers else ()
+        known = {*told, *cast.circle.members[home].config.bootstrap}
+        return not known.isdisjoint(cast.circle.members[other].config.listen)
+
+    async def _restart(self, homes: Iterable[str], bootstrap: Iterable[str]) -> None:
+        cast, addresses = self._cast, tuple(bootstrap)
+        for home in homes:
+            await cast.host(home).stop()
+            cast.circle.change(home, bootstrap=addresses)
+            cast.circle.start(home)
 
     async def _let_try(self) -> None:
         """Let all who are out try with everything they know at each member: some have a valid invite still."""
         cast = self._cast
         _, inside = self._judge.truth()
-        addresses = tuple(f"sim://{home}:{PEER_PORT}" for home in inside)
-        for home in sorted({*cast.homes} - {*inside} - cast.gone):
-            await cast.host(home).stop()
-            cast.circle.change(home, bootstrap=addresses)
-            cast.circle.start(home)
+        outside = sorted({*cast.homes} - {*inside} - cast.gone)
+        await self._restart(outside, (f"sim://{home}:{PEER_PORT}" for home in inside))
         await asyncio.sleep(_TRYING_SECONDS)
 
     async def _nothing_for(self, outside: Collection[str], inside: Collection[str]) -> None:
@@ -94,7 +125,8 @@ class Ending:
         absent = self._is_any_awaited(inside)
         wanted: dict[BlockId, int] = {}
         for promise in cast.promises.claimed():
-            if promise.home in devices:
+            # A revoked computer may go on storing files that no member takes.
+            if promise.home in homes or (promise.home in devices and promise.was_on(inside)):
                 copies = min(promise.wanted - (promise.home not in homes), len(inside))
                 copies = min(copies, _BESIDE_ABSENT) if absent else copies
                 wanted |= {block: max(copies, wanted.get(block, 0)) for block in promise.blocks}
