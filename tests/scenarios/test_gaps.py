@@ -6,15 +6,19 @@ import asyncio
 
 import pytest
 
+from capsa.api.members.revoke import revoke as revoke_device
 from capsa.client.members import publish
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.snapshots.lookup import read_snapshots
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.catalog.pages import fetch_root
 from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.core.ids import format_id
 from capsa.core.members.statements import revoke
 from capsa.errors import IncompleteError, UnreachableError
 from capsa.testing.world.disk import SimDisk
+from capsa.testing.world.homes import connect, lay_out_home
+from capsa.testing.world.inspection import forget_block
 from capsa.testing.world.members import SHAPE, Circle
 from capsa.testing.world.sources import START, SeededEntropy
 from capsa.testing.world.world import simulate
@@ -157,7 +161,7 @@ def test_a_missing_leaf_hides_only_what_was_added_to_it():
             await circle.put("ann", {f"letter {number}": b"letter"})
         contents = await circle.run("ann", lambda client: client.files.catalog.contents())
         assert circle.members["laptop"].device.node in contents.newest
-        assert contents.newest[circle.members["ann"].device.node].entries == 4
+        assert contents.newest[circle.members["ann"].device.node].entries == 4 + len(["z", *earlier])
 
     simulate(main, 0)
 
@@ -256,6 +260,47 @@ def test_what_a_revoked_laptop_added_is_skipped_without_a_word_and_counts_when_i
         circle.start("cellar")
         await circle.met("ann", "ben", "cellar")
         assert await seen(circle) == ({"early", "note"}, [])
+
+    simulate(main, 0)
+
+
+@pytest.mark.parametrize("leaves_at_once", [1, 128])
+def test_the_list_before_a_destroyed_one_is_saved_from_the_bin(leaves_at_once, monkeypatch, tmp_path):
+    monkeypatch.setattr("capsa.client.catalog.salvage.LEAVES_AT_ONCE", leaves_at_once)
+    earlier = {f"m{number:03}/" + "/".join(["x" * 200] * 4): b"little" for number in range(150)}
+
+    async def main(world):
+        circle = Circle(world, ["ann", "ben"], bare=["ann"], copies=1)
+        await circle.gather()
+        await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
+        laptop = circle.members["laptop"].device.node
+        await circle.met()
+        await circle.put("laptop", earlier)
+        await circle.put("laptop", {"note": b"note"})
+        await asyncio.sleep(10)
+        contents = await circle.run("laptop", lambda client: client.files.catalog.contents())
+        await circle.cut_power("laptop")
+        await circle.host("ben").stop()
+        await forget_block(circle, "ben", among={contents.roots[laptop].id})
+        circle.start("ben")
+        await circle.met("ann", "ben")
+        home = lay_out_home(circle, "ann", tmp_path / "ann")
+
+        async def revoke_it(client):
+            connection = await connect(client, home, circle.members["ann"].keys, circle.host("ann").clock)
+            await revoke_device(connection, format_id(laptop), now=True)
+            return (await client.files.catalog.contents()).newest[circle.members["ann"].device.node]
+
+        head = await circle.run("ann", revoke_it)
+        assert await circle.run("ann", revoke_it) == head  # it is done once
+        contents = await circle.run("ann", lambda client: client.files.catalog.contents())
+        assert contents.remains == {laptop: {}}  # the released pages are needed no more
+        await circle.run("ben", lambda client: client.link.ask(EmptyBin(), BinEmptied))
+        await circle.cut_power("ann")
+        await settle_again(circle, "third", of="ann", via="ben")
+        await recovered(circle, "third")
+        assert (await seen(circle, "third"))[0] == set(earlier)
+        assert await circle.get_key("third", min(earlier)) == b"little"
 
     simulate(main, 0)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from typing import Final, TypedDict
 
 from msgspec import Struct
@@ -24,7 +25,7 @@ from capsa.core.members.revocation import RevocationPlan, check_revoker, plan_re
 from capsa.core.members.roster import Roster
 from capsa.core.members.secrets import read_change
 from capsa.core.members.statements import CHAIN_NAME
-from capsa.errors import RefusedError, UsageError
+from capsa.errors import CapsaError, RefusedError, UsageError
 
 _AFTERWARDS_SECONDS: Final = 10.0
 """How long to look for what was lost with a stolen device."""
@@ -152,9 +153,11 @@ async def revoke(
     told = 0
     for start in range(0, len(plan.statements), PUBLISHED_MAX):
         told = await publish(connection.link, plan.statements[start : start + PUBLISHED_MAX])
+    secret = await rotate_after(connection, found.subject) if stolen else None
+    with suppress(CapsaError):  # the revocation holds, and the next put tries again
+        await connection.files().recorder.salvage()
     if not stolen:
         return replace(found, told=told)
-    secret = await rotate_after(connection, found.subject)
     return replace(found, told=told, secret=secret, loss=await _look(connection, plan, _AFTERWARDS_SECONDS))
 
 

@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from enum import StrEnum
+from itertools import takewhile
 from typing import Final
 
 from msgspec import Struct
@@ -79,6 +80,8 @@ class CurrentContents(Contents):
         """Further heads of the same devices, where a device's chain has forked (`read`)."""
         self.partial: dict[NodeId, bool] = {}
         """The devices whose newest tree lacks pages, and whether an earlier one is whole. `roots` has what is left."""
+        self.remains: dict[NodeId, dict[Head, PageRef]] = {}
+        """What is left of the trees of each of these, by their heads, the newest first."""
         self.gaps: dict[NodeId, Gap] = {}
         """The devices of which something is hidden that the user must know of."""
         self.awaited: set[NodeId] = set()
@@ -136,19 +139,23 @@ class CurrentContents(Contents):
                 await self._fall_back(self.newest[device], left, missing)
 
     async def _fall_back(self, head: Head, left: PageRef | None, missing: dict[BlockId, bool]) -> None:
-        """Read what is `left` of a device's newest tree, and its earlier trees back to the first that is whole."""
+        """Read what is `left` of a device's newest tree, and its earlier trees back to a whole or merged one."""
         reply = await self._link.ask(TellDevice(head.device), DeviceReport)
         if reply.own:
             return
         self.roots[head.device] = left
+        remains = self.remains[head.device] = {head: left} if left else {}
         earlier = [Head.parse(signed, self._owner.network) for signed in reply.earlier]
-        trees = [(one, root) for one in earlier if (root := self.root_of(one)) is not None]
+        apart = takewhile(lambda one: one.digest not in reply.merged, earlier)
+        trees = [(one, root) for one in apart if (root := self.root_of(one)) is not None]
         missing = missing | await self._gather([root for _, root in trees])
-        whole = False
+        whole = bool(reply.merged)
         for one, root in trees:
             if (left := await self._prune(root, missing)) is not None:
                 self.roots[NodeId(one.digest)] = left
-            if whole := left == root:
+                remains[one] = left
+            if left == root:
+                whole = True
                 break
         self.partial[head.device] = whole
         complete_missing = head.complete is not None and not whole

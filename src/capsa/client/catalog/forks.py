@@ -15,15 +15,13 @@ from capsa.client.catalog.current import Branch, CurrentContents
 from capsa.client.catalog.folds import TakenOver
 from capsa.core.catalog.branches import reconcile
 from capsa.core.catalog.chains import is_closed
-from capsa.core.catalog.entry_copy import next_share
+from capsa.core.catalog.entry_copy import LEAVES_AT_ONCE, next_share
 from capsa.core.catalog.folds import FOLDS_MAX, KEPT_APART, Fold
 from capsa.core.catalog.heads import Head
 from capsa.core.control.commands import HeadLockTaken
 from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
-_LEAVES_MAX: Final = 128
-"""Leaves of at most 64 KiB that are written with one head: a catalog of a million files takes some forty heads."""
 _PATIENCE_SECONDS: Final = 10.0
 
 
@@ -70,7 +68,7 @@ async def take_over_branch(
         with suppress(IntegrityError, UnreachableError, TimeoutError):
             async with asyncio.timeout(_PATIENCE_SECONDS):
                 try:
-                    share = await before.drive(next_share(into, source, start, _LEAVES_MAX))
+                    share = await before.drive(next_share(into, source, start, LEAVES_AT_ONCE))
                     entries = await before.drive(reconcile(into, source, share.entries))
                 except NotFoundError:  # no member has these pages: what can be read of them was taken over
                     return [TakenOver(Fold(head.digest, head.entries))]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from typing import Final, TypeVar
@@ -11,6 +12,7 @@ from msgspec import Struct
 from capsa.client.catalog import forks
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read_contents
 from capsa.client.catalog.folds import TakenOver, fewer, take_over
+from capsa.client.catalog.salvage import Salvage
 from capsa.client.link import HomeLink
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import Signer, keep_small
@@ -88,7 +90,13 @@ class Recorder:
                     return await self._once(work)
             return await self._once(work)
 
+    async def salvage(self) -> None:
+        """Copy what is left of damaged catalogs of revoked devices now, as each transaction does first."""
+        if (await self.contents()).partial:
+            await self.transact(lambda _: asyncio.sleep(0))
+
     async def _once(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
+        salvage = Salvage()
         while True:
             taken, _, session = await self.link.call(TakeHeadLock(), HeadLockTaken)
             try:
@@ -102,6 +110,9 @@ class Recorder:
                 transaction = CatalogTransaction(self, before, taken, session, chain)
                 try:
                     if await transaction.join_branches(reply.ended):
+                        continue
+                    if shares := await salvage.next_shares(before, taken, chain):
+                        await transaction.merge(shares)
                         continue
                 except NoSpaceError:
                     pass  # `work` may be the removal that makes space; all branches are read until they are joined

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
+from typing import Final
 
 from msgspec import Struct
 
@@ -10,6 +11,9 @@ from capsa.core.catalog.entries import NewerEntry, Order, StoredEntry, order_of
 from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch, fetch_at, fetch_root, places_in
 from capsa.core.files.names import check_key
 from capsa.errors import UsageError
+
+LEAVES_AT_ONCE: Final = 128
+"""Leaves of at most 64 KiB in a head that only copies entries: a catalog of a million files takes some forty heads."""
 
 
 class EntryShare(Struct, frozen=True):

@@ -83,6 +83,7 @@ class DeviceReport(Message, frozen=True, array_like=True):
     """A device's `name`, if known; whether it is a chain of this home's `own`, or `revoked`.
 
     `earlier` are its heads before the newest, newest first; if they are too many, the complete one is among them.
+    `merged` are the digests of those whose entries are in this home's catalog.
     """
 
     code = 188
@@ -90,6 +91,7 @@ class DeviceReport(Message, frozen=True, array_like=True):
     own: bool
     revoked: bool
     earlier: Blobs
+    merged: Ids = ()
 
 
 class FindReleased(Message, frozen=True, array_like=True):

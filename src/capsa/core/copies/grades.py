@@ -28,7 +28,7 @@ class Grade(IntEnum):
     SHORT = 2
     """It is on a second computer, and lacks further copies."""
     ALONE = 3
-    """It is only on the computer that stored it, and waits for copies."""
+    """It is on one computer only, and waits for copies."""
     UNCOPIED = 4
     """It is only on the computer that stored it, as its owner asked."""
     UNKNOWN = 5
@@ -68,7 +68,7 @@ def grade_other(
 
     if not have_all(counting):
         return Grade.UNKNOWN
-    if not have_all(counting - {home}):
+    if not have_all(counting - {home}) or not have_all(counting - {me}):
         return Grade.ALONE if claim.copies else Grade.UNCOPIED
     if count_copies([claim], {node: held[node] for node in counting - {home}}, statuses)[claim.claim].under_replicated:
         return Grade.SHORT

@@ -189,6 +189,7 @@ class CatalogHandlers(Component):
             own=device in (self._config.node, chain.device, *chain.ended),
             revoked=self._members.roster.owner_of(device) != self._config.owner and self._members.admitted,
             earlier=tuple(head.signed for head in earlier),
+            merged=tuple(head.digest for head in earlier if self._members.has_merged(head)),
         ), ()
 
     def _parse_head(self, signed: bytes) -> Head:

@@ -184,6 +184,11 @@ class Members(Component):
         """Return the heads before the newest of one of our devices, newest first, back to the complete one."""
         return keep(head for head in self.gossip.heads() if head.chain == (self._config.owner, device))[1:]
 
+    def has_merged(self, head: Head) -> bool:
+        """Whether this home's catalog has all entries of another device's head."""
+        own = [one for one, _ in self.own_newest() if one.device == self.chain.own.device]
+        return any(self._folds.whole(one.digest, head) for one in own)
+
     def folds(self) -> tuple[Fold, ...]:
         """Return what this home's catalog has merged of the catalogs that are read beside it."""
         return self._folds.of(self.own_heads())

@@ -14,7 +14,6 @@ from capsa.api.schedule.backups import store_settings
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.client.catalog.versions import version_id
 from capsa.core.health.files import Safety
-from capsa.core.ids import ClaimId
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.backups import Backups
 from capsa.testing.swarm.years.book import Book
@@ -50,8 +49,6 @@ class Ending:
         if not await self._heal():
             return
         await _eventually(Invariant.LOSS_TOLD, self._miscounted)
-        if any(cast.promises.is_released(ClaimId(root.claim)) for root in cast.look(cast.members).roots):
-            return  # all copies of a catalog were destroyed, and the one before it is in the bin: nothing mends that
         await _eventually(Invariant.LOSS_TOLD, self._clear_away)
         await _eventually(Invariant.BACKUPS_RETURN, self._unmentioned)
         for home in cast.living:
