@@ -50,6 +50,7 @@ def test_a_claim_with_receipts(status, at_home, whole, grade):
         (1, {"me": ALL, "laptop": ALL}, ASLEEP),
         (2, {"ben": ALL, "laptop": ALL, "eve": ALL}, SHORT),
         (2, {"ben": 0b0100, "laptop": ALL}, ALONE),
+        (1, {"me": ALL}, ALONE),
         (0, {"laptop": ALL}, UNCOPIED),
         (1, {"ben": 0b0111, "eve": ALL}, UNKNOWN),
         (1, {}, UNKNOWN),
