@@ -305,6 +305,29 @@ def test_the_list_before_a_destroyed_one_is_saved_from_the_bin(leaves_at_once, m
     simulate(main, 0)
 
 
+def test_a_list_that_was_saved_in_part_is_read_when_the_rest_is_found():
+    async def main(world):
+        earlier = {f"m{number:03}/" + "/".join(["x" * 200] * 4): b"little" for number in range(150)}
+        circle = await household(world, earlier)
+        await settle_again(circle, "cellar", of="ann", via="ben", capacity=0)
+        await circle.met()
+        await circle.put("laptop", {"a": b"first leaf"})
+        await seen(circle, "cellar")
+        contents = await circle.run("laptop", lambda client: client.files.catalog.contents())
+        root = contents.roots[circle.members["laptop"].device.node]
+        await circle.run("ann", lambda client: client.link.fetch(root.id, keep=True))
+        await circle.cut_power("cellar")
+        await leave_with_note(circle)
+        await revoke_laptop(circle)
+        await circle.put("ann", {"letter": b"letter"})
+        assert (await seen(circle))[0] - set(earlier) == {"thesis", "letter"}
+        circle.start("cellar")
+        await circle.met("ann", "ben", "cellar")
+        assert (await seen(circle))[0] - set(earlier) == {"thesis", "letter", "a"}
+
+    simulate(main, 0)
+
+
 def test_a_revoked_laptop_is_named_while_the_holders_of_its_complete_list_are_off():
     async def main(world):
         circle = await household(world)

@@ -51,6 +51,8 @@ class Salvage:
                     self._skipped.add(head.device)
                 return [TakenOver(Fold(head.digest, 0), taken)]
         self._done.add(head.device)
-        earlier = [] if head.device in self._skipped else [one for one in remains if one != head]
-        folds = (Fold(head.digest, KEPT_APART), *(Fold(one.digest, one.entries) for one in earlier[:1]))
+        merged = [one for one in remains if one != head and head.device not in self._skipped]
+        if before.partial[head.device]:  # missing pages may come back then, and a merged tree is never read again
+            merged = [one for one in merged if remains[one] == before.root_of(one)]
+        folds = (Fold(head.digest, KEPT_APART), *(Fold(one.digest, one.entries) for one in merged[:1]))
         return [TakenOver(fold) for fold in folds]
