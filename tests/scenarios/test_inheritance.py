@@ -597,6 +597,27 @@ def test_a_holder_that_evicts_an_owner_hands_on_the_claims_of_snapshots_with_tho
 
 
 @pytest.mark.gate
+def test_a_holder_keeps_a_snapshots_blocks_while_the_one_that_has_the_files_refuses_its_claim():
+    @scenario("ben")
+    async def _(estate):
+        circle = estate.circle
+        circle.add(circle.newcomer("cat", circle.invite(), via="ann"))
+        await estate.start("cat")
+        await circle.host("ben").stop()
+        await asyncio.sleep(QUICK.repair_after + SETTLED)  # the files are copied to Cat
+        await circle.host("cat").stop()
+        await estate.start("ben")
+        await circle.run("ann", lambda client: snapshots_of(client).make())
+        circle.change("cat", capacity=1)
+        await estate.start("cat")
+        await estate.ask(Evict((circle.members["ann"].keys.owner,)), Evicted, "ben")
+        await asyncio.sleep(10)
+        for name in estate.running:
+            await circle.host(name).stop()
+        assert await holdings(circle, "ben") | await holdings(circle, "cat") >= await holdings(circle, "ann")
+
+
+@pytest.mark.gate
 def test_a_version_of_which_not_all_parts_were_found_is_not_counted():
     @scenario("ben")
     async def _(estate):

@@ -24,7 +24,7 @@ from capsa.core.copies.plan import Need, distinct_size
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
 from capsa.core.members.features import REPAIR
-from capsa.core.messages import LIST_MAX, GivenUp
+from capsa.core.messages import LIST_MAX, GetPart, GivenUp
 from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -337,9 +337,11 @@ class Rebalancer(Component):
             for node in sorted(found.holders.get(index, ())):
                 planned[node].append(index)
         await self._sender.send(delivery, planned, self._refusals)
-        for error in delivery.errors.values():
-            if not isinstance(error, NoSpaceError | RefusedError):  # one that takes nothing new may have the part
+        for node, error in delivery.errors.items():
+            if not isinstance(error, NoSpaceError | RefusedError):
                 raise error
+            session = await self._peers.links.session(node)  # one that takes nothing new may have the part
+            await session.call(GetPart(part.digest), timeout=self._timing.ask)
         if found.counts_home:
             await self._tell_home(part, indexes)
 
