@@ -27,6 +27,7 @@ from capsa.core.ids import format_id
 from capsa.core.schedule import DAY, FolderHistory, RunOrder, may_snapshot
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError, RefusedError, UnreachableError, UsageError
+from capsa.node.blocks.fetcher import Fetcher
 
 pytestmark = pytest.mark.full
 
@@ -337,6 +338,28 @@ async def test_no_schedule_is_guessed_while_its_record_is_on_a_computer_that_is_
             assert known_backups(new.root).folders == new.recovered.backups.folders
         await client.resume_backup("documents")
     assert read_settings(new.root).keep[0].exclude
+
+
+async def test_no_older_day_is_resumed_while_a_member_that_is_off_may_have_the_last(house, monkeypatch):
+    laptop = await house.first()
+    for day in (b"Monday", b"Tuesday"):
+        laptop.write(letter=day)
+        await laptop.night()
+    async with laptop.connected() as connection:
+        away = (await connection.contents()).roots[connection.home.node].id
+    gather = Fetcher.gather
+
+    async def gather_unless_away(fetcher, blocks):
+        missing, lost = await gather(fetcher, blocks)
+        return ([*missing, away], False) if away in blocks else (missing, lost)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Fetcher, "gather", gather_unless_away)
+        new = await house.next("new", "laptop")
+        async with new.client() as client:
+            await client.restore_backup("documents", new.documents)
+            with pytest.raises(IncompleteError, match=r"not resumed.*laptop"):
+                await client.resume_backup("documents", new.documents)
 
 
 async def test_a_snapshot_whose_files_were_still_being_copied_is_not_the_last_whole_one(house):

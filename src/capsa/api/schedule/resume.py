@@ -40,11 +40,12 @@ from capsa.client.gets.restore import selected
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.core.backups import describe_schedule, mark_of
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.gaps import incomplete
+from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR, spellings
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import UNFINISHED, Selection
+from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.differences import Differences
 from capsa.core.snapshots.moments import show_moment
@@ -113,7 +114,10 @@ async def resume_backup(
     snapshot, later = await _choose(connection, backup)
     whole = await _contents(connection, snapshot)
     if not anyway:
-        if awaited := [gap for gap in connection.link.gaps.since(mark) if gap.revoked]:
+        awaited = [gap for gap in connection.link.gaps.since(mark) if gap.revoked]
+        if not awaited and (device := NodeId(backup.record.device)) in (await connection.contents()).awaited:
+            awaited = [Gap(device, backup.shown.computer, revoked=True)]  # readers skip its newest list without a word
+        if awaited:
             raise incomplete(awaited, f"{key} is not resumed")
         await _check_restored(connection, whole, key, place, () if snapshot else later.lost)
     rule, rules = replace(backup.folder, folder=str(place)), KeepRules(*backup.record.forget)
