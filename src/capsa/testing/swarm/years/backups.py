@@ -104,6 +104,10 @@ class Backups:
         """Whether a computer backs up its folder by itself."""
         return bool(read_settings(self._cast.folder_of(home).root).keep)
 
+    def kept_back(self, home: str) -> str:
+        """Return why a computer's last backup could not finish its mirror; empty if it did."""
+        return "".join(one.kept_back for one in read_records(self._cast.folder_of(home).root).folders.values())
+
     def orphaned(self) -> list[str]:
         """Return the folders that a computer backed up by itself until it was lost, and that no other does."""
         cast = self._cast

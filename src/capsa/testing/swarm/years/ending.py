@@ -54,6 +54,7 @@ class Ending:
         for home in cast.living:
             await self._files.put(Command(home), self._chance)
             await self._backups.settle(home, self._chance)
+        await _eventually(Invariant.BACKUPS_RETURN, self._run_again)
         cast.sleep(_LAG_SECONDS)
         for home in filter(self._backups.is_scheduled, cast.living):
             await cast.command(Command(home), store_settings)
@@ -132,6 +133,14 @@ class Ending:
                 health = await self._verdicts.ask(home, locked=False)
                 if health is None or key not in health.sentence:
                     return f"no computer backs up {key}, and {home} says {health!r}"
+        return ""
+
+    async def _run_again(self) -> str:
+        """Repeat the backups that lacked copies, as when a holder was just full; describe one that still does."""
+        for home in filter(self._backups.kept_back, self._cast.living):
+            await self._backups.night(Command(home), self._chance)
+            if reason := self._backups.kept_back(home):
+                return f"the backup of {home} is not finished: {reason}"
         return ""
 
     async def _failed_drill(self) -> str:
