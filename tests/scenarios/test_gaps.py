@@ -305,6 +305,20 @@ def test_the_list_before_a_destroyed_one_is_saved_from_the_bin(leaves_at_once, m
     simulate(main, 0)
 
 
+def test_a_list_that_no_member_had_is_not_awaited_when_one_is_off_later():
+    async def main(world):
+        circle = await household(world)
+        await leave_with_note(circle)
+        await revoke_laptop(circle)
+        await circle.put("ann", {"letter": b"letter"})
+        await circle.cut_power("ben")
+        contents = await circle.run("ann", lambda client: client.files.catalog.contents())
+        assert contents.partial and not contents.awaited
+        assert await seen(circle) == ({"thesis", "early", "letter"}, [])
+
+    simulate(main, 0)
+
+
 def test_a_list_that_was_saved_in_part_is_read_when_the_rest_is_found():
     async def main(world):
         earlier = {f"m{number:03}/" + "/".join(["x" * 200] * 4): b"little" for number in range(150)}

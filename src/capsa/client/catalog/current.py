@@ -159,7 +159,7 @@ class CurrentContents(Contents):
                 break
         self.partial[head.device] = whole
         complete_missing = head.complete is not None and not whole
-        lost = all(missing.values())
+        lost = reply.given_up or all(missing.values())
         if not lost:
             self.awaited.add(head.device)
         if matters(revoked=reply.revoked, lost=lost, complete_missing=complete_missing):

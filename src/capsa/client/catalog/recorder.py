@@ -112,7 +112,7 @@ class Recorder:
                     if await transaction.join_branches(reply.ended):
                         continue
                     if shares := await salvage.next_shares(before, taken, chain):
-                        await transaction.merge(shares)
+                        await transaction.merge(shares, may_use_reserve=False)  # `work` may need it
                         continue
                 except NoSpaceError:
                     pass  # `work` may be the removal that makes space; all branches are read until they are joined
@@ -134,13 +134,13 @@ class Recorder:
         device, statements = new_chain(self.owner.keys, self.owner.network, seed, created)
         await self.link.ask_on(session, ChangeChain(device, statements), Done)
 
-    async def store_pages(self, pages: Sequence[NewPage]) -> int:
+    async def store_pages(self, pages: Sequence[NewPage], *, may_use_reserve: bool = True) -> int:
         """Store pages, each under its own claim; return the durable copies of the worst one, including the home's."""
         copies = self.owner.copies
         if not pages:  # as when what is taken over was there already
             return Redundancy(copies).wanted
         blocks = [Block(page.id, memoryview(page.block)) for page in pages]
-        await keep_small(self.link, pages[0].claim, copies, blocks, record=True)
+        await keep_small(self.link, pages[0].claim, copies, blocks, record=may_use_reserve)
         items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in pages]
         return min(await self.signer.commit_all(items))
 
@@ -238,9 +238,9 @@ class CatalogTransaction:
             await self.merge(shares)
         return bool(shares)
 
-    async def merge(self, shares: Sequence[TakenOver]) -> None:
+    async def merge(self, shares: Sequence[TakenOver], *, may_use_reserve: bool = True) -> None:
         """Publish a head that only takes over entries of other catalogs."""
-        await self._publish((), shares)
+        await self._publish((), shares, may_use_reserve=may_use_reserve)
 
     async def _publish(
         self,
@@ -248,11 +248,13 @@ class CatalogTransaction:
         shares: Sequence[TakenOver],
         ended: Sequence[ClaimId] = (),
         superseded: Sequence[Replaced] = (),
+        *,
+        may_use_reserve: bool = True,
     ) -> HeadSpread:
         recorder, owner = self._recorder, self._recorder.owner
         update, folds = await self._insert(entries, shares)
         folds = [*folds, *forks.settled(self.before, self.chain)][:FOLDS_MAX]
-        copies = await self._recorder.store_pages(update.pages)
+        copies = await self._recorder.store_pages(update.pages, may_use_reserve=may_use_reserve)
         complete = copies > owner.copies and self._builds_on_complete
         claims = list(ended)
         replaced = [page.claim for page in update.replaced]

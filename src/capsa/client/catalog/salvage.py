@@ -1,8 +1,8 @@
 """Copy what is left of a revoked device's catalog into this one, if its newest tree lacks pages.
 
 Its earlier trees are read in place of these (`capsa.core.catalog.gaps`), but their pages may have been released, and
-then lie in bins. So all is copied at once, not a part with each put as in `capsa.client.catalog.folds`. The newest head
-is still read afterwards, in case its pages turn up.
+then lie in bins. So all is copied at once, not a part with each put as in `capsa.client.catalog.folds`. Once
+all members lack the rest, it is given up: readers still look for it, but wait for no member that is off.
 """
 
 from __future__ import annotations
@@ -31,18 +31,15 @@ class Salvage:
 
     async def next_shares(self, before: CurrentContents, taken: HeadLockTaken, chain: NodeId) -> list[TakenOver]:
         """Return what the next head is to take over; nothing if all is copied, or cannot be read now."""
-        for device, has_whole_tree in before.partial.items():
+        for device in before.remains:
             head = before.newest[device]
-            is_done = device in self._done or Fold(head.digest, KEPT_APART) in taken.folds
-            if device in taken.revoked and not is_done and (has_whole_tree or device not in before.awaited):
+            if device in taken.revoked and device not in self._done and _is_due(head, before, taken):
                 with suppress(IntegrityError, NotFoundError, UnreachableError):
                     return await self._next_of(head, before, chain)
         return []
 
     async def _next_of(self, head: Head, before: CurrentContents, chain: NodeId) -> list[TakenOver]:
-        """Return more entries of a device; in the end, note that its earlier trees need not be read any more."""
-        remains = before.remains[head.device]
-        for root in remains.values():
+        for root in before.remains[head.device].values():
             steps = next_share(before.roots.get(chain), root, self._copied[root.id], LEAVES_AT_ONCE)
             if entries := (await before.drive(steps)).entries:
                 self._copied[root.id] += len(entries)
@@ -51,8 +48,24 @@ class Salvage:
                     self._skipped.add(head.device)
                 return [TakenOver(Fold(head.digest, 0), taken)]
         self._done.add(head.device)
-        merged = [one for one in remains if one != head and head.device not in self._skipped]
-        if before.partial[head.device]:  # missing pages may come back then, and a merged tree is never read again
-            merged = [one for one in merged if remains[one] == before.root_of(one)]
-        folds = (Fold(head.digest, KEPT_APART), *(Fold(one.digest, one.entries) for one in merged[:1]))
-        return [TakenOver(fold) for fold in folds]
+        return [TakenOver(fold) for fold in _outcome(head, before, has_all=head.device not in self._skipped)]
+
+
+def _is_due(head: Head, before: CurrentContents, taken: HeadLockTaken) -> bool:
+    """Whether there is something to do: while a member that is off may have pages, only a whole tree is worth it."""
+    if head.device in before.awaited:
+        return bool(_whole_trees(head, before)) and Fold(head.digest, KEPT_APART) not in taken.folds
+    return Fold.giving_up(head) not in taken.folds
+
+
+def _outcome(head: Head, before: CurrentContents, *, has_all: bool) -> list[Fold]:
+    """Return what to remember when all is copied: an earlier head that counts as merged is never read again."""
+    if head.device in before.awaited:
+        [whole] = _whole_trees(head, before)
+        return [Fold(whole.digest, whole.entries) if has_all else Fold(head.digest, KEPT_APART)]
+    earlier = [Fold(one.digest, one.entries) for one in before.remains[head.device] if one != head and has_all]
+    return [Fold.giving_up(head), *earlier[:1]]
+
+
+def _whole_trees(head: Head, before: CurrentContents) -> list[Head]:
+    return [one for one, left in before.remains[head.device].items() if left == before.root_of(one)]

@@ -36,6 +36,11 @@ class Fold(msgspec.Struct, frozen=True, array_like=True):
     head: Digest
     entries: Annotated[int, Meta(ge=KEPT_APART, le=2**63 - 1)]
 
+    @classmethod
+    def giving_up(cls, head: Head) -> Fold:
+        """Return the note that what was left of a catalog is copied, and no member had the rest: one entry too many."""
+        return cls(head.digest, min(head.entries + 1, 2**63 - 1))
+
 
 class Folds(Struct, frozen=True):
     """The parts of other catalogs that are in this device's own, as of its head with the digest `own`."""

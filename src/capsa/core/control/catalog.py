@@ -83,7 +83,8 @@ class DeviceReport(Message, frozen=True, array_like=True):
     """A device's `name`, if known; whether it is a chain of this home's `own`, or `revoked`.
 
     `earlier` are its heads before the newest, newest first; if they are too many, the complete one is among them.
-    `merged` are the digests of those whose entries are in this home's catalog.
+    `merged` are the digests of those whose entries are in this home's catalog. `given_up`: no member had the missing
+    pages of its newest one.
     """
 
     code = 188
@@ -92,6 +93,7 @@ class DeviceReport(Message, frozen=True, array_like=True):
     revoked: bool
     earlier: Blobs
     merged: Ids = ()
+    given_up: bool = False
 
 
 class FindReleased(Message, frozen=True, array_like=True):

@@ -190,6 +190,7 @@ class CatalogHandlers(Component):
             revoked=self._members.roster.owner_of(device) != self._config.owner and self._members.admitted,
             earlier=tuple(head.signed for head in earlier),
             merged=tuple(head.digest for head in earlier if self._members.has_merged(head)),
+            given_up=self._members.has_given_up(device),
         ), ()
 
     def _parse_head(self, signed: bytes) -> Head:

@@ -189,6 +189,11 @@ class Members(Component):
         own = [one for one, _ in self.own_newest() if one.device == self.chain.own.device]
         return any(self._folds.whole(one.digest, head) for one in own)
 
+    def has_given_up(self, device: NodeId) -> bool:
+        """Whether this home has found that no member has the missing pages of another device's newest catalog."""
+        heads = [head for head, _ in self.own_newest() if head.device == device]
+        return any(Fold.giving_up(head) in self._folds.of(heads) for head in heads)
+
     def folds(self) -> tuple[Fold, ...]:
         """Return what this home's catalog has merged of the catalogs that are read beside it."""
         return self._folds.of(self.own_heads())
