@@ -14,18 +14,18 @@ from capsa.api.health.verdict import ask_health
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
 from capsa.client.copies.offload import FileOffloader
+from capsa.client.file_count import ask_summary
 from capsa.client.members import publish, read_roster
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.puts.upload import Upload
 from capsa.client.snapshots.maker import SnapshotService
-from capsa.client.standing import ask_standing
 from capsa.core.catalog.moves import Route
 from capsa.core.control.commands import BinEmptied, EmptyBin, Greet, Greeted, OpenPuts, PutsOpened
 from capsa.core.copies.grades import Grade, GradeClaims, Grades
 from capsa.core.members.statements import revoke
 from capsa.core.messages import Find, GetPart, Have
 from capsa.errors import DiskError, UnknownKindError
-from capsa.node.control.standing import StandingHandlers
+from capsa.node.control.grades import GradeHandlers
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.stores.segments import SegmentStore
 from capsa.testing.swarm.snapshots.cast import MemoryNotes
@@ -228,7 +228,7 @@ def test_a_put_that_the_lost_computer_never_ended_is_no_fault(story):
         await ann.says("new", "safe", "Your file is safe")
         await ann.put("new", "note")
         assert (await ann.ask("new", locked=True)).safety == "safe"
-        assert (await ann.circle.run("new", lambda client: ask_standing(client.link))).worst
+        assert (await ann.circle.run("new", lambda client: ask_summary(client.link))).worst
 
     story(main)
 
@@ -324,7 +324,7 @@ def test_a_file_that_was_removed_while_this_computer_was_off_is_not_missed(story
         assert (await ann.circle.run("ben", lambda client: client.link.ask(EmptyBin(), BinEmptied))).blocks
         await ann.off("ann")
         await ann.on("desktop")
-        assert (await ann.circle.run("desktop", lambda client: ask_standing(client.link))).worst is Grade.SAFE
+        assert (await ann.circle.run("desktop", lambda client: ask_summary(client.link))).worst is Grade.SAFE
 
     story(main)
 
@@ -363,7 +363,7 @@ def test_a_node_of_an_older_capsa_is_judged_by_its_status(story, monkeypatch):
         await ann.add("new")
         assert "restart" in (await ann.says("new", "working", "older capsa")).advice
 
-    monkeypatch.setattr(StandingHandlers, "_tell", unknown)
+    monkeypatch.setattr(GradeHandlers, "_tell", unknown)
     story(main)
 
 
@@ -410,7 +410,7 @@ def test_a_lost_file_that_is_removed_is_not_missed_while_the_node_rests(story, m
     async def main(ann):
         stored = await ann.circle.put("ann", {"a": b"stays", "b": b"is lost"})
         await lose_with_the_computer(ann, stored["b"].cap.root)
-        monkeypatch.setattr("capsa.node.control.standing.rest_after", lambda _: 600.0)
+        monkeypatch.setattr("capsa.node.control.grades.rest_after", lambda _: 600.0)
         await ann.says("new", "lost")
         await ann.circle.run("new", lambda client: anext(client.files.remover.remove(["b"])))
         await ann.says("new", "safe", "Your file is safe")

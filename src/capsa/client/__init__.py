@@ -2,6 +2,6 @@
 
 - Files: `puts` stores them, `gets` fetches them, `files` copies and moves them, `bin` restores removed ones.
 - Their names: `catalog` lists and records them; `snapshots`, `search` and `publications` build on it.
-- `copies` counts and verifies their copies, `standing` grades them all, and `drill` tries a recovery.
+- `copies` counts and verifies their copies, `file_count` grades them all, and `drill` tries a recovery.
 - `members` signs who belongs to the network.
 """

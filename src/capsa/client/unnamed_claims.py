@@ -9,8 +9,8 @@ from __future__ import annotations
 from contextlib import suppress
 
 from capsa.client.catalog.current import CurrentContents
+from capsa.client.file_count import find_needed
 from capsa.client.link import HomeLink
-from capsa.client.standing import find_needed
 from capsa.core.batches import batched
 from capsa.core.control.commands import Done
 from capsa.core.control.copies import Disregard, ListStranded, Stranded

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.core.control.status import NamedNode, PeerLine, SlowedOwner, StatusReply
-from capsa.core.copies.grades import FileCount, Grade, Marks, Standing
+from capsa.core.copies.grades import FileCount, Grade, GradeSummary, Marks
 from capsa.core.health.alarms import Problem
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT
@@ -37,10 +37,10 @@ def count(rest=Grade.SAFE, marks=MARKS, **files):
     return FileCount(tuple(files.get(grade.name.lower(), 0) for grade in Grade), rest, marks, int(NOW.timestamp()) - 60)
 
 
-def facts(counted, *silent, keepers="Cleo Ben", alive=2, locked=False, status=None, findings=(), **standing):
+def facts(counted, *silent, keepers="Cleo Ben", alive=2, locked=False, status=None, findings=(), **summary):
     reply = StatusReply(True, 1, 1, alive, 0, len(silent), 0, "yes", (), 0, True, keepers=named(*keepers.split()))
-    standing = {"worst": counted.worst if counted else Grade.SAFE, "entries": 1, "wanted": 1, **standing}
-    known = Standing(marks=MARKS, count=counted, **standing)
+    summary = {"worst": counted.worst if counted else Grade.SAFE, "entries": 1, "wanted": 1, **summary}
+    known = GradeSummary(marks=MARKS, count=counted, **summary)
     return HealthFacts(FileFacts(replace(reply, **status or {}), known, ANN, silent, locked), findings)
 
 

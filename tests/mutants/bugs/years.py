@@ -45,7 +45,7 @@ YEARS: Final[tuple[Mutant, ...]] = (
         "the verdict leaves out the files of other computers",
         {Invariant.GREEN_IS_TRUE, Invariant.LOSS_TOLD},
         Edit(
-            "client/standing.py",
+            "client/file_count.py",
             """
         for entry in (*view.versions, *view.metadata):
 """,

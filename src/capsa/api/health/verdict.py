@@ -20,9 +20,9 @@ from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
 from capsa.api.results import KeysState, moment_if
 from capsa.api.schedule.backups import refresh_backups
 from capsa.client.catalog.current import ask_heads, find_missing_roots
-from capsa.client.standing import ask_standing, count_files
+from capsa.client.file_count import ask_summary, count_files
 from capsa.core.catalog.heads import Head
-from capsa.core.copies.grades import Grade, Standing
+from capsa.core.copies.grades import Grade, GradeSummary
 from capsa.core.health.backups import check_drills
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_gaps
@@ -77,9 +77,9 @@ class Assessment(Struct, frozen=True):
 async def ask_health(connection: HomeConnection) -> Health:
     """Return the verdict. With open keys the files are counted, however many they are."""
     assessment = await _assess(connection, None)
-    verdict, facts, count = assessment.verdict, assessment.facts, weigh(assessment.facts.standing)[1]
+    verdict, facts, count = assessment.verdict, assessment.facts, weigh(assessment.facts.summary)[1]
     if count is None and not facts.locked:
-        count = facts.standing.count
+        count = facts.summary.count
 
     def files(*grades: Grade) -> int | None:
         return None if count is None else count.of(*grades)
@@ -116,12 +116,12 @@ async def assess(connection: HomeConnection, patience: float | None = PATIENCE_S
 
 async def _assess(connection: HomeConnection, patience: float | None) -> Assessment:
     link, home, mark = connection.link, connection.home, connection.link.gaps.mark
-    standing, keys = await _count(connection, patience), None
+    summary, keys = await _count(connection, patience), None
     status, now = await ask_status(link), connection.clock.now()
     findings, locked = check_gaps(link.gaps.since(mark)), connection.opened is None
-    heads = [Head.parse(head, home.network) for head in await ask_heads(link)] if locked or standing is None else []
-    if standing is None:
-        standing = _guess_standing(connection, status, heads, findings)
+    heads = [Head.parse(head, home.network) for head in await ask_heads(link)] if locked or summary is None else []
+    if summary is None:
+        summary = _guess_summary(connection, status, heads, findings)
     with suppress(HomeError, LockedError):
         keys = await look_at_keys(connection)
     check = partial(check_backups, home, keys, now, serving=status.serving)
@@ -130,33 +130,33 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     findings += check_drills(drills := read_drills(home.root))
     peers = await ask_peers(link) if status.suspect or status.gone else ()
     silent = tuple(line for line in peers if line.state != "alive")
-    facts = FileFacts(status, standing, home.owner, silent, locked)
+    facts = FileFacts(status, summary, home.owner, silent, locked)
     verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal), moment(now).astimezone())
     return Assessment(verdict, facts, keys, moment_if(drills.passed))
 
 
-async def _count(connection: HomeConnection, patience: float | None) -> Standing | None:
-    """Return the standing, with a new count if one is due; None if the node is too old. Notes the catalog's gaps."""
-    link, home, standing = connection.link, connection.home, None
+async def _count(connection: HomeConnection, patience: float | None) -> GradeSummary | None:
+    """Return the summary, with a new count if one is due; None if the node is too old. Notes the catalog's gaps."""
+    link, home, summary = connection.link, connection.home, None
     with suppress(UnknownKindError):
-        standing = await ask_standing(link)
+        summary = await ask_summary(link)
     with suppress(CapsaError, TimeoutError):  # then the claims decide
         async with asyncio.timeout(patience):
             if connection.opened is None:
                 await find_missing_roots(link, home.network, home.node)
-                return standing
+                return summary
             contents, status = await connection.contents(), await ask_status(link)
             with suppress(CapsaError):  # then the last list holds
                 await refresh_backups(connection, contents, status.alive + status.suspect + status.gone)
-            if standing and standing.is_count_due and (patience is None or standing.entries <= _QUICK_ENTRIES_MAX):
-                await count_files(link, contents, standing, home.node, connection.clock.now())
-                return await ask_standing(link)
-    return standing
+            if summary and summary.is_count_due and (patience is None or summary.entries <= _QUICK_ENTRIES_MAX):
+                await count_files(link, contents, summary, home.node, connection.clock.now())
+                return await ask_summary(link)
+    return summary
 
 
-def _guess_standing(
+def _guess_summary(
     connection: HomeConnection, status: NodeStatus, heads: Sequence[Head], findings: list[Finding]
-) -> Standing:
+) -> GradeSummary:
     """Return what the status of an older node shows of its own claims; add a finding if there are others."""
     entries = sum(head.entries for head in heads)
     own = sum(head.entries for head in heads if head.device == connection.home.node)
@@ -165,4 +165,4 @@ def _guess_standing(
         findings.append(Finding("version", Level.NOTE, message, "Run 'capsa restart'."))
     lacking = status.underreplicated or (own and not status.keepers)
     worst = Grade.SHORT if lacking else Grade.ASLEEP if status.away else Grade.SAFE
-    return Standing(worst, wanted=connection.facts.copies, entries=entries)
+    return GradeSummary(worst, wanted=connection.facts.copies, entries=entries)

@@ -23,8 +23,8 @@ from capsa.api.results import NewHome, RecoveredHome
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.client.catalog.recovery import ANSWERS_WANTED, Recovered
 from capsa.client.catalog.recovery import recover as recover_catalogs
+from capsa.client.file_count import ask_summary, count_files
 from capsa.client.link import HomeLink
-from capsa.client.standing import ask_standing, count_files
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.ids import NetworkId, format_id
 from capsa.core.keys import ENTROPY_SIZE, DeviceKey, OwnerKeys
@@ -265,10 +265,10 @@ async def _count_once(connection: HomeConnection) -> None:
     with suppress(CapsaError, TimeoutError):
         async with asyncio.timeout(_COUNT_SECONDS):
             async for _ in attempts(None, _POLL_SECONDS):
-                if not (standing := await ask_standing(connection.link)).searching:
+                if not (summary := await ask_summary(connection.link)).searching:
                     break
             contents = await connection.contents()
-            await count_files(connection.link, contents, standing, connection.home.node, connection.clock.now())
+            await count_files(connection.link, contents, summary, connection.home.node, connection.clock.now())
 
 
 def _warnings(recovered: Recovered, roster: Roster) -> tuple[str, ...]:

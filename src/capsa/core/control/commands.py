@@ -541,7 +541,7 @@ _REPLIES: Replies = {
     Absent: AbsentReply,
     ListPublications: PublicationList,
     Publish: PublishReply,
-    grades.TellStanding: grades.Standing,
+    grades.SummarizeGrades: grades.GradeSummary,
     grades.GradeClaims: grades.Grades,
     grades.KeepCount: Done,
 }

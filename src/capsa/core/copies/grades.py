@@ -116,13 +116,13 @@ class FileCount(Struct, frozen=True, array_like=True):
         return sum(self.files[grade] for grade in grades)
 
 
-class TellStanding(Message, frozen=True, array_like=True):
+class SummarizeGrades(Message, frozen=True, array_like=True):
     """Ask how the owner's claims are kept, those of all computers."""
 
     code = 250
 
 
-class Standing(Message, frozen=True, array_like=True):
+class GradeSummary(Message, frozen=True, array_like=True):
     """`worst` is the worst grade of any claim, and some may be `asleep` besides.
 
     Those that lack copies are to be on up to `wanted` other nodes. `entries` are those of all catalogs. `uploading`: a
@@ -162,10 +162,10 @@ class Standing(Message, frozen=True, array_like=True):
         return not (self.uploading or self.searching or resting) and (self.unchecked or self.current is None)
 
 
-def is_passing(count: FileCount, before: FileCount | None, standing: Standing) -> bool:
+def is_passing(count: FileCount, before: FileCount | None, summary: GradeSummary) -> bool:
     """Whether the claims explain what a count did not find: then they also show, without keys, when it is back."""
-    knew_all = not standing.unchecked and (before is None or before.worst < Grade.UNKNOWN)
-    return count.worst is Grade.UNKNOWN and knew_all and (standing.asleep or standing.worst >= Grade.UNKNOWN)
+    knew_all = not summary.unchecked and (before is None or before.worst < Grade.UNKNOWN)
+    return count.worst is Grade.UNKNOWN and knew_all and (summary.asleep or summary.worst >= Grade.UNKNOWN)
 
 
 class GradeClaims(Message, frozen=True, array_like=True):
@@ -190,7 +190,7 @@ class KeepCount(Message, frozen=True, array_like=True):
 
 
 class KeptCount(Struct, frozen=True, array_like=True):
-    """What `state.db` keeps: the last count, and the digests of the heads that are `checked` (`Standing.unchecked`)."""
+    """What `state.db` keeps: the last count, and the digests of `checked` heads (`GradeSummary.unchecked`)."""
 
     count: FileCount | None = None
     checked: tuple[Id, ...] = ()

@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.control.status import PeerLine, StatusReply
-from capsa.core.copies.grades import FileCount, Grade, Standing
+from capsa.core.copies.grades import FileCount, Grade, GradeSummary
 from capsa.core.text.quantities import count_of, join
 from capsa.core.text.times import MONTHS, WEEKDAYS, moment
 
@@ -39,7 +39,7 @@ class FileFacts(Struct, frozen=True):
     """What the node of an `owner` says; the other nodes that are `silent`; whether the keys are `locked`."""
 
     status: StatusReply
-    standing: Standing
+    summary: GradeSummary
     owner: bytes
     silent: tuple[PeerLine, ...] = ()
     locked: bool = False
@@ -69,30 +69,30 @@ def is_resting(line: PeerLine) -> bool:
     return bool(line.away_until) or 0 <= line.seen_seconds_ago < _RESTING_SECONDS
 
 
-def weigh(standing: Standing) -> tuple[Grade, FileCount | None]:
+def weigh(summary: GradeSummary) -> tuple[Grade, FileCount | None]:
     """Return the worst grade of what the catalog needs, and a count whose figures fit it.
 
     Without a current count the claims decide, but the last count corrects them. What it could not account for stays so
     until the next count. Claims that it found no file for, as of a put that never ended, are still no fault.
     """
-    count, worst = standing.count, standing.worst
+    count, worst = summary.count, summary.worst
     if count is None:
         return worst, None
-    if count is standing.current or count.worst >= Grade.UNKNOWN:
+    if count is summary.current or count.worst >= Grade.UNKNOWN:
         return count.worst, count
-    if count.worst <= Grade.ASLEEP and count.marks.faults == standing.marks.faults:
-        worst = Grade.ASLEEP if standing.asleep else Grade.SAFE
-    return worst, count if count.marks.heads == standing.marks.heads and count.worst == worst else None
+    if count.worst <= Grade.ASLEEP and count.marks.faults == summary.marks.faults:
+        worst = Grade.ASLEEP if summary.asleep else Grade.SAFE
+    return worst, count if count.marks.heads == summary.marks.heads and count.worst == worst else None
 
 
 def judge_files(facts: FileFacts, now: datetime) -> FileJudgment:
     """Return how safe the files are; times are told in the time zone of `now`."""
-    standing, (grade, count) = facts.standing, weigh(facts.standing)
-    lacking = grade >= Grade.SHORT and standing.wanted > 0
+    summary, (grade, count) = facts.summary, weigh(facts.summary)
+    lacking = grade >= Grade.SHORT and summary.wanted > 0
     if facts.status.shut_out:  # the others seem to be off, and are not
         sentence = "This computer cannot tell whether your files are safe at the others."
         return FileJudgment(Safety.WORKING, sentence, is_problem=True)
-    if standing.searching and facts.status.alive and not (count and grade >= Grade.UNKNOWN):
+    if summary.searching and facts.status.alive and not (count and grade >= Grade.UNKNOWN):
         return FileJudgment(Safety.WORKING, "The other computers are being asked for your files.", "", lacking)
     if grade >= Grade.UNKNOWN:
         return _judge_missing(facts, grade, count, now)
@@ -104,12 +104,12 @@ def judge_files(facts: FileFacts, now: datetime) -> FileJudgment:
         return FileJudgment(Safety.RISK, sentence, "Store files with --copies 1 or more.", lacking)
     if grade >= Grade.SHORT:
         return _judge_lacking(facts, count, now)
-    if standing.uploading:
+    if summary.uploading:
         return FileJudgment(Safety.WORKING, "Files are being stored.", _leave_on(facts))
     only_snapshots = count is not None and count.only_snapshots
-    if not standing.entries or (count is not None and not (any(count.files) or only_snapshots or standing.unchecked)):
+    if not summary.entries or (count is not None and not (any(count.files) or only_snapshots or summary.unchecked)):
         return FileJudgment(Safety.EMPTY, "Nothing is stored yet.", "" if facts.others else _INVITE)
-    if standing.unchecked:
+    if summary.unchecked:
         sentence = "The files from your other computers have not been counted since they changed."
         return FileJudgment(Safety.WORKING, sentence, _count_anew(facts))
     keepers = {one.node for one in facts.status.keepers}
@@ -130,8 +130,8 @@ def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None, now:
     if count is None:  # it may be the rest of a put that never ended
         sentence = "Some data is on no computer that answers; whether files need it is not known."
         return FileJudgment(Safety.RISK, sentence, _count_anew(facts), is_problem=True)
-    old, last = count is not facts.standing.current, f"the last count ({tell_since(now, moment(count.at))})"
-    if facts.standing.is_loss_outdated and not facts.locked:
+    old, last = count is not facts.summary.current, f"the last count ({tell_since(now, moment(count.at))})"
+    if facts.summary.is_loss_outdated and not facts.locked:
         sentence = f"Your files have changed since {last}, which did not find everything."
         return FileJudgment(Safety.WORKING, sentence, _count_anew(facts), is_problem=True)
     when = f" at {last}" if old else ""
@@ -147,7 +147,7 @@ def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None, now:
 
 def _judge_lacking(facts: FileFacts, count: FileCount | None, now: datetime) -> FileJudgment:
     """Judge files that lack copies, by what these wait for."""
-    status, wanted, grades = facts.status, facts.standing.wanted, (Grade.SHORT, Grade.ALONE)
+    status, wanted, grades = facts.status, facts.summary.wanted, (Grade.SHORT, Grade.ALONE)
     lack = f"{_some(count, 'lacks', *grades)} copies"
     if full := list(dict.fromkeys(one.name for one in status.refusing)):
         sentence = f"{lack}: {join(full)} {'has' if len(full) == 1 else 'have'} no more room for you."

@@ -23,11 +23,11 @@ from capsa.node.control.bin import BinHandlers
 from capsa.node.control.catalog import CatalogHandlers
 from capsa.node.control.claims import ClaimHandlers
 from capsa.node.control.departure import DepartureHandlers
+from capsa.node.control.grades import GradeHandlers
 from capsa.node.control.keyring import KeyringHandlers
 from capsa.node.control.last_copies import LastCopyHandlers
 from capsa.node.control.members import MemberHandlers
 from capsa.node.control.puts import PutHandlers
-from capsa.node.control.standing import StandingHandlers
 from capsa.node.control.status import StatusHandlers
 from capsa.node.control.verification import Verifier
 from capsa.node.copies.stack import ReplicationStack
@@ -99,7 +99,7 @@ class CommandHandlers(Component):
             **KeyringHandlers(context).handlers,
             **LastCopyHandlers(context, peers, replication).handlers,
             **MemberHandlers(context, peers).handlers,
-            **StandingHandlers(context, peers, replication, maintenance).handlers,
+            **GradeHandlers(context, peers, replication, maintenance).handlers,
             **StatusHandlers(context, peers, replication, maintenance, self._departure).handlers,
             **Verifier(context, peers, replication).handlers,
             **peers.publications.handlers,

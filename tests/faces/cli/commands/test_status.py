@@ -25,7 +25,7 @@ from capsa.core.control.status import (
     SlowedOwner,
     StatusReply,
 )
-from capsa.core.copies.grades import Grade, Standing
+from capsa.core.copies.grades import Grade, GradeSummary
 from capsa.core.health.files import FileFacts
 from capsa.core.health.verdict import HealthFacts, judge
 from capsa.core.ids import format_id
@@ -69,7 +69,7 @@ NOW = 1_767_400_000.5
 
 
 def lines_of(reply: StatusReply, care: CareReply, keys: KeysState, width: int) -> list[str]:
-    facts = FileFacts(reply, Standing(Grade.SAFE, entries=1), NODE)
+    facts = FileFacts(reply, GradeSummary(Grade.SAFE, entries=1), NODE)
     assessment = Assessment(judge(HealthFacts(facts), moment(NOW)), facts)
     status = status_of(assessment, Home(Path("home"), NODE, NODE, NODE, "Ann"), NOW)
     return status_lines(StatusReport(status, keys, care, reply.away), width)

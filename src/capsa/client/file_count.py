@@ -12,7 +12,7 @@ from capsa.client.snapshots.lookup import fetch_small, open_snapshot, read_snaps
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.commands import Done
-from capsa.core.copies.grades import FileCount, Grade, GradeClaims, Grades, KeepCount, Standing, TellStanding
+from capsa.core.copies.grades import FileCount, Grade, GradeClaims, Grades, GradeSummary, KeepCount, SummarizeGrades
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.listing import UNCLAIMED, pages_of, versions_on
@@ -22,13 +22,15 @@ _Needed = tuple[ClaimId, int, bool]
 """A claim, how many blocks it has at least, and whether it is that of a current file."""
 
 
-async def ask_standing(link: HomeLink) -> Standing:
+async def ask_summary(link: HomeLink) -> GradeSummary:
     """Return what the home's node knows of the owner's claims; `UnknownKindError` if it is too old for that."""
-    return await link.ask(TellStanding(), Standing)
+    return await link.ask(SummarizeGrades(), GradeSummary)
 
 
-async def count_files(link: HomeLink, contents: CurrentContents, standing: Standing, home: NodeId, now: float) -> None:
-    """Grade all that a catalog needs, and have the node remember it. `standing` is from before the catalog was read."""
+async def count_files(
+    link: HomeLink, contents: CurrentContents, summary: GradeSummary, home: NodeId, now: float
+) -> None:
+    """Grade all that a catalog needs, and have the node remember it. `summary` is from before the catalog was read."""
     loop = asyncio.get_running_loop()
     began, files, rest = loop.time(), [0] * len(Grade), Grade.SAFE
 
@@ -36,7 +38,7 @@ async def count_files(link: HomeLink, contents: CurrentContents, standing: Stand
         nonlocal rest
         try:
             # What this home claimed itself the node knows. If all its claims are safe, so are these snapshots.
-            async for one in find_needed(link, contents, home, own_snapshots=bool(standing.worst)):
+            async for one in find_needed(link, contents, home, own_snapshots=bool(summary.worst)):
                 yield one
         except LostConnectionError:
             raise
@@ -52,7 +54,7 @@ async def count_files(link: HomeLink, contents: CurrentContents, standing: Stand
     if contents.gaps or contents.awaited:
         rest = max(rest, Grade.UNKNOWN)
     only_snapshots = not any(files) and rest < Grade.UNKNOWN and bool(await read_snapshots(link, contents))
-    count = FileCount(tuple(files), rest, standing.marks, int(now), only_snapshots)
+    count = FileCount(tuple(files), rest, summary.marks, int(now), only_snapshots)
     await link.ask(KeepCount(count, round(1000 * (loop.time() - began))), Done)
 
 

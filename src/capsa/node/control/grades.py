@@ -26,7 +26,7 @@ _KEPT: Final = "file count"
 _KEPT_SIZE_MAX: Final = 1024 * 1024
 
 
-class StandingHandlers(Component):
+class GradeHandlers(Component):
     """Grades the claims that `state.db` counts by their receipts, and all others by the census."""
 
     def __init__(
@@ -47,18 +47,18 @@ class StandingHandlers(Component):
         self._rest_until = 0.0
         self._uncopied: tuple[object, bool] = None, False
         """The heads at which the claims were searched for some that want no copies, and the result."""
-        self.handlers: Handlers = {g.TellStanding: self._tell, g.GradeClaims: self._grade, g.KeepCount: self._keep}
+        self.handlers: Handlers = {g.SummarizeGrades: self._tell, g.GradeClaims: self._grade, g.KeepCount: self._keep}
 
-    async def _tell(self, session: Session, message: g.TellStanding, payload: memoryview) -> Answer:
+    async def _tell(self, session: Session, message: g.SummarizeGrades, payload: memoryview) -> Answer:
         count = self._passing or (await self._recall()).count
         recent = await self._census.catch_up(doubtful=count is not None and count.worst >= Grade.UNKNOWN)
         recent &= await self._auditor.catch_up()
         # A computer that answers has all parts that its head needs.
         await self._remember(checked={head for head in self._census.heard.values() if head})
-        standing = await self._find_standing()
-        return replace(standing, searching=standing.searching or not recent), ()
+        summary = await self._find_summary()
+        return replace(summary, searching=summary.searching or not recent), ()
 
-    async def _find_standing(self) -> g.Standing:
+    async def _find_summary(self) -> g.GradeSummary:
         kept, statuses, faults = await self._recall(), self._liveness.holders(), self._census.faults()
         heads, others = self._members.own_heads(), self._census.other_heads().values()
         short = await self._on_disk(self._copies.under_replicated_lines)
@@ -82,7 +82,7 @@ class StandingHandlers(Component):
             _hash(sorted(others), may_name, short, lacking, whole, self._uncopied[1]),
             _hash(parts, len(self._census), members, silent, await self._is_sure(), self._search.unasked),
         )
-        return g.Standing(
+        return g.GradeSummary(
             worst=max((*grades, Grade.SAFE if whole else Grade.SHORT)),
             asleep=Grade.ASLEEP in grades,
             wanted=max((*(wanted - 1 for _, wanted, *_ in short), *(fault.copies for fault in lacking)), default=0),
@@ -130,11 +130,11 @@ class StandingHandlers(Component):
 
     async def _keep(self, session: Session, message: g.KeepCount, payload: memoryview) -> Answer:
         self._rest_until = loop_time() + rest_after(message.milliseconds / 1000)
-        others, standing, count = self._census.other_heads(), await self._find_standing(), message.count
-        if count.marks.heads == standing.marks.heads:
-            if count.marks != standing.marks or standing.uploading:  # its grades may be those of any moment between
+        others, summary, count = self._census.other_heads(), await self._find_summary(), message.count
+        if count.marks.heads == summary.marks.heads:
+            if count.marks != summary.marks or summary.uploading:  # its grades may be those of any moment between
                 count = replace(count, marks=Marks(count.marks.heads))
-            self._passing = count if g.is_passing(count, self._kept.count, standing) else None
+            self._passing = count if g.is_passing(count, self._kept.count, summary) else None
             if self._passing is None:
                 await self._remember(checked=set(others.values()), count=count)
         return Done(), ()
