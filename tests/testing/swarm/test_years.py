@@ -49,3 +49,17 @@ def test_a_seed_is_the_same_in_another_scratch_folder():
     seed = next(seed for seed in range(100) if draw_years(seed).has(Does.NIGHT, Does.REPLACE, Does.RESTORE))
     first, second = run_seeds([seed, seed], jobs=1, workload=YEARS)
     assert first.schedule == second.schedule, format_account(first)
+
+
+@pytest.mark.full
+def test_a_stopped_backup_is_named_though_a_friend_joins_as_its_computer_is_revoked():
+    acts = (Does.NIGHT, Does.LOSE, Does.RECOVER, Does.READ, Does.READ, Does.INVITE)
+    live(*((20 * number, does, "home") for number, does in enumerate(acts)))
+
+
+@pytest.mark.gate
+def test_every_invariant_holds_in_fresh_lives(fresh_seed):
+    accounts = run_seeds(range(fresh_seed, fresh_seed + 3), jobs=1, workload=YEARS)
+    failed = [account for account in accounts if account.invariant]
+    command = "PYTHONPATH=src .venv/bin/python -m capsa.testing.world --workload years --replay"
+    assert not failed, "\n".join(f"{format_account(account)}\n  {command} {account.seed}" for account in failed)

@@ -145,9 +145,9 @@ async def _count(connection: HomeConnection, patience: float | None) -> GradeSum
             if connection.opened is None:
                 await find_missing_roots(link, home.network, home.node)
                 return summary
-            contents, status = await connection.contents(), await ask_status(link)
+            contents = await connection.contents()
             with suppress(CapsaError):  # then the last list holds
-                await refresh_backups(connection, contents, status.alive + status.suspect + status.gone)
+                await refresh_backups(connection, contents)
             if summary and summary.is_count_due and (patience is None or summary.entries <= _QUICK_ENTRIES_MAX):
                 await count_files(link, contents, summary, home.node, connection.clock.now())
                 return await ask_summary(link)

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
+from capsa.api.home.node_status import ask_peers
 from capsa.api.home.settings import read_settings, settings_or_defaults
 from capsa.api.results import Backup, Backups, moment_if
 from capsa.api.schedule.status import (
@@ -79,13 +80,14 @@ async def list_backups(connection: HomeConnection) -> Backups:
     return (await find_backups(connection))[0]
 
 
-async def refresh_backups(connection: HomeConnection, contents: CurrentContents, nodes: int) -> None:
-    """Bring `known_backups` up to date, for those who ask often; the network has so many `nodes`.
+async def refresh_backups(connection: HomeConnection, contents: CurrentContents) -> None:
+    """Bring `known_backups` up to date, for those who ask often.
 
     They are listed each hour, and when another computer wrote, a node went, or this one began to keep a folder.
     """
     root, node = connection.home.root, connection.home.node
     heads = sorted(head.digest for head in contents.newest.values() if head.device != node)
+    nodes = sorted(line.node for line in await ask_peers(connection.link))
     kept = sorted(key for key, history in read_records(root).folders.items() if history.kept)
     circumstances = blake3(ascii((heads, nodes, kept, connection.clock.now() // 3600)).encode()).hexdigest()
     if circumstances != known_backups(root).circumstances:
