@@ -168,6 +168,18 @@ class Backups:
             self._date_settings(how.home)
             return done
 
+    async def renew(self, home: str, key: str) -> None:
+        """Fetch a folder to another place, and store it again."""
+        folder = Folder(self._cast.scratch / home / "again" / key, key)
+
+        async def work(connection: HomeConnection) -> None:
+            await _fetch(connection, folder)
+            options = PutFolderArguments()
+            async for _ in put_folder(connection, folder.path, None, options, exclude=(), progress=ignore_progress):
+                pass
+
+        await self._cast.command(Command(home), work)
+
     async def settle(self, home: str, chance: random.Random) -> None:
         """Resume or dismiss the backups of lost computers, and let the computer's own run once more."""
 

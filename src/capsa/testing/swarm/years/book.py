@@ -9,6 +9,7 @@ from blake3 import blake3
 from msgspec import Struct
 
 from capsa.api.results import StoredFile
+from capsa.core.catalog.heads import keep
 from capsa.core.snapshots.record import SnapshotRecord
 from capsa.testing.swarm.ledger import Ledger, Put, PutStatus, Removal
 from capsa.testing.swarm.violations import Invariant, violated
@@ -101,7 +102,8 @@ class Book:
     def write_off(self) -> None:
         """Expect no more what the members do not have; but a file must outlive all its copies except one."""
         cast = self._cast
-        look = cast.look(cast.members)
+        known = [*map(cast.knowledge, cast.members)]
+        look = cast.oracle.look(known, keep(head for one in known for head in one.heads))  # as when all have met
         found = {key: self._found(look, key) for key in self.ledger.keys}
         for key, put, copies in ((one.key, one.put, one.copies) for one in self.complete):
             self._excuse_superseded(look, key)

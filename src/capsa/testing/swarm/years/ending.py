@@ -50,6 +50,7 @@ class Ending:
             return
         await _eventually(Invariant.LOSS_TOLD, self._miscounted)
         await _eventually(Invariant.LOSS_TOLD, self._clear_away)
+        await _eventually(Invariant.LOSS_TOLD, self._renew_folders)
         await _eventually(Invariant.BACKUPS_RETURN, self._unmentioned)
         for home in cast.living:
             await self._files.put(Command(home), self._chance)
@@ -123,6 +124,15 @@ class Ending:
         if (not versions and not ids) or (outcome := await cast.command(Command(cast.living[-1]), work)) is True:
             return ""
         return f"{len(versions)} lost versions and {len(ids)} damaged snapshots cannot be removed: {outcome!r}"
+
+    async def _renew_folders(self) -> str:
+        """Fetch the folders whose times and permissions were destroyed, and store them again; describe one of these."""
+        cast = self._cast
+        look = cast.look(cast.members)
+        keys = [key for key, view in look.views.items() if not all(map(look.has, view.metadata))]
+        for key in keys:
+            await self._backups.renew(cast.living[-1], key)
+        return f"the folder {keys[0]} stays damaged" if keys else ""
 
     # --- what is left
 
