@@ -26,6 +26,7 @@ from capsa.core.members.statements import revoke
 from capsa.core.messages import Find, GetPart, Have
 from capsa.errors import DiskError, UnknownKindError
 from capsa.node.control.grades import GradeHandlers
+from capsa.node.gossip import Gossiper
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.stores.segments import SegmentStore
 from capsa.testing.swarm.snapshots.cast import MemoryNotes
@@ -101,6 +102,23 @@ def story(tmp_path, monkeypatch):
         simulate(whole, 1)
 
     return tell
+
+
+def test_a_file_is_not_safe_while_the_head_that_names_it_is_on_its_way(story, monkeypatch):
+    spread, asked = Gossiper.spread, []
+
+    async def main(ann):
+        async def ask_first(gossiper, news):
+            if news.heads and not asked:
+                asked.append(await ann.ask("ann", locked=True))
+            return await spread(gossiper, news)
+
+        monkeypatch.setattr(Gossiper, "spread", ask_first)
+        await ann.put("ann", "a")
+        assert asked[0].sentence == "Files are being stored."
+        await ann.says("ann", "safe")
+
+    story(main)
 
 
 def test_a_night_without_the_partner_is_calm_and_not_green(story):

@@ -67,6 +67,8 @@ class CatalogHandlers(Component):
         self._fetcher = replication.fetcher
         self._releases = replication.releases
         self.head_lock = HeadLock()
+        self.publishing = 0
+        """Heads that are on their way to the members."""
         self.handlers: Handlers = {
             c.Heads: self._heads,
             c.TakeHeadLock: self._take_head_lock,
@@ -119,9 +121,13 @@ class CatalogHandlers(Component):
             raise RefusedError("A command must hold the head lock to publish a head.", "Run the command again.")
         change = PageChange(head.previous, message.complete, message.written, message.replaced)
         withheld = [self._releases.parse(signed) for signed in message.releases]
-        await self._members.publish(head, message.closes, withheld, change, message.folds)
-        news = replace(Learned(heads=(head,)).news(), statements=self._members.chain.own.statements)
-        told = await self._gossiper.spread(news)
+        self.publishing += 1
+        try:
+            await self._members.publish(head, message.closes, withheld, change, message.folds)
+            news = replace(Learned(heads=(head,)).news(), statements=self._members.chain.own.statements)
+            told = await self._gossiper.spread(news)
+        finally:
+            self.publishing -= 1
         return c.HeadPublished(told, not await self._releases.release_withheld(told=told)), ()
 
     async def _tell_chain(self, session: Session, message: TellChain, payload: memoryview) -> Answer:

@@ -16,6 +16,7 @@ from capsa.errors import DiskError, NoSpaceError, ProtocolError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
+from capsa.node.control.catalog import CatalogHandlers
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.peers.stack import PeerStack
@@ -30,7 +31,12 @@ class GradeHandlers(Component):
     """Grades the claims that `state.db` counts by their receipts, and all others by the census."""
 
     def __init__(
-        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, maintenance: Maintenance
+        self,
+        context: NodeContext,
+        peers: PeerStack,
+        replication: ReplicationStack,
+        maintenance: Maintenance,
+        catalog: CatalogHandlers,
     ) -> None:
         super().__init__(context)
         self._copies = self._state.copies
@@ -40,6 +46,7 @@ class GradeHandlers(Component):
         self._auditor = replication.auditor
         self._search = replication.inheritance_search
         self._active = maintenance.active_puts
+        self._catalog = catalog
         self._kept = KeptCount()
         self._passing: g.FileCount | None = None
         """A count that missed only what may be on computers that were off. It holds until anything changes."""
@@ -87,7 +94,7 @@ class GradeHandlers(Component):
             asleep=Grade.ASLEEP in grades,
             wanted=max((*(wanted - 1 for _, wanted, *_ in short), *(fault.copies for fault in lacking)), default=0),
             entries=sum(head.entries for head in heads),
-            uploading=uploading,
+            uploading=uploading or self._catalog.publishing > 0,
             searching=bool(heads) and (self._search.under_way or not await self._on_disk(self._copies.are_counted)),
             unchecked=not set(kept.checked).issuperset(others),
             marks=marks,

@@ -99,7 +99,7 @@ class CommandHandlers(Component):
             **KeyringHandlers(context).handlers,
             **LastCopyHandlers(context, peers, replication).handlers,
             **MemberHandlers(context, peers).handlers,
-            **GradeHandlers(context, peers, replication, maintenance).handlers,
+            **GradeHandlers(context, peers, replication, maintenance, self._catalog).handlers,
             **StatusHandlers(context, peers, replication, maintenance, self._departure).handlers,
             **Verifier(context, peers, replication).handlers,
             **peers.publications.handlers,
