@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from unittest import mock
+
 import pytest
 
+from capsa.client.copies import unclaimed
 from capsa.testing.swarm.campaign import run_seeds
 from capsa.testing.swarm.reports import format_account
 from capsa.testing.swarm.workloads import WORKLOADS, YEARS
@@ -55,6 +58,15 @@ def test_a_seed_is_the_same_in_another_scratch_folder():
 def test_a_stopped_backup_is_named_though_a_friend_joins_as_its_computer_is_revoked():
     acts = (Does.NIGHT, Does.LOSE, Does.RECOVER, Does.READ, Does.READ, Does.INVITE)
     live(*((20 * number, does, "home") for number, does in enumerate(acts)))
+
+
+@pytest.mark.full
+def test_files_that_only_a_snapshot_kept_are_claimed_again():
+    """Ben has some files, and is lost; Cat gets a snapshot of them; then their computer is lost."""
+    with mock.patch.object(unclaimed, "_claim", wraps=unclaimed._claim) as claim:
+        account = WORKLOADS[YEARS].live(draw_years(1323))
+    assert not account.invariant, account.found
+    assert claim.called
 
 
 @pytest.mark.gate

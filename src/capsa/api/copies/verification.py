@@ -13,6 +13,7 @@ from capsa.api.results import Verification
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies import verification
 from capsa.client.copies.counts import wait_for_inheritance
+from capsa.client.copies.unclaimed import claim_again
 from capsa.client.copies.verification import CopyVerifier
 from capsa.client.link import HomeLink
 from capsa.client.unnamed_claims import disregard_unnamed
@@ -91,6 +92,7 @@ async def verify_copies(
     if repair:
         await wait_for_inheritance(link)
         await disregard_unnamed(link, contents)
+        await claim_again(link, contents.owner, views(), shape)
     catalog = None if as_key(key) else contents  # without it, nothing is found after the loss of this home
     report = await _verify(
         CopyVerifier(link, deep=deep, repair=repair, progress=progress, shape=shape), views(), catalog, on_version

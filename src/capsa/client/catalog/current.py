@@ -67,7 +67,7 @@ class CurrentContents(Contents):
         """Read these heads; pages are cached as for `Contents`."""
         self.copies = owner.copies
         self.heads = [Head.parse(head, owner.network) for head in heads]
-        self._owner = owner
+        self.owner = owner
         self._keys = owner.keys
         newest_heads = newest(head for head in self.heads if head.owner == owner.keys.owner)
         self.newest = {device: head for (_, device), head in newest_heads.items()}
@@ -127,7 +127,7 @@ class CurrentContents(Contents):
         This comes before all reading: a reader that met a gap on its way could not take back what it has yielded.
         """
         log, now = self._link.gaps, asyncio.get_running_loop().time()
-        others = {device: root for device, root in self.roots.items() if root and device != self._owner.device}
+        others = {device: root for device, root in self.roots.items() if root and device != self.owner.device}
         unchecked = log.unchecked({root.id for root in others.values()}, now)
         others = {device: root for device, root in others.items() if root.id in unchecked}
         missing = await self._gather(list(others.values()))
@@ -145,7 +145,7 @@ class CurrentContents(Contents):
             return
         self.roots[head.device] = left
         remains = self.remains[head.device] = {head: left} if left else {}
-        earlier = [Head.parse(signed, self._owner.network) for signed in reply.earlier]
+        earlier = [Head.parse(signed, self.owner.network) for signed in reply.earlier]
         apart = takewhile(lambda one: one.digest not in reply.merged, earlier)
         trees = [(one, root) for one in apart if (root := self.root_of(one)) is not None]
         missing = missing | await self._gather([root for _, root in trees])

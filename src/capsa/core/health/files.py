@@ -139,7 +139,7 @@ def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None, now:
         unknown = f"{_some(count, '', grade)} could not be found{when}."
         judged = _judge_waiting(facts, facts.silent, unknown, now, is_problem=True)
         return replace(judged, advice=_count_anew(facts)) if old else judged
-    advice = "Switch on all computers that had copies." if facts.silent else "Run 'capsa verify' to see which."
+    advice = "Switch on all computers that had copies." if facts.silent else "Run 'capsa repair' to see which."
     sentence = f"{_some(count, '', grade)} could not be found on any computer{when}."
     safety = Safety.LOST if grade is Grade.LOST else Safety.RISK
     return FileJudgment(safety, sentence, f"{advice} {_count_anew(facts)}" if old else advice, is_problem=True)

@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import random
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final
 
 from capsa.api.copies.departure import undo_leaving
+from capsa.api.copies.verification import verify_copies
 from capsa.api.files.remove import remove
 from capsa.api.home.connection import HomeConnection
 from capsa.api.schedule.backups import store_settings
@@ -48,6 +50,7 @@ class Ending:
         cast = self._cast
         if not await self._heal():
             return
+        await _eventually(Invariant.REPLICATED, self._claim_again)
         await _eventually(Invariant.LOSS_TOLD, self._miscounted)
         await _eventually(Invariant.LOSS_TOLD, self._clear_away)
         await _eventually(Invariant.LOSS_TOLD, self._renew_folders)
@@ -92,6 +95,18 @@ class Ending:
         return True
 
     # --- what the plan destroyed
+
+    async def _claim_again(self) -> str:
+        """Verify and repair if the claim of a version was destroyed, but not its blocks; describe such a version."""
+        cast = self._cast
+        look, records = cast.look(cast.members), [cast.platters.records(cast.host(home)) for home in cast.members]
+        promises = cast.promises.claimed()
+        gone = {one.claim for one in promises} - {one.claim for one in promises if any(one.part in r for r in records)}
+        versions = [one for view in look.views.values() for one in (*view.versions, *view.metadata)]
+        if not (keys := [one.key for one in versions if one.claim in gone and look.has(one)]):
+            return ""
+        outcome = await cast.command(Command(cast.living[-1]), partial(verify_copies, repair=True))
+        return f"nothing claims {keys[0]}: {outcome!r}"
 
     async def _miscounted(self) -> str:
         """Describe a verdict that does not count the files that are on no computer, if there is one."""
