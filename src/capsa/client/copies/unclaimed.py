@@ -27,7 +27,7 @@ from capsa.errors import FormatError, UnknownKindError
 
 async def claim_again(link: HomeLink, owner: Owner, views: AsyncIterator[KeyView], shape: Shape) -> None:
     """Do so for the versions of other devices under these keys. They keep their claim ids, so no catalog changes."""
-    every = (one async for view in views for one in (*view.versions, *view.metadata))
+    every = (one async for view in views for one in (*view.versions, *view.metadata, *view.snapshots))
     versions = (one async for one in every if one.dot.device != owner.device)
     with suppress(UnknownKindError):  # an older node cannot tell
         await ask_summary(link)  # the node asks the members for their claims

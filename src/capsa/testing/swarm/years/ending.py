@@ -102,7 +102,7 @@ class Ending:
         look, records = cast.look(cast.members), [cast.platters.records(cast.host(home)) for home in cast.members]
         promises = cast.promises.claimed()
         gone = {one.claim for one in promises} - {one.claim for one in promises if any(one.part in r for r in records)}
-        versions = [one for view in look.views.values() for one in (*view.versions, *view.metadata)]
+        versions = [one for view in look.views.values() for one in (*view.versions, *view.metadata, *view.snapshots)]
         if not (keys := [one.key for one in versions if one.claim in gone and look.has(one)]):
             return ""
         outcome = await cast.command(Command(cast.living[-1]), partial(verify_copies, repair=True))
