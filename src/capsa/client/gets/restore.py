@@ -203,6 +203,8 @@ class Restorer:
                 continue
             except CapsaError as error:
                 self._order.report(Restored(folder, error=error))
+                if isinstance(error, IntegrityError):  # no repeat would finish it, and puts would skip it for ever
+                    await self._workers.run(Lane.DISK, self._tree.leave_private, self._place(folder))
 
     async def _begin(self, versions: Sequence[VersionEntry], files: asyncio.TaskGroup) -> None:
         """Examine what exists, and start fetching the rest as far as there is room."""

@@ -158,6 +158,13 @@ class TargetTree:
         except OSError as error:
             raise _cannot(error, self.path_of(place)) from error
 
+    def leave_private(self, place: RestorePath) -> None:
+        """Finish a folder whose time and permission bits are lost: if it was begun here, it stays its owner's alone."""
+        with contextlib.suppress(OSError, CapsaError):
+            folder = self.open((*place.folders, place.name))
+            if stat.S_IMODE(os.fstat(folder).st_mode) == UNFINISHED:
+                os.fchmod(folder, UNFINISHED & MODE_MAX)
+
     def drop_twin(self, place: RestorePath, name: str) -> None:
         """Remove a second name of a file, left by a crash between linking the new name and removing the old one."""
         folder = self.open(place.folders)
