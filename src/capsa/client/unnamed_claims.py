@@ -25,7 +25,7 @@ async def disregard_unnamed(link: HomeLink, contents: CurrentContents) -> None:
         while (reply := await link.ask(ListStranded(reply.part), Stranded)).part:
             stranded.update(reply.claims)
         if stranded:
-            async for claim, _, _ in find_needed(link, contents):
-                stranded.discard(claim)
+            async for needed in find_needed(link, contents):
+                stranded.discard(needed.claim)
         for some in batched(sorted(stranded), LIST_MAX) if not (contents.gaps or contents.awaited) else ():
             await link.ask(Disregard(tuple(some)), Done)

@@ -47,7 +47,7 @@ YEARS: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/file_count.py",
             """
-        for entry in (*view.versions, *view.metadata):
+        for entry in view.readable:
 """,
             """
         for entry in (one for one in view.versions if one.dot.device == home):

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import stat
 from unittest import mock
 
 import pytest
 
 from capsa.client.copies import unclaimed
+from capsa.client.gets.target_tree import TargetTree
 from capsa.testing.swarm.campaign import run_seeds
 from capsa.testing.swarm.reports import format_account
 from capsa.testing.swarm.workloads import WORKLOADS, YEARS
@@ -61,12 +63,26 @@ def test_a_stopped_backup_is_named_though_a_friend_joins_as_its_computer_is_revo
 
 
 @pytest.mark.full
-def test_files_that_only_a_snapshot_kept_are_claimed_again():
-    """Ben has some files, and is lost; Cat gets a snapshot of them; then their computer is lost."""
-    with mock.patch.object(unclaimed, "_claim", wraps=unclaimed._claim) as claim:
-        account = WORKLOADS[YEARS].live(draw_years(1323))
+@pytest.mark.parametrize("seed", [1323, 1346, 1498], ids=["of files", "of settings", "of a snapshot"])
+def test_claims_that_were_lost_without_their_blocks_are_signed_again(seed):
+    with mock.patch.object(unclaimed, "make_part", wraps=unclaimed.make_part) as claim:
+        account = WORKLOADS[YEARS].live(draw_years(seed))
     assert not account.invariant, account.found
     assert claim.called
+
+
+@pytest.mark.full
+def test_a_folder_whose_permissions_are_lost_is_restored_and_can_be_stored_again():
+    leave_private, modes = TargetTree.leave_private, set()
+
+    def watched(tree, place):
+        leave_private(tree, place)
+        modes.add(stat.S_IMODE(tree.path_of(place).stat().st_mode))
+
+    with mock.patch.object(TargetTree, "leave_private", watched):
+        account = WORKLOADS[YEARS].live(draw_years(1629))
+    assert not account.invariant, account.found
+    assert modes == {0o700}
 
 
 @pytest.mark.gate

@@ -92,7 +92,8 @@ async def verify_copies(
     if repair:
         await wait_for_inheritance(link)
         await disregard_unnamed(link, contents)
-        await claim_again(link, contents.owner, views(), shape)
+        if not as_key(key):
+            await claim_again(link, contents, shape)
     catalog = None if as_key(key) else contents  # without it, nothing is found after the loss of this home
     report = await _verify(
         CopyVerifier(link, deep=deep, repair=repair, progress=progress, shape=shape), views(), catalog, on_version
@@ -124,7 +125,7 @@ async def _verify(
     async def versions() -> AsyncIterator[VersionEntry]:
         async for view in views:
             report.files += bool(view.versions)
-            for version in (*view.versions, *view.metadata):
+            for version in view.readable:
                 yield version
 
     def add(found: VerifiedVersion) -> None:

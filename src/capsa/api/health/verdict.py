@@ -149,7 +149,7 @@ async def _count(connection: HomeConnection, patience: float | None) -> GradeSum
             with suppress(CapsaError):  # then the last list holds
                 await refresh_backups(connection, contents)
             if summary and summary.is_count_due and (patience is None or summary.entries <= _QUICK_ENTRIES_MAX):
-                await count_files(link, contents, summary, home.node, connection.clock.now())
+                await count_files(link, contents, summary, connection.entropy, connection.clock.now())
                 return await ask_summary(link)
     return summary
 

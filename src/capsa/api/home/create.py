@@ -268,7 +268,7 @@ async def _count_once(connection: HomeConnection) -> None:
                 if not (summary := await ask_summary(connection.link)).searching:
                     break
             contents = await connection.contents()
-            await count_files(connection.link, contents, summary, connection.home.node, connection.clock.now())
+            await count_files(connection.link, contents, summary, connection.entropy, connection.clock.now())
 
 
 def _warnings(recovered: Recovered, roster: Roster) -> tuple[str, ...]:

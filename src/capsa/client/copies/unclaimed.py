@@ -1,52 +1,85 @@
-"""Claim versions again whose claims were lost with their holders, while other claims kept all their blocks.
+"""Sign claims again that were lost with their holders, while other claims kept all their blocks.
 
-A snapshot may have been copied to other nodes than its files were. Unclaimed, these would be deleted along with it.
+A snapshot may have been copied to other nodes than its files were. Without a claim of its own, either would be deleted
+along with the other. The claims keep their ids, so no catalog changes.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import aclosing, suppress
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager
 
 from capsa.client.batches import abatched
-from capsa.client.catalog.current import Owner
-from capsa.client.copies.verification import prove_each
-from capsa.client.file_count import ask_summary
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.copies.verification import find_holdings
+from capsa.client.file_count import Needed, ask_grades, ask_summary, find_needed
 from capsa.client.files.blocks import blocks_of
 from capsa.client.link import HomeLink
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.view import KeyView
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
 from capsa.core.control.claims import Adopt
 from capsa.core.control.commands import Committed
-from capsa.core.copies.grades import Grade, GradeClaims, Grades
+from capsa.core.copies.grades import Grade
 from capsa.core.files.pages import Shape
+from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.errors import FormatError, UnknownKindError
+from capsa.errors import (
+    FormatError,
+    IntegrityError,
+    LostConnectionError,
+    NotFoundError,
+    UnknownKindError,
+    UnreachableError,
+)
 
 
-async def claim_again(link: HomeLink, owner: Owner, views: AsyncIterator[KeyView], shape: Shape) -> None:
-    """Do so for the versions of other devices under these keys. They keep their claim ids, so no catalog changes."""
-    every = (one async for view in views for one in (*view.versions, *view.metadata, *view.snapshots))
-    versions = (one async for one in every if one.dot.device != owner.device)
-    with suppress(UnknownKindError):  # an older node cannot tell
-        await ask_summary(link)  # the node asks the members for their claims
-        async for some in abatched(versions, LIST_MAX):
-            question = GradeClaims(tuple(one.claim for one in some), tuple(one.blocks for one in some))
-            grades = (await link.ask(question, Grades)).grades
-            lost = [one for one, grade in zip(some, grades, strict=True) if grade is Grade.LOST]
-            for copies in await prove_each(link, lost, home=owner.device, shape=shape):
-                if copies.present:
-                    with suppress(FormatError):  # a later capsa stored it
-                        await _claim(link, owner, copies.version, shape)
+async def claim_again(link: HomeLink, contents: CurrentContents, shape: Shape) -> None:
+    """Do so for the files and snapshots of the owner's other devices, as far as they can be read."""
+    owner, tried = contents.owner, set[ClaimId]()
+    with _unless_unreadable():
+        async for needed in _find_lost(link, contents):
+            if needed.claim in tried:  # snapshots share claims
+                continue
+            tried.add(needed.claim)
+            with _unless_unreadable():
+                number = 0
+                async for item in _items(link, needed, contents.copies, shape):
+                    part = make_part(owner.keys.signing, owner.network, owner.device, number, [item])
+                    await link.ask(Adopt(part.signed, elsewhere=(0,), listed=not needed.in_snapshot), Committed)
+                    number += 1
 
 
-async def _claim(link: HomeLink, owner: Owner, version: VersionEntry, shape: Shape) -> None:
-    number = 0
-    async with aclosing(blocks_of(version.cap, link.fetch, shape)) as blocks:
-        async for some in abatched(blocks, PART_BLOCKS_MAX):
+async def _find_lost(link: HomeLink, contents: CurrentContents) -> AsyncIterator[Needed]:
+    async def needed() -> AsyncIterator[Needed]:
+        with _unless_unreadable():  # what was found before a lost page still counts
+            async for one in find_needed(link, contents, contents.owner.device, own_snapshots=False):
+                yield one
+
+    await ask_summary(link)  # the node asks the members for their claims
+    async for some in abatched(needed(), LIST_MAX):
+        for one, grade in zip(some, await ask_grades(link, some), strict=True):
+            is_others = isinstance(one.entry, VersionEntry) and one.entry.dot.device != contents.owner.device
+            if grade is Grade.LOST and (one.in_snapshot or is_others):
+                yield one
+
+
+async def _items(link: HomeLink, needed: Needed, page_copies: int, shape: Shape) -> AsyncIterator[ClaimItem]:
+    """Yield the blocks of a page or a version, as many together as a part takes; nothing unless all are there."""
+    if not isinstance(entry := needed.entry, VersionEntry):
+        block = BlockId(entry.id)
+        yield ClaimItem(entry.claim, page_copies, 0, (block,), (len(await link.fetch(block)),))
+    elif (await find_holdings(link, entry.cap, shape=shape)).least:
+        async for some in abatched(blocks_of(entry.cap, link.fetch, shape), PART_BLOCKS_MAX):
             ids, sizes = tuple(one.block for one in some), tuple(one.size for one in some)
-            item = ClaimItem(version.claim, version.copies, version.retain_until, ids, sizes)
-            part = make_part(owner.keys.signing, owner.network, owner.device, number, [item])
-            await link.ask(Adopt(part.signed, elsewhere=(0,), listed=True), Committed)
-            number += 1
+            yield ClaimItem(entry.claim, entry.copies, 0 if needed.in_snapshot else entry.retain_until, ids, sizes)
+
+
+@contextmanager
+def _unless_unreadable() -> Iterator[None]:
+    """Go on after the context if blocks are missing, a later capsa stored them, or the node is too old."""
+    try:
+        yield
+    except LostConnectionError:
+        raise
+    except (FormatError, IntegrityError, NotFoundError, UnknownKindError, UnreachableError):
+        return

@@ -285,7 +285,7 @@ class _Discard:
 
 
 def _kept(views: Iterable[KeyView]) -> list[VersionEntry]:
-    return [version for view in views for version in (*view.versions, *view.metadata)]
+    return [version for view in views for version in view.readable]
 
 
 def _reason_of(error: Exception) -> Outcome:

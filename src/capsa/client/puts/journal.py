@@ -149,6 +149,10 @@ class Journal:
         """Remember where files were found, in place of what was known of these keys."""
         await self._remember(origins, self._origin_line)
 
+    async def forget_fingerprints(self, keys: Sequence[str]) -> None:
+        """Have the next put read the files of these keys, and look for their copies."""
+        await self._link.ask(ForgetFiles(tuple(self._hash(key.encode()) for key in keys)), Done)
+
     async def forget_origins(self, keys: Sequence[str]) -> None:
         """Forget where the files of these keys were found."""
         await self._link.ask(ForgetFiles(tuple(self._hash(key.encode() + _ORIGIN_MARK) for key in keys)), Done)

@@ -74,6 +74,11 @@ class KeyView(Struct, frozen=True):
         )
 
     @property
+    def readable(self) -> tuple[VersionEntry, ...]:
+        """Return all that can be fetched: the versions, and of a folder's metadata the newest."""
+        return (*self.versions, *self.metadata[:1])
+
+    @property
     def current(self) -> VersionEntry | None:
         """Return the version that a reader of the key gets; None if all were removed."""
         return self.versions[0] if self.versions else None

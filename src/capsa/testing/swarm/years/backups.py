@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from capsa.api.files.get import get_folder
 from capsa.api.files.put import PutFolderArguments, put_folder
+from capsa.api.health.verdict import ask_health
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.settings import SETTINGS_FILE, read_settings
 from capsa.api.results import FailedFile, RemovedFile, StoredFile
@@ -176,6 +177,7 @@ class Backups:
         folder = Folder(self._cast.scratch / home / "again" / key, key)
 
         async def work(connection: HomeConnection) -> None:
+            await ask_health(connection)  # that is how the owner learns of it
             await _fetch(connection, folder)
             options = PutFolderArguments()
             async for _ in put_folder(connection, folder.path, None, options, exclude=(), progress=ignore_progress):

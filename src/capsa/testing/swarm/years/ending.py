@@ -102,7 +102,8 @@ class Ending:
         look, records = cast.look(cast.members), [cast.platters.records(cast.host(home)) for home in cast.members]
         promises = cast.promises.claimed()
         gone = {one.claim for one in promises} - {one.claim for one in promises if any(one.part in r for r in records)}
-        versions = [one for view in look.views.values() for one in (*view.versions, *view.metadata, *view.snapshots)]
+        versions = [one for view in look.views.values() for one in (*view.readable, *view.snapshots)]
+        versions += [one for record in look.snapshots() for one in look.shown_by(record) or ()]
         if not (keys := [one.key for one in versions if one.claim in gone and look.has(one)]):
             return ""
         outcome = await cast.command(Command(cast.living[-1]), partial(verify_copies, repair=True))
@@ -144,7 +145,7 @@ class Ending:
         """Fetch the folders whose times and permissions were destroyed, and store them again; describe one of these."""
         cast = self._cast
         look = cast.look(cast.members)
-        keys = [key for key, view in look.views.items() if not all(map(look.has, view.metadata))]
+        keys = [key for key, view in look.views.items() if not all(map(look.has, view.metadata[:1]))]
         for key in keys:
             await self._backups.renew(cast.living[-1], key)
         return f"the folder {keys[0]} stays damaged" if keys else ""

@@ -116,8 +116,13 @@ class Look:
 
     def has_snapshot(self, record: SnapshotRecord) -> bool:
         """Whether the listing of a snapshot is there, and all that it shows."""
+        shown = self.shown_by(record)
+        return shown is not None and all(map(self.has, shown))
+
+    def shown_by(self, record: SnapshotRecord) -> list[VersionEntry] | None:
+        """Return the versions in the listing of a snapshot; None if a page is missing."""
         views = self._scan([record.listing])
-        return views is not None and all(self.has(one) for view in views for one in (*view.versions, *view.metadata))
+        return None if views is None else [one for view in views for one in view.readable]
 
     def _scan(self, roots: Iterable[PageRef | None]) -> list[KeyView] | None:
         """Return the union of some trees; None if a page is missing."""
