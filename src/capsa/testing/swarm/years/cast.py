@@ -138,6 +138,11 @@ class Cast(Machines):
         roster, node = self._roster(home), self.node(other)
         return roster is not None and roster.was_admitted(node) and roster.owner_of(node) is None
 
+    def unheard_of(self, home: str) -> list[str]:
+        """Return the friends whose admission a computer does not know of."""
+        roster = self._roster(home)
+        return [one for one in self.friends if roster is not None and not roster.was_admitted(self.node(one))]
+
     def _roster(self, home: str) -> Roster | None:
         peers = self._window.peers(home)
         return None if peers is None else peers.members.roster

@@ -84,6 +84,7 @@ class Ending:
         for friend in (one for one in cast.friends if one in troubles.evicting):
             await troubles.evict(Command(friend), chance, undo=True)
         how = Command(cast.living[-1])
+        await troubles.write_off_overlooked(how.home)
         for _ in range(cast.plan.copies - len(cast.friends)):
             await troubles.invite(how, chance)
         await cast.circle.met(*cast.members)

@@ -37,6 +37,8 @@ class Troubles:
         self.leaving = set[str]()
         """Friends who began to leave."""
         self.evicting = set[str]()
+        self._overlooked = False
+        """Whether a revocation did not know of a friend: if the revoked computer admitted that one, it is out, too."""
 
     # --- the owner's computers
 
@@ -187,6 +189,16 @@ class Troubles:
         chosen = chance.sample(friends, min(len(friends), chance.randint(1, 2)))
         return any([await self.revoke_one(how, friend) for friend in chosen])
 
+    async def write_off_overlooked(self, home: str) -> None:
+        """Switch off the friends whom a revocation shut out unknowingly, with those who joined through them."""
+        cast = self._cast
+        if self._overlooked:
+            await asyncio.sleep(2 * HEARD_SECONDS)
+            for friend in cast.unheard_of(home):
+                with self._book.losing(friend):
+                    cast.revoked.add(friend)
+                await cast.cut_power(friend)
+
     async def revoke_one(self, how: Command, other: str) -> bool:
         """Revoke a friend, or a computer of the owner."""
         cast = self._cast
@@ -203,6 +215,7 @@ class Troubles:
             with self._book.losing(other):
                 cast.revoked.add(other)
             without = cast.look(cast.members)
+            self._overlooked |= bool(cast.unheard_of(home))
             loss = (await work(connection)).loss
             left = cast.oracle.look([cast.knowledge(home), *verdicts.others(home), *verdicts.unnoticed(home, begun)])
             files = [one for one in verdicts.listed(home).files if one in before.files and before.has(one)]
