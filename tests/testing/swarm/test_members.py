@@ -63,6 +63,20 @@ def test_a_founder_who_was_invited_again_does_not_go_with_the_inviter() -> None:
     assert not account.invariant, account.found
 
 
+@pytest.mark.full
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(62, id="a newcomer's only acquaintance moves"),
+        pytest.param(112, id="a revoked computer stores files alone"),
+        pytest.param(430, id="a holder is revoked while it gives a receipt"),
+    ],
+)
+def test_every_invariant_holds_in_a_rare_life(seed):
+    account = WORKLOADS[MEMBERS].live(draw_members(seed))
+    assert not account.invariant, account.found
+
+
 @pytest.mark.gate
 def test_every_invariant_holds_in_fresh_lives(fresh_seed: int) -> None:
     seeds = range(fresh_seed, fresh_seed + LIVES)

@@ -197,6 +197,8 @@ class Replicator(Component):
             if isinstance(error, ProtocolError):  # it may know that the claim was released, and be too old to say so
                 self._gave_up.add(node, digest)
         still_there = self._blocks.takers(pages=pages)
+        if len(self._without_lost(dict.fromkeys(delivery.holders, 0))) < len(delivery.holders):
+            self._asked.pop(digest, None)  # a holder was revoked before its receipt was recorded: `check` missed that
         if digest in self._asked:  # else copies were lost meanwhile: all nodes are asked again
             self._asked[digest] = (there & asked & still_there) - delivery.failed
         self._gave[digest] = self._gave.get(digest, set()) | delivery.holders
