@@ -112,7 +112,8 @@ class Judge:
     def _check_outsiders(self, home: str, roster: Roster) -> None:
         unsure = self._cast.restored | self._cast.revoked  # what they admitted may be unknown, or count for nothing
         for owner, knower in self._cast.outsiders.items():
-            if roster.is_member(owner) and knower not in unsure:
+            is_in = roster.owner_of(self._cast.device(knower)) is not None  # it may fall with the one that admitted it
+            if roster.is_member(owner) and knower not in unsure and is_in:
                 violated(Invariant.NO_STRANGER, f"{home} takes one for a member whom {knower} had to refuse")
 
     def _note_heads(self, here: Iterable[tuple[str, PeerStack]]) -> None:
