@@ -50,6 +50,7 @@ class Cast:
         """Homes whose owner or device was revoked by somebody who may do so."""
         self.leaving = set[str]()
         """Homes whose owners have them leave the network just now."""
+        self.left = set[str]()
         self.secrets = list[NewSecret]()
         self.restored = set[str]()
         """Homes that were taken back to an earlier state."""

@@ -88,6 +88,7 @@ class Commands:
         await self._run(home, work)
         if left:
             cast.revoked.add(home)
+            cast.left.add(home)
             cast.leaving.discard(home)
         return left
 

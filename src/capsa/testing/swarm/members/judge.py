@@ -148,6 +148,8 @@ class Judge:
                 known |= {digest(one): one for one in everyone[home].members.gossip.statements()}
             roster = Roster.evaluate(cast.circle.network, known.values())
             now = [home for home in everyone if home in self.were_in and roster.owner_of(cast.device(home))]
+            if not now:  # then one that is out has revoked the last of the others, who cannot know
+                now = [home for home in inside if home not in cast.left]
             if now == inside:
                 break
             inside = now
