@@ -362,6 +362,23 @@ async def test_no_older_day_is_resumed_while_a_member_that_is_off_may_have_the_l
                 await client.resume_backup("documents", new.documents)
 
 
+async def test_a_restored_file_that_is_deleted_before_the_first_backup_goes_with_its_interrupted_version(house):
+    laptop = await house.first()
+    laptop.write(letter=b"Monday", draft=b"Monday")
+    await laptop.night()
+    async with laptop.client() as client:
+        await client.write("documents/draft", b"Tuesday", new_version=True)
+    new = await house.next("new", "laptop")
+    async with new.client() as client:
+        await client.restore_backup("documents")
+        await client.resume_backup("documents")
+    (new.documents / "draft").unlink()
+    assert not (await new.night()).kept_back
+    async with new.client() as client:
+        assert await keys(client) == ["letter"]
+        assert await client.read("documents/draft", at="interrupted") == b"Tuesday"
+
+
 async def test_a_snapshot_whose_files_were_still_being_copied_is_not_the_last_whole_one(house):
     laptop = await house.first()
     laptop.write(letter=b"Monday")

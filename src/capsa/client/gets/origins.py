@@ -29,7 +29,7 @@ class RestoredOrigins:
     """The notes of one restore. One that cannot be written is left out: then a mirror leaves its file."""
 
     def __init__(self, journal: Journal, current: Contents, order: Order, home: NodeId, workers: Workers) -> None:
-        """Note only versions that are those of the `current` catalog, and that this `home` did not store."""
+        """Note only versions in the `current` catalog, of files that this `home` did not store last."""
         self._journal = journal
         self._current = current
         self._order = order
@@ -56,10 +56,11 @@ class RestoredOrigins:
         restored, self._waiting = self._waiting, []
         with suppress(CapsaError):
             views = await self._current.look_up_all(one.key for one, _ in restored)
+            others = {key: view.versions for key, view in views.items() if view.current and self._counts(view.current)}
             # A snapshot shows a version under a claim, and so an id, of its own.
-            current = [(now, path) for one, path in restored if (now := views[one.key].current) and now.dot == one.dot]
-            if current:
-                await self._journal.note_origins(await self._workers.run(Lane.SEAL, self._origins, current))
+            listed = [(now, path) for one, path in restored for now in others.get(one.key, ()) if now.dot == one.dot]
+            if listed:
+                await self._journal.note_origins(await self._workers.run(Lane.SEAL, self._origins, listed))
 
     def _counts(self, version: VersionEntry) -> bool:
         return version.dot.device != self._home and not version.is_folder_metadata

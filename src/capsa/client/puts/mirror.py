@@ -23,6 +23,8 @@ from capsa.client.puts.file_writer import Files
 from capsa.client.puts.journal import Origin
 from capsa.client.puts.mounts import NO_BORDERS, Borders, FolderPlace, Mounts
 from capsa.client.puts.walk import by_part, open_folder
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR
@@ -202,11 +204,12 @@ class FolderMirror:
     async def _compare(self, views: Sequence[KeyView]) -> KeyShare:
         states = await self._files.workers.run(Lane.SEAL, self.folder.look_up_all, [view.key for view in views])
         missing = [
-            (view, Origin(view.key, version_id(view.versions[0]), place))
+            (view, place)
             for view in views
             if isinstance(place := states[view.key], str) and not self._may_be_renamed(view)
         ]
-        found = await self._files.journal.came_from([origin for _, origin in missing])
+        origins = (Origin(view.key, version_id(one), place) for view, place in missing for one in self._placed(view))
+        found = {key for some in batched(origins, LIST_MAX) for key in await self._files.journal.came_from(some)}
         own = {view.key for view in views if all(version.dot.device in self._own for version in view.versions)}
         gone, retained, staying, now = [], [], {}, self._files.clock.now()
         for view, _ in missing:
@@ -221,6 +224,10 @@ class FolderMirror:
             else:
                 gone.append(view)
         return KeyShare(sum(states[key] is LocalState.THERE for key in own), gone, retained, staying)
+
+    def _placed(self, view: KeyView) -> Sequence[VersionEntry]:
+        """Return the versions that count if they were here: a restore passes over those of an interrupted backup."""
+        return view.versions if view.versions[0].dot.device in self._predecessors else view.versions[:1]
 
     def _may_be_renamed(self, view: KeyView) -> bool:
         return (view.versions[0].size, view.versions[0].mtime_ns) in self._unstored

@@ -145,10 +145,7 @@ class Backups:
                 if any(version.dot.device != cast.node(home) for version in view.removed):
                     cast.reached.note(Seen.HEIR_MIRRORED)
             elif book.contents[view.current.digest] == content and {one.dot.device for one in view.versions} <= devices:
-                # An earlier version with the same bytes may have been restored: then the current one never was here.
-                alike = [one for one in view.versions if one.digest == view.current.digest]
-                if len(alike) == 1 or view.current.dot.device == cast.node(home):
-                    violated(Invariant.MIRRORED, f"{key} was deleted at {home}, and stays")
+                violated(Invariant.MIRRORED, f"{key} was deleted at {home}, and stays")
 
     async def restore(self, how: Command, chance: random.Random) -> bool:
         """Restore the folder and resume its backup, if that is paused; else fetch it, as `get -r` does."""
