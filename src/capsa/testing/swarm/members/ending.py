@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Container, Iterable
 from typing import Final
 
 from capsa.core.ids import BlockId
@@ -12,6 +12,7 @@ from capsa.testing.swarm.members.cast import Cast
 from capsa.testing.swarm.members.files import Files
 from capsa.testing.swarm.members.judge import Judge
 from capsa.testing.swarm.members.watched import until
+from capsa.testing.swarm.promises import Promise
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.members import PEER_PORT
 
@@ -125,8 +126,7 @@ class Ending:
         absent = self._is_any_awaited(inside)
         wanted: dict[BlockId, int] = {}
         for promise in cast.promises.claimed():
-            # A revoked computer may go on storing files that no member takes.
-            if promise.home in homes or (promise.home in devices and promise.was_on(inside)):
+            if promise.home in devices and not self._never_left(promise, inside, disks):
                 copies = min(promise.wanted - (promise.home not in homes), len(inside))
                 copies = min(copies, _BESIDE_ABSENT) if absent else copies
                 wanted |= {block: max(copies, wanted.get(block, 0)) for block in promise.blocks}
@@ -134,6 +134,13 @@ class Ending:
             if (found := sum(block in disk for disk in disks)) < copies:
                 return f"{block.hex()[:8]} is on {found} disks of members, and wanted on {copies}"
         return ""
+
+    def _never_left(self, promise: Promise, inside: Collection[str], disks: Collection[Container[bytes]]) -> bool:
+        """Whether a claim went with its home, which is revoked or was restored from a backup, before members had it."""
+        stayed = [home for home in inside if home not in self._cast.restored]
+        if promise.home in map(self._cast.device, stayed) or promise.was_on(stayed):
+            return False
+        return not all(any(record in disk for disk in disks) for record in (promise.part, *promise.blocks))
 
     def _is_any_awaited(self, inside: Collection[str]) -> bool:
         """Whether the last that members heard of a machine that is gone is that it will come back.
