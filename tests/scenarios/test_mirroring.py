@@ -9,6 +9,7 @@ import pytest
 from capsa.api.files.after_put import Mirror
 from capsa.api.files.put_run import PutRun
 from capsa.api.files.sources import PutSources
+from capsa.client.catalog.removal import Removed
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.jobs import PutOptions, ignore_progress
 from capsa.client.puts.mounts import Borders
@@ -27,7 +28,7 @@ async def mirror(circle: Circle, name: str, folder: Path) -> list[str]:
         async for _ in run.put(client.files, ignore_progress):
             pass
         removals = Mirror(client.files, sources, MirrorLimit()).carry_out(no_snapshot)
-        return [removed.key async for removed in removals]
+        return [one.key async for one in removals if isinstance(one, Removed)]
 
     return await circle.run(name, work)
 
