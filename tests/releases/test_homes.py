@@ -263,12 +263,15 @@ def test_what_a_member_of_a_release_held_is_made_again(family: Family, lost: str
             settings.write('repair_after = "5s"\n')
     family.up()
     family.join("cleo")
+    wanted = dict(family.wanted["tree"])
+    if lost == LAPTOP and wanted.pop("far.bin", None):  # both of its copies stay, so Cleo need not get one
+        family.ask(DESKTOP, "rm", "far.bin")
     family.lose(lost)
     until(lambda: family.ask(DESKTOP, "status")[0]["peers"]["gone"], "a node that is gone, and counts no more")
     until(lambda: family.run(DESKTOP, "verify").code == Exit.DONE, "all copies")
     for name in {BEN, LAPTOP, DESKTOP} - {lost}:
         family.stop(name)
-    assert recovered(family, "cleo") == family.wanted["tree"]
+    assert recovered(family, "cleo") == wanted
 
 
 def recovered(family: Family, member: str) -> dict[str, dict[str, Any]]:

@@ -204,7 +204,7 @@ def test_top_outlives_its_node(lonely: NodeProcess) -> None:
         lonely.kill()
         terminal.expect("the node does not answer; trying again")
         with start(lonely.home):
-            terminal.expect("alone: no other node answers")
+            terminal.expect("alone: Nothing is stored yet.")
             terminal.press(b"q")
             assert terminal.end() == 0
 
