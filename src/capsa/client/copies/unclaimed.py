@@ -51,7 +51,7 @@ async def claim_again(link: HomeLink, contents: CurrentContents, shape: Shape) -
 
 async def _find_lost(link: HomeLink, contents: CurrentContents) -> AsyncIterator[Needed]:
     async def needed() -> AsyncIterator[Needed]:
-        with _unless_unreadable():  # what was found before a lost page still counts
+        with _unless_unreadable():  # a lost page ends the walk; the entries before it are still yielded
             async for one in find_needed(link, contents, contents.owner.device, own_snapshots=False):
                 yield one
 
