@@ -42,7 +42,8 @@ class Revoking:
             before = await read_roster(client.link, cast.circle.network)
             statements = self._sign(home, subject, before, with_invitees=with_invitees)
             expected = set(before.members)
-            if subject != cast.leader and (revoker == cast.leader or cast.inviters[subject] == {revoker}):
+            alone = revoker in cast.inviters[subject] and _whose_invites_were_used(before, subject) <= {revoker}
+            if subject != cast.leader and (revoker == cast.leader or alone):
                 cast.revoked.update(homes)
                 expected -= self._invited_by(subject) if with_invitees else {subject}
             after = _with(before, statements)
@@ -101,6 +102,13 @@ class Revoking:
         while more := {owner for owner, by in inviters.items() if by and by <= fallen} - fallen:
             fallen |= more
         return fallen
+
+
+def _whose_invites_were_used(roster: Roster, owner: OwnerId) -> set[bytes]:
+    """Return on whose invites an owner was admitted. One that is a member already does not use up a second invite."""
+    ledger = roster.ledger
+    joins = (join for join in ledger.joins if join.body.subject == owner and join.digest in ledger.admissions)
+    return {invite.signer for join in joins for invite in ledger.invites.get(join.signer, ())}
 
 
 def _with(roster: Roster, statements: tuple[Signed, ...]) -> Roster:
