@@ -27,10 +27,11 @@ _FLAWLESS: Final = frozenset[str]()
 
 
 class NewSecret(Struct, frozen=True):
-    """A secret that a member gave the network, and the devices that it knew to be revoked then."""
+    """A secret that a member's `home` gave the network, and the devices that it knew to be revoked then."""
 
     secret: bytes
     revoked: frozenset[NodeId]
+    home: str
 
 
 class Cast:
@@ -139,6 +140,7 @@ class Cast:
         members = peers.members.roster.nodes if peers else {}
         unheard = {other for other in self.revoked - self.gone if self.device(other) in members}
         owners = {self.owner(other) for other in self.homes if other not in out}
+        owners &= peers.members.roster.members if peers else owners  # a revoked owner may have set up a new home
         return len(self._missing_without(out - unheard, {self.owner(home), *owners}))
 
     def _missing_without(self, lost: Collection[str], owners: Collection[OwnerId]) -> set[bytes]:

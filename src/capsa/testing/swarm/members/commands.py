@@ -47,7 +47,7 @@ class Commands:
         async def work(connection: HomeConnection) -> None:
             await rotate(connection)
             if cast.device(home) not in revoked:  # else the secret is its own, not the network's
-                cast.secrets.append(NewSecret(await newest_secret(connection), revoked))
+                cast.secrets.append(NewSecret(await newest_secret(connection), revoked, home))
 
         return await self._run(home, work)
 

@@ -87,7 +87,8 @@ class Judge:
         """Check that no session was opened in full with a secret that its node knew to be old."""
         node, sessions = self._number(home), frozenset(peers.pool.sessions.values())
         older, known = self._before.get(node, ((), sessions))
-        now_older = frozenset(peers.secrets.held[1:])
+        ranks = {one: peers.secrets.order.rank(commit(self._cast.circle.network, one)) for one in peers.secrets.held}
+        now_older = frozenset(one for one, rank in ranks.items() if rank < max(ranks.values()))
         if any(session.channel.secret in now_older.intersection(older) for session in sessions.difference(known)):
             violated(Invariant.NOTHING_OLD, f"{home} has a new session that an old secret opened")
         self._before[node] = now_older, sessions
@@ -164,7 +165,11 @@ class Judge:
         now = asyncio.get_running_loop().time()
         nodes = {self._cast.device(home): home for home in inside}
         known_to_all = {digest(one) for one in roster.statements}
-        _, newest = order_secrets(roster.statements, roster, known_to_all.__contains__).newest
+        order = order_secrets(roster.statements, roster, known_to_all.__contains__)
+        # A statement may have spread without its secret, from a home that is out or gone now.
+        secrets = [one for home in inside if (peers := self._inside(home)) for one in peers.secrets.held]
+        secrets += [one.secret for one in self._cast.secrets if one.home in {*inside} - self._cast.restored]
+        newest = max({commit(roster.network, one) for one in secrets} & order.ranks.keys(), key=order.rank, default=b"")
         for home in inside:
             peers = self._inside(home)
             assert peers is not None
