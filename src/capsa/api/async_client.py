@@ -17,10 +17,11 @@ from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.drill.run import drill
 from capsa.api.files import get, moves, put, remove
-from capsa.api.files.bin import EmptiedBin, empty_bin, list_bin, restore
+from capsa.api.files.bin import EmptiedBin, empty_bin, list_bin, restore, restore_at
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, PutFolderArguments
 from capsa.api.files.put_run import stored_or_raise
+from capsa.api.health.mass_changes import confirm_changes
 from capsa.api.home.connection import HomeConnection
 from capsa.api.open_home import OpenHome
 from capsa.api.publications.sharing import share
@@ -317,7 +318,7 @@ class AsyncClient(OpenHome):
         recursive: bool = False,
         expected: Expected | None = None,
     ) -> list[RemovedFile]:
-        """Remove a file, one version of it, or all under a prefix; for seven days `restore` can bring it back.
+        """Remove a file, one version of it, or all under a prefix; `restore` can bring it back from the bin.
 
         Only the prefix `.` means everything. `expected` is called as by `write`; a folder has no version.
         """
@@ -337,6 +338,27 @@ class AsyncClient(OpenHome):
             one async for one in restore(await self._unlocked(), [spellings(key)], version=_text(version), to=to)
         ]
         return stored_or_raise(result)
+
+    async def restore_folder(
+        self, prefix: str, *, to: str | None = None
+    ) -> AsyncIterator[StoredFile | FailedFile | SkippedFile]:
+        """Bring the removed files under a prefix back, each with all its versions; the prefix `.` means everything."""
+        async for one in restore(await self._unlocked(), [Selection.spellings(prefix)], recursive=True, to=to):
+            yield narrow(one, StoredFile) if isinstance(one, StoredFile) else one
+
+    async def restore_at(
+        self, at: str | datetime, prefix: str = "", *, holder: str | None = None, progress: Progress = ignore_progress
+    ) -> AsyncIterator[StoredFile | FailedFile | Snapshot]:
+        """Bring back every version and snapshot that there was at a time, from the members' bins; later ones stay.
+
+        With a `holder`, only the computer of that name is believed about what was stored then.
+        """
+        async for one in restore_at(await self._unlocked(), at, prefix, holder=holder, progress=progress):
+            yield narrow(one, StoredFile) if isinstance(one, StoredFile) else one
+
+    async def meant(self, folder: str = "") -> int:
+        """Say that the removals and changes so far were meant; return how many elsewhere are still reported."""
+        return await confirm_changes(await self._unlocked(), folder)
 
     async def empty_trash(self, *, preview: bool = False) -> EmptiedBin:
         """Delete all in this computer's bin, of all owners; with `preview`, only return what would be lost."""

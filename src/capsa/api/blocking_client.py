@@ -144,6 +144,9 @@ class Client:
     trash = _each_of(AsyncClient.trash, together=_TOGETHER)
     empty_trash = _waits_for(AsyncClient.empty_trash)
     restore = _waits_for(AsyncClient.restore)
+    restore_folder = _each_of(AsyncClient.restore_folder)
+    restore_at = _each_of(AsyncClient.restore_at)
+    meant = _waits_for(AsyncClient.meant)
 
     snapshot = _waits_for(AsyncClient.snapshot)
     snapshots = _waits_for(AsyncClient.snapshots)

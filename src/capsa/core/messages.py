@@ -407,6 +407,21 @@ class KeptSize(Message, frozen=True, array_like=True):
     size: Annotated[int, Meta(ge=0, le=2**50)]
 
 
+class GetOldHeads(Message, frozen=True, array_like=True):
+    """Ask for the last heads of the sender's owner that arrived before this Unix time. The reply is `OldHeads`."""
+
+    code = 53
+    before: Count
+
+
+class OldHeads(Message, frozen=True, array_like=True):
+    """The last few heads of each device, and the Unix time at which the `first` one arrived; 0 if none is kept."""
+
+    code = 54
+    heads: Blobs
+    first: Count
+
+
 class GetSums(Message, frozen=True, array_like=True):
     """Ask for the sums of an owner's blocks on a node (`capsa.core.copies.inventories`), unless they have this root."""
 
@@ -461,6 +476,7 @@ _REPLIES: Replies = {
     GivenUp: Pong,
     RepairCopies: Pong,
     GetKeptSize: KeptSize,
+    GetOldHeads: OldHeads,
     GetSums: Sums,
     GetPartSums: PartSums,
 }

@@ -26,6 +26,7 @@ from capsa.core.messages import (
     Found,
     Get,
     GetKeptSize,
+    GetOldHeads,
     GetPart,
     GetPartSums,
     GetReleases,
@@ -42,6 +43,7 @@ from capsa.core.messages import (
     Message,
     Missed,
     NameFound,
+    OldHeads,
     Parts,
     PassedOn,
     PassOn,
@@ -100,6 +102,7 @@ class PeerHandlers(Component):
         self._former_members = maintenance.former_members
         self._orphans = replication.orphans
         self._reading_whole = asyncio.Lock()
+        self._reading_heads = asyncio.Lock()
         self._handlers: Handlers = {
             Ping: self._ping,
             Sync: self._sync,
@@ -123,6 +126,7 @@ class PeerHandlers(Component):
             GivenUp: self._given_up,
             DialBack: peers.reachability.answer,
             GetKeptSize: maintenance.balances.tell,
+            GetOldHeads: self._get_old_heads,
             GetSums: replication.sums.tell,
             GetPartSums: replication.sums.tell_parts,
             GetSecrets: peers.secret_exchange.tell,
@@ -304,6 +308,11 @@ class PeerHandlers(Component):
         if session.peer.owner is not None:
             await self._orphans.hurry(session.peer.owner)
         return Pong(), ()
+
+    async def _get_old_heads(self, session: Session, message: GetOldHeads, payload: memoryview) -> Answer:
+        async with self._reading_heads:  # as for whole blocks
+            found = await self._on_disk(self._state.old_heads.before, self._owner_of(session), message.before)
+        return OldHeads(*found), ()
 
     async def _get_releases(self, session: Session, message: GetReleases, payload: memoryview) -> Answer:
         claims = [ClaimId(claim) for claim in message.claims]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
@@ -66,6 +67,10 @@ class Timing(Struct, frozen=True):
     """Between such questions to one that comes and goes."""
     mend: float = 60.0
     """Between looks at what is damaged, when no event brings one about."""
+
+    @property
+    def bin_days(self) -> int:
+        return math.ceil(self.bin / 86400)
 
 
 @dataclass(frozen=True, slots=True, repr=False)

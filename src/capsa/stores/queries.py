@@ -281,6 +281,16 @@ class Queries:
         row = self._db.execute("SELECT size FROM owners WHERE id = ?", (owner,)).fetchone()
         return int(row[0]) if row else 0
 
+    def bin_shares(self, now: int) -> list[tuple[OwnerId, int, int]]:
+        """Each owner's bytes that nothing keeps at Unix time `now`, most first, and when the last went to the bin."""
+        sql = f"""SELECT owners.id, sum(length), max(since) FROM (
+                SELECT DISTINCT items.owner AS owner, number, length, coalesce(since, :now) AS since FROM (
+                    SELECT number FROM bin UNION SELECT number FROM candidates CROSS JOIN cover USING (item)
+                ) CROSS JOIN blocks USING (number) CROSS JOIN cover USING (number) CROSS JOIN items USING (item)
+                LEFT JOIN bin USING (number) WHERE blocks.segment <> 0 AND NOT {_KEPT}
+            ) CROSS JOIN owners USING (owner) GROUP BY owner ORDER BY 2 DESC"""
+        return [(OwnerId(owner), size, since) for owner, size, since in self._db.execute(sql, {"now": now})]
+
     def damaged(self, now: float | None = None) -> list[BlockId]:
         """Blocks that were here and whose bytes turned out wrong; with `now`, those that something keeps then."""
         kept = "" if now is None else f"WHERE {_KEPT}"

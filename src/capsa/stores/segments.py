@@ -487,6 +487,10 @@ class SegmentStore:
         """Bytes of the blocks here that claims of an owner cover, released or not."""
         return await self._read(self._reading.index.size_of, owner)
 
+    async def bin_shares(self) -> list[tuple[OwnerId, int, int]]:
+        """Each owner's bytes in the bin or on their way there, most first, and the Unix time when the last came."""
+        return await self._read(self._reading.index.bin_shares, int(self._clock.now()))
+
     async def damaged(self) -> list[BlockId]:
         """As `BlockStore.damaged`. It looks for lost files first: a node asks this every minute."""
         index, guard, now = self._reading.index, self._guarding, self._clock.now()

@@ -99,3 +99,10 @@ def test_a_home_that_is_alone_and_always_on_discards_after_a_little_more_than_th
     for _ in range(30 * 24):
         watch, now = watch.passed(3600.0, WEEK).binning(now, WEEK), now + 3600.0
     assert now - WEEK - 1.5 * DAY <= watch.ripe(now, WEEK) <= now - WEEK
+
+
+def test_a_bin_that_is_made_longer_waits_no_more_than_its_new_time() -> None:
+    week, month = 7 * 86400.0, 30 * 86400.0
+    noted = Unconfirmed(up_seconds=50 * week).binning(1000.0, week).passed(0.0, month)
+    assert noted.passed(month - 1, month).slots
+    assert not noted.passed(month * 9 / 8, month).slots

@@ -17,7 +17,11 @@ CODEC = Codec(COMMAND_MESSAGES)
 
 
 def all_of(kind):
-    return [vector for name in ("drills", "grades", "inheritance", "last_copies") for vector in vectors_of(name)[kind]]
+    return [
+        vector
+        for name in ("drills", "grades", "inheritance", "last_copies", "way_back")
+        for vector in vectors_of(name)[kind]
+    ]
 
 
 @pytest.mark.parametrize("vector", all_of("messages"), ids=lambda vector: vector["kind"])

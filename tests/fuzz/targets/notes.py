@@ -11,6 +11,8 @@ import msgspec
 from capsa.core.drill import SEED_SIZE, Drill, DrillHistory, Miss, Outcome, pack_proven, unpack_proven
 from capsa.core.encoding import decode, encode
 from capsa.core.health.backups import check_drills
+from capsa.core.health.mass_changes import ChangeTally, ChangeWatch
+from capsa.core.members.features import bin_days_of, bin_feature
 from capsa.node.copies.inheritance_search import SearchProgress
 from tests.fuzz.mutations import odd_fields
 from tests.fuzz.target import Target
@@ -54,7 +56,22 @@ def _progresses() -> list[bytes]:
     return [value, *odd_fields(value)]
 
 
+def _watch(data: bytes) -> None:
+    """Whatever it says, it can be shown, and what the next look makes of it can be read again."""
+    watch = ChangeWatch.parse(data) or ChangeWatch()
+    watch.findings()
+    after = ChangeTally(watch).result(5, NOW)
+    assert ChangeWatch.parse(msgspec.json.encode(after)) == after
+
+
+def _days(data: bytes) -> None:
+    name = data.decode(errors="replace")
+    assert (days := bin_days_of([name])) is None or bin_feature(days) == name
+
+
 TARGETS: Final = [
+    Target("watch for mass changes", _watch, lambda: [vectors_of("way_back")["changes"].encode()], 1_000),
+    Target("days of a bin", _days, lambda: [name.encode() for name in vectors_of("way_back")["features"]], 500),
     Target("history of drills", _history, _histories, 2_000),
     Target("what a drill has proven", _proven, lambda: [bytes.fromhex(vectors_of("drills")["proven"])], 500),
     Target("search for an inheritance", _progress, _progresses, 1_000),

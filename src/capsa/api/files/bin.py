@@ -7,6 +7,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from datetime import datetime
 from typing import Final, TypeAlias
 
 from msgspec import Struct
@@ -14,22 +15,30 @@ from msgspec import Struct
 from capsa.api.catalog.lookup import find_keys
 from capsa.api.files.put_run import StoredDetails, result_of
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_peers
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.members.loss import foresee_emptying
 from capsa.api.results import FailedFile, Loss, SkippedFile, TrashEntry
+from capsa.api.snapshots.create import snapshot_service
+from capsa.api.snapshots.listing import Snapshot
 from capsa.client.batches import abatched
 from capsa.client.bin.listing import BinState, examine, list_binned, removed_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
+from capsa.client.bin.rewind import read_past, rewind
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import pick_removed, version_id
-from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.client.puts.jobs import Progress, Stored, ignore_progress
+from capsa.client.snapshots.revival import Revival
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.names import Spellings, check_key, check_new_key
 from capsa.core.files.restore_paths import Selection
+from capsa.core.ids import NodeId, format_id
+from capsa.core.snapshots.moments import EXAMPLES, parse_moment
 from capsa.core.text.times import moment
-from capsa.errors import CapsaError, NotFoundError
+from capsa.errors import CapsaError, NotFoundError, UnreachableError, UsageError
 
 _LOOK_SECONDS: Final = 30.0
 _Found: TypeAlias = VersionEntry | FailedFile | SkippedFile
@@ -80,6 +89,7 @@ class EmptiedBin(Struct, frozen=True):
 
     `unfinished` bytes were left by interrupted puts, and `left` blocks could not be deleted yet. `loss` counts this
     owner's removed versions that could be restored before; None if the keys are locked, or that takes too long.
+    `members` names the others whose removed files were here: this computer was a way back for them.
     """
 
     blocks: int = 0
@@ -88,19 +98,23 @@ class EmptiedBin(Struct, frozen=True):
     freed: int = 0
     left: int = 0
     loss: Loss | None = None
+    members: tuple[str, ...] = ()
 
 
 async def empty_bin(connection: HomeConnection, *, preview: bool = False) -> EmptiedBin:
     """Delete all in this computer's bin, of all owners; with `preview`, only find the loss. Asks for no passphrase."""
-    loss = None
+    loss, members = None, list[str]()
+    with suppress(CapsaError):
+        shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
+        members = [one.name for one in shares if one.owner != connection.home.owner]
     with suppress(CapsaError, TimeoutError):  # this is how a full disk is freed: nothing must stand in its way
         keys = connection.opened or await unlock_with(None)(connection.home, connection.link)
         async with asyncio.timeout(_LOOK_SECONDS):
             loss = await foresee_emptying(replace(connection, opened=keys))
     if preview:
-        return EmptiedBin(loss=loss)
+        return EmptiedBin(loss=loss, members=tuple(members))
     done = await connection.link.ask(EmptyBin(), BinEmptied)
-    return EmptiedBin(done.blocks, done.size_bytes, done.unfinished, done.freed, done.left, loss)
+    return EmptiedBin(done.blocks, done.size_bytes, done.unfinished, done.freed, done.left, loss, tuple(members))
 
 
 async def restore(
@@ -115,8 +129,9 @@ async def restore(
 ) -> AsyncIterator[StoredDetails | FailedFile | SkippedFile]:
     """Restore a removed version of each key, by default the newest; one that fails does not stop the rest.
 
-    With `recursive`, the one key is a prefix: files of which no node has data are skipped, and `NotFoundError` is
-    raised if no other is left. `to` takes the place of the key or prefix. `begin` is called with a key of each batch.
+    With `recursive`, the one key is a prefix, and older versions come back, too: files of which no node has data are
+    skipped, and `NotFoundError` is raised if no other is left.
+    `to` takes the place of the key or prefix. `begin` is called with a key of each batch.
     """
     keys = await find_keys(connection, asked)
     contents, files = await connection.contents(), connection.files()
@@ -135,13 +150,66 @@ async def restore(
                 yield FailedFile(found.key, error)
         if requests:
             begin(requests[0].key)
-            for stored in await files.restorer.restore(requests, progress):
+            outcomes = await files.restorer.restore(requests, progress)
+            if recursive:
+                done = [one for one, stored in zip(requests, outcomes, strict=True) if stored.error is None]
+                outcomes += [one async for one in _restore_older(connection, contents, done, progress) if one.error]
+            for stored in outcomes:
                 yield result_of(stored, round(time.monotonic() - began, 3))
     if recursive and not any_found:
         raise NotFoundError(
             f"No removed file{f' under {keys[0]}' if keys[0] else ''} can be restored.",
             "See 'capsa bin list'. If a file's key is in use again, restore that file by itself, with --as.",
         )
+
+
+async def _restore_older(
+    connection: HomeConnection, contents: CurrentContents, newest: Sequence[RestoreRequest], progress: Progress
+) -> AsyncIterator[Stored]:
+    """Restore the other removed versions of these keys, as far as the bins have them, below the `newest`."""
+    targets = {one.version.key: one.key for one in newest}
+    views = await contents.look_up_all(targets)
+    older = [one for view in views.values() for one in removed_of(view, contents)[:0:-1]]
+    for some in batched(older, RESTORED_MAX):
+        found = await examine(connection.link, some, now=connection.clock.now())
+        versions = [one.removed.version for one in found if one.state is BinState.WHOLE]
+        wanted = [RestoreRequest(one, targets[one.key]) for one in versions]
+        for stored in await connection.files().restorer.reinstate(wanted, progress) if wanted else ():
+            yield stored
+
+
+async def restore_at(
+    connection: HomeConnection,
+    at: str | datetime,
+    folder: str = "",
+    *,
+    holder: str | None = None,
+    progress: Progress = ignore_progress,
+) -> AsyncIterator[StoredDetails | FailedFile | Snapshot]:
+    """Restore every version and every snapshot that a folder, or everything, had at a time; yield those that lacked.
+
+    What came later stays. With a `holder`, only the computer of that name is believed about what arrived when. Raises
+    `NotFoundError` if no computer goes back so far, or nothing was stored there.
+    """
+    before = at.timestamp() + 1 if isinstance(at, datetime) else parse_moment(at, connection.clock.now())
+    if before is None:
+        raise UsageError(f"{at!r} is no day or time.", f"Write it like {EXAMPLES}.")
+    nodes = [NodeId(one.node) for one in await ask_peers(connection.link) if one.name == holder] if holder else []
+    if holder and not nodes:
+        raise NotFoundError(f"No computer is called {holder!r}.", "'capsa peers' lists them.")
+    past, lacking = await read_past(connection.link, connection.owner(), before, nodes)
+    for device in lacking:
+        what = "Its list of files of that time is on no computer that answers; an earlier one is used, if possible."
+        error = UnreachableError(what, "Try again when more computers are on, or give another time.")
+        yield FailedFile(f"computer {format_id(device)[:8]}", error)
+    key, files = await past.spelling(Selection.spellings(folder or ".")), connection.files()
+    if key and await anext(past.scan_folder(key), None) is None:
+        raise NotFoundError(f"{key} was not stored at that time.", "Give another time, or leave out the name.")
+    async with snapshot_service(connection) as service:  # also lets one such command run at a time
+        async for stored in rewind(files, past, key, progress):
+            yield result_of(stored)
+        async for one in Revival(files, service, progress).run(past, key):
+            yield result_of(one) if isinstance(one, Stored) else Snapshot.of(one)
 
 
 def _rename(key: str, old: str, new: str) -> str:

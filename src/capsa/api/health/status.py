@@ -109,6 +109,10 @@ class Status(Struct, frozen=True):
     """The kept folders of the owner's other computers, as they were last seen with open keys."""
     drilled: datetime | None = None
     """When a drill passed last."""
+    bin_days: int | None = None
+    """For how many days this computer keeps removed files of all owners."""
+    shortest_bin_days: int | None = None
+    """The fewest days of any other computer with copies of this owner's files: so long is the way back."""
 
 
 class StatusReport(Struct, frozen=True):
@@ -173,6 +177,8 @@ def status_of(assessment: Assessment, home: Home, now: float, version: str = "")
         advice=verdict.advice,
         backups=known_backups(home.root).folders,
         drilled=assessment.drilled,
+        bin_days=reply.bin_days or None,
+        shortest_bin_days=reply.shortest_bin or None,
     )
 
 

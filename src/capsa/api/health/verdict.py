@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from capsa.api.drill.record import read_drills
 from capsa.api.health.backups import check_backups, check_other_backups
+from capsa.api.health.mass_changes import look_for_changes, read_watch
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
@@ -128,6 +129,7 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     findings += await connection.workers.run(Lane.DISK, check)
     findings += check_other_backups(home.root, heads, now, locked=locked)
     findings += check_drills(drills := read_drills(home.root))
+    findings += watch.findings() if (watch := read_watch(home.root)) else []
     peers = await ask_peers(link) if status.suspect or status.gone else ()
     silent = tuple(line for line in peers if line.state != "alive")
     facts = FileFacts(status, summary, home.owner, silent, locked)
@@ -149,6 +151,7 @@ async def _count(connection: HomeConnection, patience: float | None) -> GradeSum
             with suppress(CapsaError):  # then the last list holds
                 await refresh_backups(connection, contents)
             if summary and summary.is_count_due and (patience is None or summary.entries <= _QUICK_ENTRIES_MAX):
+                await look_for_changes(connection, contents)
                 await count_files(link, contents, summary, connection.entropy, connection.clock.now())
                 return await ask_summary(link)
     return summary

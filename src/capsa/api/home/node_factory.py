@@ -13,6 +13,7 @@ from capsa.api.home.builds import this_build
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import HomeSettings, settings_or_defaults
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
+from capsa.core.control.claims import BIN_DAYS
 from capsa.core.keys import Label
 from capsa.core.store.owner_limits import limit_in_bytes
 from capsa.core.store.scrub import PERIOD_SECONDS
@@ -72,6 +73,7 @@ def make_node(
         care_rate=settings.care_rate or CARE_RATE,
         repair_share=(settings.repair_share or REPAIR_PERCENT) / 100,
         timing=Timing(
+            bin=(settings.bin_days or BIN_DAYS) * 86400.0,
             scrub=float(settings.scrub or PERIOD_SECONDS),
             repair_after=float(settings.repair_after or REPAIR_AFTER_SECONDS),
         ),

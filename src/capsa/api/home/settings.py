@@ -60,6 +60,7 @@ _SCRUB_SECONDS: Final = (86400, 3650 * 86400)
 _DRILL_SIZE_MIN: Final = 5 * 10**6
 _RELAY_MAX: Final = 1000
 _REPAIR_SECONDS: Final = (1, 3650 * 86400)
+_BIN_DAYS: Final = (1, 3650)
 _LOG_SIZES: Final = (10_000, 10**9)
 _LOG_FILES: Final = (2, 100)
 LOG_FORMATS: Final = ("text", "json")
@@ -92,6 +93,10 @@ ABOUT: Final = {
         'most space for files of one other owner: a size, or a share of the capacity such as "25%"; "fair" means that\n'
         "# heavy users get no more once space is scarce",
         '"100GB"',
+    ),
+    "bin_days": (
+        "days for which removed files of all members stay here, as their way back after a theft or a mistake",
+        "30",
     ),
     "relay": (
         "connections to pass on at once between members that cannot reach each other; each takes up to 2 MiB of\n"
@@ -169,6 +174,7 @@ class HomeSettings(Struct, frozen=True):
     keep: tuple[FolderRule, ...] | None = None
     forget: KeepRules | None = None
     drill: int | None = None
+    bin_days: int | None = None
 
     @property
     def tls(self) -> TlsFiles:
@@ -328,6 +334,7 @@ class _Setting(Struct, frozen=True):
             "repair_after": lambda: self._duration(*_REPAIR_SECONDS),
             "repair_share": lambda: self._within(self._number(parse_percent, "a percentage"), 1, 100, "1 to 100 %"),
             "owner_limit": self._owner_limit,
+            "bin_days": lambda: self._count(*_BIN_DAYS),
             "relay": lambda: self._count(0, _RELAY_MAX),
             "limit_upload": self._rate_limit,
             "limit_download": self._rate_limit,

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from datetime import datetime
 from typing import Final
 
 from msgspec import Struct
@@ -13,11 +15,13 @@ from capsa.api.members.network import ask_balance
 from capsa.client.search.index import NameIndex
 from capsa.client.snapshots.lookup import versions_shown
 from capsa.core.catalog.scan import KeyRange
+from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
 from capsa.core.search.lines import ID_PART
 from capsa.core.search.usage import FolderUsage, Usage
-from capsa.errors import UsageError
+from capsa.core.text.times import moment
+from capsa.errors import UnknownKindError, UsageError
 from capsa.runtime import Lane
 
 DEPTH_MAX: Final = 100
@@ -48,7 +52,8 @@ class DiskUsage(Struct, frozen=True):
     That takes `here` bytes on this computer and `elsewhere` on all others, as `Balance` has them: `kept_by` of these
     at other members. Of a prefix that is not known, and `kept_by` is None: the other two are what its files and older
     versions should take, equal ones once. `missing` is still to be sent, and `binned` is in this computer's bin, of
-    all owners: both are for all that this computer does.
+    all owners: both are for all that this computer does. `removed` bytes of that are this owner's, and the last of
+    them go at `removed_until`; the others count their copies against this owner's limit for `bin_days` at least.
     """
 
     total: UsedFolder
@@ -59,6 +64,9 @@ class DiskUsage(Struct, frozen=True):
     binned: int
     kept_by: int | None = None
     estimated: bool = True
+    removed: int = 0
+    removed_until: datetime | None = None
+    bin_days: int | None = None
 
 
 async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) -> DiskUsage:
@@ -89,7 +97,12 @@ async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) 
         usage.elsewhere.size,
         status.repair_size,
         care.binned_size,
+        bin_days=status.shortest_bin or None,
     )
+    with suppress(UnknownKindError):
+        for share in (await connection.link.ask(DescribeBin(), BinShares)).owners:
+            if share.owner == connection.home.owner:
+                found = replace(found, removed=share.size, removed_until=moment(share.until))
     if selection.key or (balance := await ask_balance(connection)).here is None:
         return found
     elsewhere, estimated = balance.kept_by + balance.own_computers, any(one.estimated for one in balance.owners)

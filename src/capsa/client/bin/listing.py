@@ -17,7 +17,7 @@ from capsa.client.files.blocks import block_ids
 from capsa.client.link import HomeLink
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
-from capsa.core.control.claims import BIN_SECONDS, Whereabouts, WhereaboutsReply
+from capsa.core.control.claims import Whereabouts, WhereaboutsReply
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId
 from capsa.core.messages import LIST_MAX
@@ -48,6 +48,7 @@ class BlockCounts(Struct, frozen=True):
 
     `since` is when the first of those at home went into the bin, None if none did; `silent` counts the nodes that did
     not answer. If not all inner pages are available, `walked` is false, and the blocks below them are not counted.
+    Blocks stay in this home's bin for `bin_seconds`.
     """
 
     asked: int = 0
@@ -56,6 +57,7 @@ class BlockCounts(Struct, frozen=True):
     since: int | None = None
     silent: int = 0
     walked: bool = True
+    bin_seconds: int = 0
 
     def plus(self, other: BlockCounts) -> BlockCounts:
         """Add up the counts of two sets of blocks."""
@@ -67,6 +69,7 @@ class BlockCounts(Struct, frozen=True):
             min(binned, default=None),
             max(self.silent, other.silent),
             self.walked and other.walked,
+            max(self.bin_seconds, other.bin_seconds),
         )
 
 
@@ -132,13 +135,15 @@ async def list_binned(
 ) -> AsyncIterator[BinnedVersion]:
     """Yield the removed versions of the keys that begin with `prefix`, in order; of those behind `after` if given.
 
-    Versions that can no longer be restored are left out, unless they were removed within the last seven days.
+    Versions that can no longer be restored are left out, unless they were removed more recently than the bin lasts.
     """
     removed = (one async for view in contents.scan_removed(prefix, after) for one in removed_of(view, contents))
     async for batch in abatched(removed, LIST_MAX):
         for binned in await examine(link, batch, now=now, shape=shape):
             recorded = binned.removed.recorded
-            if binned.state is not BinState.GONE or (recorded is not None and recorded + BIN_SECONDS > now):
+            if binned.state is not BinState.GONE or (
+                recorded is not None and recorded + binned.blocks.bin_seconds > now
+            ):
                 yield binned
 
 
@@ -167,7 +172,7 @@ def _as_binned(one: RemovedVersion, blocks: BlockCounts, now: float) -> BinnedVe
     at = one.recorded if one.recorded is not None else blocks.since
     until = None
     if blocks.walked and blocks.here == blocks.asked:
-        until = int((now if blocks.since is None else blocks.since) + BIN_SECONDS)
+        until = int((now if blocks.since is None else blocks.since) + blocks.bin_seconds)
     return BinnedVersion(one, blocks, at, until)
 
 
@@ -198,7 +203,12 @@ async def ask_blocks(link: HomeLink, blocks: Sequence[BlockId]) -> list[BlockCou
     since = dict(zip(reply.binned, reply.since, strict=False))
     return [
         BlockCounts(
-            1, int(index in here), int(index in elsewhere), since.get(index), 0 if index in here else reply.silent
+            1,
+            int(index in here),
+            int(index in elsewhere),
+            since.get(index),
+            0 if index in here else reply.silent,
+            bin_seconds=reply.bin_seconds,
         )
         for index in range(len(blocks))
     ]

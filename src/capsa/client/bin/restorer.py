@@ -9,20 +9,22 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import aclosing, suppress
+from functools import partial
 from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.catalog.folders import folders_around
-from capsa.client.catalog.recorder import Recorder
+from capsa.client.catalog.recorder import CatalogTransaction, Recorder, Replaced
+from capsa.client.catalog.removal import removal_entries
 from capsa.client.catalog.writer import Catalog, NewVersion
 from capsa.client.copies.counts import ask_copies
 from capsa.client.files.blocks import BlockInfo, blocks_of
 from capsa.client.puts.jobs import Progress, Stored, ignore_progress
 from capsa.client.puts.journal import Journal
 from capsa.core.batches import batched
-from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.entries import Entry, VersionEntry
 from capsa.core.catalog.lookup import KeyStatus
 from capsa.core.claims import COPIES_MAX, PART_BLOCKS_MAX, ClaimItem
 from capsa.core.control.claims import TAKEN_BACK_MAX, TakeBack, TakenBack
@@ -97,6 +99,7 @@ class BinRestorer:
     """Restores removed versions through the home's node."""
 
     def __init__(self, recorder: Recorder, catalog: Catalog, journal: Journal, *, shape: Shape = DEFAULT_SHAPE) -> None:
+        self._recorder = recorder
         self._link = recorder.link
         self._home = recorder.owner.device
         self._signer = recorder.signer
@@ -122,6 +125,26 @@ class BinRestorer:
         stored = await self._bring_back(wanted, progress, further=True)
         await self._restore_folders(stored)
         return stored
+
+    async def put_on_top(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
+        """As `bring_back`, but also where only time or permissions differ, and without the folders around them."""
+        restoring = [replace(one, new_metadata=True) for one in await self._open(wanted)]
+        return await self.finish(restoring, progress)
+
+    async def reinstate(self, wanted: Sequence[RestoreRequest], progress: Progress = ignore_progress) -> list[Stored]:
+        """Give versions, oldest first, their old places in the history of their keys; otherwise as `restore`.
+
+        A key may have several of them, and later versions, which stay on top.
+        """
+        restoring = await self._open(wanted)
+        whole = await self._claim_all(restoring, progress)
+        stored = await self._recorder.transact(partial(_reinstate, whole)) if whole else []
+        return [*(Stored(one.key, error=one.error) for one in restoring if one.error is not None), *stored]
+
+    async def fetch(self, versions: Sequence[VersionEntry], progress: Progress) -> None:
+        """Bring home all blocks of these versions that can be had. Without a claim they stay for some days."""
+        claim = self._recorder.new_claim()
+        await self._gather_all([PendingRestore(one, one.key, claim, 0) for one in versions], progress)
 
     async def _try_to_restore(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
         for _ in range(_TRIES - 1):
@@ -160,26 +183,22 @@ class BinRestorer:
     async def _bring_back(
         self, wanted: Sequence[RestoreRequest], progress: Progress, *, further: bool = False
     ) -> list[Stored]:
+        return await self.finish([replace(one, further=further) for one in await self._open(wanted)], progress)
+
+    async def _open(self, wanted: Sequence[RestoreRequest]) -> list[PendingRestore]:
         claims = await self._journal.open_again([(one.key, one.version.claim) for one in wanted])
         restoring = []
         for one, claim in zip(wanted, claims, strict=True):
             until = one.version.retain_until if one.version.retain_until > self._clock.now() else 0
-            restoring.append(PendingRestore(one.version, one.key, claim, until, further=further))
-        return await self.finish(restoring, progress)
+            restoring.append(PendingRestore(one.version, one.key, claim, until))
+        return restoring
 
     async def finish(self, restoring: Sequence[PendingRestore], progress: Progress = ignore_progress) -> list[Stored]:
         """Bring all blocks of versions home, claim and record them; return the outcomes, failures first.
 
         Their claims are noted in the journal.
         """
-        await self._gather_small([one for one in restoring if one.version.blocks == 1], progress)
-        for one in restoring:
-            if one.version.blocks > 1:
-                await self._gather(one, progress)
-        whole = [one for one in restoring if one.error is None]
-        for one in whole:
-            if one.item is None:
-                await self._claim(one)
+        whole = await self._claim_all(restoring, progress)
         failed = [Stored(one.key, error=one.error) for one in restoring if one.error is not None]
         return [*failed, *(await self._record(whole) if whole else ())]
 
@@ -189,6 +208,12 @@ class BinRestorer:
         return Stored.kept(version, now)
 
     # --- all blocks to the home
+
+    async def _gather_all(self, restoring: Sequence[PendingRestore], progress: Progress) -> None:
+        await self._gather_small([one for one in restoring if one.version.blocks == 1], progress)
+        for one in restoring:
+            if one.version.blocks > 1:
+                await self._gather(one, progress)
 
     async def _gather_small(self, small: Sequence[PendingRestore], progress: Progress) -> None:
         """Bring home versions of one block, many at a time, pending under one claim until they are claimed."""
@@ -269,11 +294,20 @@ class BinRestorer:
                 sizes.append(info.size)
         one.item = item()
 
+    async def _claim_all(self, restoring: Sequence[PendingRestore], progress: Progress) -> list[PendingRestore]:
+        """Bring versions home, and claim those that are whole; return these."""
+        await self._gather_all(restoring, progress)
+        whole = [one for one in restoring if one.error is None]
+        for one in whole:
+            if one.item is None:
+                await self._claim(one)
+        if items := [one.item for one in whole if one.item is not None]:
+            counts = await self._signer.commit_all(items, number=max(one.parts for one in whole))
+            for one, count in zip(whole, counts, strict=True):
+                one.durable = min(one.durable, count)
+        return whole
+
     async def _record(self, restoring: Sequence[PendingRestore]) -> list[Stored]:
-        items = [one.item for one in restoring if one.item is not None]
-        after = max(one.parts for one in restoring)
-        for one, count in zip(restoring, await self._signer.commit_all(items, number=after), strict=True):
-            one.durable = min(one.durable, count)
         added = await self._catalog.add([_as_new(one) for one in restoring])
         stored = []
         for one in restoring:
@@ -287,6 +321,29 @@ class BinRestorer:
             else:
                 stored.append(Stored.of(entered, one.durable, added.known_by, new_bytes=one.fetched))
         return stored
+
+
+async def _reinstate(restoring: Sequence[PendingRestore], transaction: CatalogTransaction) -> list[Stored]:
+    """Add entries with their old Lamport times. Each replaces its twin, whose claim was released or is a repeat's."""
+    before, keys = transaction.before, [one.key for one in restoring]
+    views, key_statuses = await before.look_up_all(keys), await before.survey(keys)
+    before.lamport = max(before.lamport, *(one.version.lamport for one in restoring))  # a thief may have set it back
+    entries, replaced, stored = list[Entry](), list[Replaced](), list[Stored]()
+    added: list[tuple[VersionEntry, PendingRestore]] = []
+    for one in restoring:
+        if (clash := key_statuses[one.key].clash(one.version.kind)) is not None:
+            error = RefusedError(f"{one.key} cannot be restored: {clash} is in the way.", "Move that, and try again.")
+            stored.append(Stored(one.key, error=error))
+            continue
+        entry = replace(_as_new(one).entry, dot=transaction.dot(len(entries)))
+        there = (*views[one.key].versions, *views[one.key].metadata)
+        twins = [other for other in there if (other.lamport, other.root) == (entry.lamport, entry.root)]
+        if all(twin.claim != one.claim for twin in twins):  # else the node went away before it could answer
+            entries += [entry, *removal_entries(transaction, len(entries) + 1, one.key, twins)]
+            replaced += [Replaced(twin.claim, one.claim) for twin in twins]
+        added.append((entry, one))
+    known_by = (await transaction.publish(entries, superseded=replaced, renewing=True)).known_by if entries else None
+    return stored + [Stored.of(entry, one.durable, known_by, new_bytes=one.fetched) for entry, one in added]
 
 
 def _refusal(one: RestoreRequest, key_status: KeyStatus) -> RefusedError | None:

@@ -66,7 +66,7 @@ class CurrentContents(Contents):
     ) -> None:
         """Read these heads; pages are cached as for `Contents`."""
         self.copies = owner.copies
-        self.heads = [Head.parse(head, owner.network) for head in heads]
+        self.heads = [head for one in heads if _is_usable(head := Head.parse(one, owner.network), owner)]
         self.owner = owner
         self._keys = owner.keys
         newest_heads = newest(head for head in self.heads if head.owner == owner.keys.owner)
@@ -215,6 +215,16 @@ class CurrentContents(Contents):
         except (UnreachableError, TimeoutError):
             return Branch.AWAY
         return Branch.BEYOND if missing else Branch.CONTAINED
+
+
+def _is_usable(head: Head, owner: Owner) -> bool:
+    """Whether a head can be opened. A thief's that cannot must not lock the other devices out."""
+    if head.owner != owner.keys.owner or head.device == owner.device:
+        return True
+    with suppress(IntegrityError):
+        open_root(head, owner.keys)
+        return True
+    return False
 
 
 async def ask_heads(link: HomeLink, last: bytes = b"") -> list[bytes]:

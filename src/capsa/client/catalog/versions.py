@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
@@ -52,7 +53,7 @@ def _binned(view: KeyView) -> list[VersionEntry]:
 
 
 def _numbered(view: KeyView, versions: Iterable[VersionEntry]) -> list[Numbered]:
-    order = {entry: place for place, entry in enumerate(_oldest_first(view), start=1)}
+    order = _numbers(view)
     return [Numbered(order[version], version) for version in versions]
 
 
@@ -92,7 +93,7 @@ def pick_removed(view: KeyView, wanted: str | None) -> VersionEntry:
     if not removed:
         what = "was not removed" if named else "does not exist"
         raise NotFoundError(f"Version {wanted} of {view.key} {what}.", _SEE_BIN)
-    return _only(removed, view, wanted)
+    return removed[-1] if _is_number(wanted) else _only(removed, view, wanted)
 
 
 def _named(view: KeyView, wanted: str, listing: str) -> list[VersionEntry]:
@@ -101,13 +102,23 @@ def _named(view: KeyView, wanted: str, listing: str) -> list[VersionEntry]:
             f"{wanted!r} is not a version.",
             f"Give a number, or at least {ID_LENGTH_MIN} characters of an id, as {listing} prints them.",
         )
-    return [entry for place, entry in enumerate(_oldest_first(view), start=1) if _is_named(entry, place, wanted)]
+    return [entry for entry, place in _numbers(view).items() if _is_named(entry, place, wanted)]
 
 
 def _only(found: list[VersionEntry], view: KeyView, wanted: str) -> VersionEntry:
     if len(found) > 1:
         raise UsageError(f"{wanted!r} matches several versions of {view.key}.", "Give more characters of the id.")
     return found[0]
+
+
+def _numbers(view: KeyView) -> dict[VersionEntry, int]:
+    """Return the number of each version, the oldest first. One that came back to its old place has its old number."""
+    numbers, places, equal = dict[VersionEntry, int](), dict[object, int](), Counter[object]()
+    for one in _oldest_first(view):
+        added = one.dot.device, one.dot.sequence, one.root  # one head may add equal versions, as a move does
+        equal[added] += 1
+        numbers[one] = places.setdefault((one.lamport, one.root, equal[added]), len(places) + 1)
+    return numbers
 
 
 def _oldest_first(view: KeyView) -> list[VersionEntry]:

@@ -15,7 +15,6 @@ from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_sn
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.pages import Page
 from capsa.core.catalog.view import KeyView
-from capsa.core.control.claims import BIN_SECONDS
 from capsa.core.files.names import SEPARATOR
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.search.selection import Hit
@@ -114,7 +113,7 @@ class Resolver:
         if root is None or not root.here + root.elsewhere:
             return FoundLine(hit, Fate.GONE, version)
         since = self._now if root.since is None else root.since
-        return FoundLine(hit, Fate.BIN, version, until=int(since + BIN_SECONDS) if root.here else None)
+        return FoundLine(hit, Fate.BIN, version, until=int(since + root.bin_seconds) if root.here else None)
 
 
 def _version_of(hit: Hit, view: KeyView | None) -> VersionEntry | None:

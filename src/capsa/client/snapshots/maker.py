@@ -122,6 +122,19 @@ class SnapshotService:
         await self._claim_anew([one for one in found if (one.device, one.prefix) in series], found, keys)
         await self._forgetter.tidy()
 
+    async def revive(self, old: StoredSnapshot, before: StoredSnapshot | None) -> StoredSnapshot:
+        """Write a snapshot that is gone anew, as this device's. `before` is its folder's that was just revived.
+
+        Raises `NotFoundError`, `IntegrityError` or `UnreachableError` if its listing cannot be read.
+        """
+        new = self._begin(old.prefix, old.name, await self._find_own(await self._recorder.contents()))
+        record = replace(old.record, state=new.state, device=new.device, number=new.number, batch=new.batch)
+        if old.maker != new.device and not isinstance(record, InheritedRecord):
+            record = InheritedRecord(**asdict(record), maker=old.maker)
+        begun = await self._files.write(replace(record, listing=None))
+        whole = await self._write(record, open_snapshot(self._recorder.link, old), before, None)
+        return await self._files.write(whole, begun)
+
     async def _write(
         self,
         record: SnapshotRecord,

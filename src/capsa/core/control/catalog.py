@@ -97,10 +97,14 @@ class DeviceReport(Message, frozen=True, array_like=True):
 
 
 class FindReleased(Message, frozen=True, array_like=True):
-    """Ask which of these claims the home's owner released, on any device. The reply is `ReleasedFound`."""
+    """Ask which of these claims the home's owner released, on any device. The reply is `ReleasedFound`.
+
+    With `everywhere`, the other nodes are asked for their releases first.
+    """
 
     code = 183
     claims: Claims16
+    everywhere: bool = False
 
 
 class ReleasedFound(Message, frozen=True, array_like=True):
@@ -133,3 +137,11 @@ class FetchElsewhere(Message, frozen=True, array_like=True):
     code = 238
     id: Id
     size: Count = 0
+
+
+class FindOldHeads(Message, frozen=True, array_like=True):
+    """Ask these `nodes`, by default all, as `GetOldHeads` does. The reply is `OldHeads`, of all together."""
+
+    code = 175
+    before: Count
+    nodes: Ids = ()

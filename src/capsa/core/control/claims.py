@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
-from msgspec import Meta
+from msgspec import Meta, Struct
 
 from capsa.core.ids import CLAIM_ID_SIZE
-from capsa.core.messages import LIST_MAX, Blob, Claim16, Claims16, Count, Counts, Id, Ids, Indexes, Message, Sizes
+from capsa.core.messages import LIST_MAX, Blob, Claim16, Claims16, Count, Counts, Id, Ids, Indexes, Message, Sizes, Text
 
 BATCH_SIZE: Final = 8
 """Bytes of the prefix that all claim ids of one snapshot's maker share."""
-BIN_SECONDS: Final = 7 * 24 * 3600.0
-"""The least time that a block stays in the bin."""
+BIN_DAYS: Final = 30
+"""For how long a node keeps blocks in its bin, unless its operator says otherwise."""
+BIN_SECONDS: Final = BIN_DAYS * 86400.0
+OLD_BIN_DAYS: Final = 7
+"""The same for nodes of capsa 0.2.0 and before."""
 TAKEN_BACK_MAX: Final = 16
 """Blocks in one `TakeBack`: the node has them all in memory, and may have to fetch each."""
 
@@ -115,7 +118,8 @@ class Whereabouts(Message, frozen=True, array_like=True):
 class WhereaboutsReply(Message, frozen=True, array_like=True):
     """The blocks at home; those of them in the bin, and since when; those that only other nodes have.
 
-    `silent` counts the nodes that were asked for blocks that are not at home, and did not answer.
+    `silent` counts the nodes that were asked for blocks that are not at home, and did not answer. Blocks stay in
+    this home's bin for `bin_seconds`.
     """
 
     code = 167
@@ -124,6 +128,29 @@ class WhereaboutsReply(Message, frozen=True, array_like=True):
     since: Counts
     elsewhere: Indexes
     silent: Count
+    bin_seconds: Count = OLD_BIN_DAYS * 86400
+
+
+class DescribeBin(Message, frozen=True, array_like=True):
+    """Ask whose blocks are in this home's bin, or on their way there. The reply is `BinShares`."""
+
+    code = 176
+
+
+class BinShare(Struct, frozen=True, array_like=True):
+    """An owner's bytes in the bin, and the Unix time `until` which the last of them stay."""
+
+    owner: Id
+    name: Text
+    size: Count
+    until: Count
+
+
+class BinShares(Message, frozen=True, array_like=True):
+    """The owners, those with most bytes first."""
+
+    code = 177
+    owners: Annotated[tuple[BinShare, ...], Meta(max_length=LIST_MAX)]
 
 
 class BinHolders(Message, frozen=True, array_like=True):

@@ -143,6 +143,7 @@ class StatusReply(Message, frozen=True, array_like=True):
     `announced` counts those of the suspect and gone nodes that had announced to be away.
     `joining`: the next command that stores something joins what another copy of this home stored; `joined` is when that
     was done last, in Unix seconds, 0 for never. `shut_out` is as in `Greeted`.
+    `bin_days` is this node's setting, `shortest_bin` the lowest of the `keepers`; 0 if that is not known.
     """
 
     code = 129
@@ -178,6 +179,8 @@ class StatusReply(Message, frozen=True, array_like=True):
     flooding: Annotated[tuple[Text, ...], Meta(max_length=1024)] = ()
     slowed: Annotated[tuple[SlowedOwner, ...], Meta(max_length=1024)] = ()
     shut_out: bool = False
+    bin_days: Count = 0
+    shortest_bin: Count = 0
 
 
 class Examine(Message, frozen=True, array_like=True):

@@ -32,6 +32,8 @@ class Problem(StrEnum):
     """A folder was not stored for too long."""
     DRILL = "drill"
     """A trial recovery failed."""
+    CHANGES = "changes"
+    """Most files were removed or changed, and the owner has not said that this was meant."""
 
 
 _GRACE: Final[Mapping[Problem, tuple[float, float]]] = {
@@ -41,6 +43,7 @@ _GRACE: Final[Mapping[Problem, tuple[float, float]]] = {
     Problem.COPIES: (3 * _DAY, 2 * _HOUR),  # others are away at weekends
     Problem.BACKUP: (2 * _DAY, _HOUR),
     Problem.DRILL: (0.0, 0.0),
+    Problem.CHANGES: (0.0, 0.0),
 }
 """How long each must last, and for how much of that the node must have run: most problems end by themselves."""
 

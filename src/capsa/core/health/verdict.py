@@ -27,6 +27,7 @@ _PROBLEMS: Final = {
     "kept": Problem.DAMAGE,
     "backup": Problem.BACKUP,
     "drill": Problem.DRILL,
+    "changes": Problem.CHANGES,
 }
 """The findings that `on_problem` is told of, by their names."""
 

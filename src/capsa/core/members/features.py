@@ -6,6 +6,7 @@ that must read it can; until then, forms are used that all know.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
@@ -55,6 +56,18 @@ LARGE_RECORDS: Final = "large-records"
 
 ABILITIES: Final = (*FEATURES, REPAIR, SUMS, RETENTION, RELAYED, DIAL_BACK, PROBES, PUBLICATIONS, LARGE_RECORDS)
 """All that a node says in its hello: what it can read and what it does."""
+
+_BIN: Final = "bin-days="
+
+
+def bin_feature(days: int) -> str:
+    """Return the name by which a node states that it keeps removed blocks and old heads for so many days."""
+    return f"{_BIN}{days}"
+
+
+def bin_days_of(names: Iterable[str]) -> int | None:
+    """Return the days that a node states among its features; None if it states none."""
+    return next((int(name[len(_BIN) :]) for name in names if re.fullmatch(f"{_BIN}[1-9][0-9]{{0,3}}", name)), None)
 
 
 def said_features(statements: Iterable[Signed]) -> dict[NodeId, Features]:

@@ -73,7 +73,7 @@ class Unconfirmed(msgspec.Struct, frozen=True, array_like=True):
 
     `up_seconds` is how long this node has been running; `slots` are pairs of a slot of that time (an eighth of the time
     in the bin) and the earliest Unix time that the clock showed in it. If the clock was behind then and has been
-    corrected since, their seven days would be over at once; so the running time decides.
+    corrected since, their days in the bin would be over at once; so the running time decides.
     """
 
     up_seconds: float = 0.0
@@ -83,7 +83,12 @@ class Unconfirmed(msgspec.Struct, frozen=True, array_like=True):
         """Return this after so many more seconds, without the slots that have waited long enough."""
         up = self.up_seconds + max(0.0, seconds)
         width = bin_seconds / _SLOTS_IN_A_BIN
-        return Unconfirmed(up, tuple(slot for slot in self.slots if up - (slot[0] + 1) * width < bin_seconds))
+        slots: dict[int, int] = {}
+        for slot, earliest in self.slots:
+            number = min(slot, int(up / width))  # slots of a shorter bin, before its setting changed, lie in the future
+            if up - (number + 1) * width < bin_seconds:
+                slots[number] = min(earliest, slots.get(number, earliest))
+        return Unconfirmed(up, tuple(slots.items()))
 
     def binning(self, now: float, bin_seconds: float) -> Unconfirmed:
         """Return this with the slot of blocks that go to the bin at a time `now` that no member confirms."""

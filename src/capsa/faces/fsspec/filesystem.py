@@ -497,7 +497,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     # --- removing
 
     def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
-        """Remove files, or all that lies in folders; `Client.restore` can bring them back for seven days."""
+        """Remove files, or all that lies in folders; `Client.restore` can bring them back from the bin."""
         self._check_change(path, {})
         self._check_removal(path, recursive=recursive)
         found = paths.expand(self, path, recursive=recursive and maxdepth is not None, maxdepth=maxdepth)

@@ -1,21 +1,35 @@
-"""Answer the commands about the bin: find removed blocks, and keep them again."""
+"""Answer the commands about the bin: find removed blocks and the heads that open them, and keep them again."""
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TypeAlias
 
 from msgspec import Struct
 
-from capsa.core.control.claims import BinHolders, TakeBack, TakenBack, Whereabouts, WhereaboutsReply
+from capsa.core.catalog.heads import Head
+from capsa.core.catalog.old_heads import by_device, fitting
+from capsa.core.control.catalog import FindOldHeads
+from capsa.core.control.claims import (
+    BinHolders,
+    BinShare,
+    BinShares,
+    DescribeBin,
+    TakeBack,
+    TakenBack,
+    Whereabouts,
+    WhereaboutsReply,
+)
 from capsa.core.control.status import HoldersReply, NodeHolds
-from capsa.core.ids import BlockId, Buffer, ClaimId
-from capsa.errors import IntegrityError, NotFoundError, UnreachableError
+from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
+from capsa.core.messages import LIST_MAX, GetOldHeads, Message, OldHeads
+from capsa.errors import CapsaError, IntegrityError, NotFoundError, UnreachableError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.context import Component, NodeContext
 from capsa.node.peers.stack import PeerStack
-from capsa.runtime import flat_task_group
+from capsa.runtime import concurrently, flat_task_group
 
 
 class _Had(Struct, frozen=True):
@@ -37,7 +51,13 @@ class BinHandlers(Component):
         self._members = peers.members
         self._links = peers.links
         self._fetcher = fetcher
-        self.handlers: Handlers = {Whereabouts: self._whereabouts, BinHolders: self._holders, TakeBack: self._take_back}
+        self.handlers: Handlers = {
+            Whereabouts: self._whereabouts,
+            BinHolders: self._holders,
+            TakeBack: self._take_back,
+            DescribeBin: self._describe,
+            FindOldHeads: self._find_old_heads,
+        }
 
     async def _whereabouts(self, session: Session, message: Whereabouts, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
@@ -53,7 +73,38 @@ class BinHandlers(Component):
             since=tuple(max(0, since[blocks[index]]) for index in binned),
             elsewhere=tuple(index for index, block in enumerate(blocks) if block in found),
             silent=len(asked) - len(answers),
+            bin_seconds=int(self._timing.bin),
         ), ()
+
+    async def _describe(self, session: Session, message: DescribeBin, payload: memoryview) -> Answer:
+        shares = (await self._storage.segments.bin_shares())[:LIST_MAX]
+        name, lasts = self._members.name_of, int(self._timing.bin)
+        return BinShares(tuple(BinShare(one, name(one), size, max(0, at) + lasts) for one, size, at in shares)), ()
+
+    async def _find_old_heads(self, session: Session, message: FindOldHeads, payload: memoryview) -> Answer:
+        """Believe the owner's other computers only if no other member knows anything: a thief may have one of them."""
+        me, owner_of = self._config.node, self._members.roster.owner_of
+        nodes = [node for node in (me, *self._links.within_reach()) if not message.nodes or node in message.nodes]
+        told = dict(zip(nodes, await concurrently(self._ask_heads(one, message.before) for one in nodes), strict=True))
+        if any(first for node, (_, first) in told.items() if owner_of(node) != self._config.owner):
+            told = {node: one for node, one in told.items() if node == me or owner_of(node) != self._config.owner}
+        devices = by_device(head for heads, _ in told.values() for head in heads)
+        first = min((first for _, first in told.values() if first), default=0)
+        return OldHeads(fitting([head.signed for head in heads] for heads in devices), first), ()
+
+    async def _ask_heads(self, node: NodeId, before: int) -> tuple[list[Head], int]:
+        """Return a node's old heads of this owner, and when the first came; nothing if it is silent or too old."""
+        owner, now = self._config.owner, self._clock.now()
+        with suppress(CapsaError):
+            reply: Message
+            if node == self._config.node:
+                reply = OldHeads(*await self._on_disk(self._state.old_heads.before, owner, before))
+            else:
+                reply = await self._links.ask(node, GetOldHeads(before))
+            if isinstance(reply, OldHeads):
+                heads = [Head.parse(signed, self._config.network) for signed in reply.heads]
+                return [head for head in heads if head.owner == owner], min(reply.first, max(1, int(now)))
+        return [], 0
 
     async def _holders(self, session: Session, message: BinHolders, payload: memoryview) -> Answer:
         """Take the others' word: they prove nothing that is in their bins."""

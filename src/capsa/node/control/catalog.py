@@ -181,7 +181,9 @@ class CatalogHandlers(Component):
 
     async def _find_released(self, session: Session, message: h.FindReleased, payload: memoryview) -> Answer:
         claims = [ClaimId(claim) for claim in message.claims]
-        released = await self._storage.segments.released(self._config.owner, claims)
+        released = set(await self._storage.segments.released(self._config.owner, claims))
+        if message.everywhere:
+            released |= await self._releases.learn_own(set(claims) - released)
         return h.ReleasedFound(tuple(index for index, claim in enumerate(claims) if claim in released)), ()
 
     async def _tell_device(self, session: Session, message: h.TellDevice, payload: memoryview) -> Answer:

@@ -67,6 +67,7 @@ class StatusHandlers(Component):
         blocks = await self._on_disk(self._state.copies.holders)
         lines = other_lines(peers.members, self._config.node)
         states = [line.state for line in lines]
+        keepers = self._keepers(blocks)
         return q.StatusReply(
             admitted=peers.members.roster.is_member(self._config.owner),
             blocks=stats.blocks,
@@ -92,7 +93,7 @@ class StatusHandlers(Component):
             missed=peers.reputations.missed,
             vanished=peers.liveness.vanished().nodes,
             refusing=name_nodes(peers.members, self._replication.sender.refusing()),
-            keepers=name_nodes(peers.members, self._keepers(blocks), people=True),
+            keepers=name_nodes(peers.members, keepers, people=True),
             left=self._departure.left,
             slowed=name_slowed(peers.members),
             announced=sum(line.away_until > 0 for line in lines if line.state != "alive"),
@@ -100,6 +101,8 @@ class StatusHandlers(Component):
             joined=peers.members.chain.own.joined,
             shut_out=peers.members.admitted and peers.pool.is_shut_out,
             flooding=tuple(peers.members.flooding()[:LIST_MAX]),
+            bin_days=self._timing.bin_days,
+            shortest_bin=peers.features.shortest_bin(keepers),
         ), ()
 
     async def _figures(self) -> tuple[StoreStats, int, CapsaError | None]:

@@ -11,6 +11,7 @@ import asyncio
 import logging
 import math
 from collections.abc import Mapping, Set
+from contextlib import suppress
 
 from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.copies.holder_status import SILENT
@@ -118,6 +119,14 @@ class PendingReleases(Component):
         """Ask all nodes within reach for releases of all claims of a part, as `learn` does."""
         everything = frozenset(range(len(part.blocks)))
         return await self.learn(part, dict.fromkeys(self._peers.links.within_reach(), everything))
+
+    async def learn_own(self, claims: Set[ClaimId]) -> set[ClaimId]:
+        """Ask all nodes within reach for releases of these claims of this home's owner, as `learn` does."""
+        ended = set[ClaimId]()
+        for node in self._peers.links.within_reach():
+            with suppress(CapsaError):
+                await self._ask(node, self._config.owner, claims, ended)
+        return ended
 
     async def _ask(self, node: NodeId, owner: OwnerId, claims: Set[ClaimId], ended: set[ClaimId]) -> None:
         """Add those of the claims to `ended` that a node has releases for, and keep these."""

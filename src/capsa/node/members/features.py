@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from capsa.core.control.claims import OLD_BIN_DAYS
 from capsa.core.control.status import NamedNode
 from capsa.core.ids import NodeId
-from capsa.core.members.features import FEATURES, nodes_without, said_features
+from capsa.core.members.features import FEATURES, bin_days_of, bin_feature, nodes_without, said_features
 from capsa.core.members.statements import say_features
 from capsa.core.signatures import encode_signed
 from capsa.net.pool import Pool
@@ -34,12 +35,13 @@ class NodeFeatures(Component):
             self._said[session.peer.node] = session.hello.features
 
     async def tell(self) -> None:
-        """Sign and spread what this node can read, unless that is what it said last."""
+        """Sign and spread what this node can read, and how long its bin lasts, unless that is what it said last."""
         said = said_features(self._members.gossip.statements()).get(self._config.node)
-        if not self._members.admitted or (said is not None and set(said.names) == set(FEATURES)):
+        names = (*FEATURES, bin_feature(self._timing.bin_days))
+        if not self._members.admitted or (said is not None and set(said.names) == set(names)):
             return
         created = max(int(self._clock.now()), said.created + 1 if said else 0)
-        signed = say_features(self._config.device, self._config.network, names=FEATURES, created=created)
+        signed = say_features(self._config.device, self._config.network, names=names, created=created)
         self._gossiper.pass_on(await self._members.learn(statements=(encode_signed(signed),)), None)
 
     def can(self, node: NodeId, feature: str) -> bool:
@@ -63,6 +65,11 @@ class NodeFeatures(Component):
         can |= {node: session.hello.features for node, session in self._pool.sessions.items() if session.hello}
         can[self._config.node] = FEATURES
         return nodes_without(feature, nodes, can)
+
+    def shortest_bin(self, nodes: Collection[NodeId]) -> int:
+        """Return the fewest days for which any of these nodes says that it keeps removed blocks; 0 without nodes."""
+        said = said_features(self._members.gossip.statements())
+        return min((bin_days_of(said[node].names if node in said else ()) or OLD_BIN_DAYS for node in nodes), default=0)
 
     def _is_there(self, node: NodeId) -> bool:
         """Whether a node is connected, or can be again at once."""

@@ -8,7 +8,8 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final
+from functools import partial
+from typing import Final, ParamSpec
 
 from blake3 import blake3
 from msgspec import Struct
@@ -35,6 +36,8 @@ from capsa.node.members.own_chain import ChainKeeper
 from capsa.node.peers.floods import FloodGuard
 from capsa.node.state.claims import NEWEST, PageChange
 from capsa.runtime import loop_time, wait_uncancelled
+
+P = ParamSpec("P")
 
 _log = logging.getLogger(__name__)
 _FOLDS: Final = "folds"
@@ -117,7 +120,7 @@ class Members(Component):
         newest_records = {record.signed for record in self.gossip.records()}  # others may lie with the statements
         outdone |= {digest_of(v.signed) for v in values if isinstance(v, Record) and v.signed not in newest_records}
         try:
-            await self._on_disk(self._state.forget, outdone)
+            await self._on_disk(self._noting(heads, self._state.forget), outdone)
         except (NoSpaceError, DiskError) as error:  # they take room, no more
             _log.warning("could not remove outdated values from state.db: %s", error.message)
 
@@ -308,7 +311,14 @@ class Members(Component):
                 values = {**values, _FOLDS: encode(stored)}
             job = asyncio.ensure_future(
                 self._on_disk(
-                    self._state.publish, head.digest, head.signed, claims, floors.sequences, withheld, change, values
+                    self._noting([head], self._state.publish),
+                    head.digest,
+                    head.signed,
+                    claims,
+                    floors.sequences,
+                    withheld,
+                    change,
+                    values,
                 )
             )
             try:
@@ -359,7 +369,20 @@ class Members(Component):
         heads = [(head.digest, head.signed) for head in learned.heads]
         replaced = (head.digest for head in learned.replaced if head.owner != self._config.owner)
         gone = [digest for digest in (*learned.gone, *replaced) if not self.gossip.keeps(digest)]
-        await self._on_disk(self._state.learnt, statements, records, heads, self._floors.sequences, gone)
+        learnt = self._noting(learned.heads, self._state.learnt)
+        await self._on_disk(learnt, statements, records, heads, self._floors.sequences, gone)
+
+    def _noting(self, heads: Sequence[Head], write: Callable[P, None]) -> Callable[P, None]:
+        """Return `write`, which in the same transaction notes that these heads arrived now, if they are the newest."""
+        mine = [head for head in heads if self._config.capacity or head.owner == self._config.owner]
+        best = newest((*self.gossip.heads(), *mine)) if mine else {}
+        arrived, now = [head for head in mine if best[head.chain].digest == head.digest], self._clock.now()
+
+        def both(*args: P.args, **kwargs: P.kwargs) -> None:
+            write(*args, **kwargs)
+            self._state.old_heads.add(arrived, now)
+
+        return lambda *args, **kwargs: self._state.database.write(partial(both, *args, **kwargs))
 
     def _note(self, learned: Learned) -> None:
         if learned:

@@ -20,6 +20,7 @@ from capsa.node.state.claims import CLAIMS, ClaimRecords, PageChange
 from capsa.node.state.copies import COPIES, CopyRecords
 from capsa.node.state.database import Database, durably
 from capsa.node.state.offloaded import OffloadedClaims
+from capsa.node.state.old_heads import OldHeads
 from capsa.stores.disk import Disk
 from capsa.stores.pins import Pins
 
@@ -63,6 +64,7 @@ class State:
         self.copies = CopyRecords(self.database)
         self.claims = ClaimRecords(self.database, self.copies)
         self.offloaded = OffloadedClaims(self.database, self.copies)
+        self.old_heads = OldHeads(self.database)
         self.database.write(self._prepare)
 
     def _prepare(self) -> None:

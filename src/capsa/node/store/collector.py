@@ -151,6 +151,8 @@ class Collector(Component):
                 await self._former_members.look(self._clocks.allowance)
                 await self._storage.segments.settle_pending()
                 await self._each(self._collectable, self._bin, self._clocks.allowance)
+                if discarding:
+                    await self._thin_old_heads()
         except CapsaError as error:
             _log.warning("garbage collection postponed: %s", error.message)
 
@@ -180,6 +182,13 @@ class Collector(Component):
             return await self._store.binned(before, retained=retained)
 
         return await self._each(find, self._discard, self._clocks.allowance)
+
+    async def _thin_old_heads(self) -> None:
+        unconfirmed, now = await self._recalled(), self._clock.now()
+        if (allowed := self._clocks.allowance(now)) is not Allowance.NOTHING:
+            # A clock that no other confirms may have jumped: heads get twice the time by it.
+            ripe = unconfirmed.ripe(now, self._timing.bin) if allowed is Allowance.ALL else now - 2 * self._timing.bin
+            await self._on_disk(self._state.old_heads.thin, now, ripe)
 
     async def _each(self, find: _Find, do: _Do, allow: Callable[[float], Allowance], until: float = math.inf) -> int:
         """Find blocks and do something with all of them, some at a time; return with how many.

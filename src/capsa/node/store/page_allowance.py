@@ -50,7 +50,10 @@ class PageAllowance(Component):
             await self._store.put_pages(claim, batch)
 
     async def claim(self, part: ClaimPart, refusal: NoSpaceError) -> None:
-        """Store a claim part that a limit refused, as `put` does blocks."""
+        """Store a claim part that a limit refused, as `put` does blocks; and any that takes blocks out of the bin."""
+        if await self._store.binned_since(part.ids):  # they take their room already, and may be their owner's last copy
+            await self._store.claim(part)
+            return
         if not part.is_of_pages or any(size > _BLOCK_SIZE_MAX for _, size, _ in part.blocks):
             raise refusal
         async with self._turn:

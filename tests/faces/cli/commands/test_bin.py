@@ -15,7 +15,7 @@ from tests.faces.cli.inprocess import Capsa, run, run_well
 from tests.faces.cli.networks import Network
 from tests.faces.cli.terminals import AtTerminal
 
-WEEK = 7 * 24 * 3600
+MONTH = 30 * 24 * 3600
 
 
 def write(path: Path, data: bytes) -> str:
@@ -137,18 +137,18 @@ def test_at_a_terminal_it_is_asked_whether_the_bin_is_to_be_emptied(alone: Capsa
 
 
 @pytest.mark.full
-def test_a_version_can_be_restored_for_a_week_and_no_more_is_promised(alone: Capsa, tmp_path: Path) -> None:
+def test_a_version_can_be_restored_for_30_days_and_no_more_is_promised(alone: Capsa, tmp_path: Path) -> None:
     alone("put", write(tmp_path / "film.mkv", b"a" * 100_000))
     before = int(time.time())
     alone("rm", "film.mkv")
     _, [line] = alone("bin", "list")
-    assert before + WEEK <= datetime.fromisoformat(line["until"]).timestamp() <= time.time() + WEEK
-    assert Timing().bin >= WEEK, "no node discards it earlier"
+    assert before + MONTH <= datetime.fromisoformat(line["until"]).timestamp() <= time.time() + MONTH
+    assert Timing().bin >= MONTH, "no node discards it earlier"
     with AtTerminal(alone.home, "bin", "list") as terminal:
         assert terminal.end() == 0
         [shown] = terminal.shown.splitlines()
     assert shown.endswith("  film.mkv") and len(shown) < 80
-    assert " 7 days left " in shown or " 6 days left " in shown
+    assert " 30 days left " in shown or " 29 days left " in shown
 
 
 @pytest.mark.parametrize(

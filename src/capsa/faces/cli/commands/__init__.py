@@ -37,6 +37,7 @@ PURPOSES: Final = {
         "rm": "remove files and free their space",
         "offload": "free this disk of files that other nodes keep",
         "bin": "list or restore removed files, or free their space now",
+        "meant": "say that removing or changing most files was meant",
         "wait": "wait until all copies exist",
         "verify": "check that all copies exist",
         "repair": "make missing copies now",

@@ -8,8 +8,9 @@ from typing import Final
 
 from msgspec.structs import asdict
 
-from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore
-from capsa.api.results import SkippedFile
+from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at
+from capsa.api.results import FailedFile, SkippedFile
+from capsa.api.snapshots.listing import Snapshot
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, prefix_spellings, spellings, typed_new_key, usual
 from capsa.core.files.restore_paths import Selection
@@ -22,7 +23,7 @@ from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
 from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.losses import loss_as_json, paragraphs, warnings_of
 from capsa.faces.cli.options import add_common, add_keys
-from capsa.faces.cli.output import Json, Screen
+from capsa.faces.cli.output import Json, Screen, safe_line
 from capsa.faces.cli.reports import PutReport
 from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import ID_SHOWN
@@ -34,15 +35,19 @@ _QUESTION: Final = (
 )
 
 EXPLANATION: Final = (
-    "Removed files stay for seven days in the bin of every computer that has copies, and are then deleted.\n\n"
+    "Removed files stay in the bin of every computer that has copies, for as many days as its setting 'bin_days' says "
+    "(30 by default), and are then deleted. Until then they count against your limit there.\n\n"
     "list shows whether a version is whole, partly there or gone, on this computer and on members that answer. "
     "Versions whose content is stored again under the same key are not listed.\n\n"
     "restore checks the blocks on this computer, fetches missing ones, and makes copies as put does (exit code 4 "
     "while some are missing). If a block is lost, the file is not restored. If the key has other content now, use "
-    "--as to restore under another key, or with -r under another prefix. Retained files stay retained.\n\n"
+    "--as to restore under another key, or with -r under another prefix. Retained files stay retained. With -r, "
+    "files come back with all their versions.\n\n"
+    "restore --at brings back every version and snapshot that you had at that time, also after ransomware and 'capsa "
+    "recover'. Later versions stay, as older ones. The other computers tell what arrived when, by their own clocks.\n\n"
     "empty names the removed files that no other computer has, and asks first at a terminal, unless --yes is given. "
     "It cannot be undone. It also deletes what unfinished "
-    "puts left. Other computers keep their copies for seven days, so restoring may still work. Stored and retained "
+    "puts left. Other computers keep their copies, so restoring may still work. Stored and retained "
     "files are not touched."
 )
 EXAMPLES: Final = (
@@ -50,6 +55,7 @@ EXAMPLES: Final = (
     ("capsa bin restore sea.jpg", "restore the newest removed version"),
     ("capsa bin restore report.txt --version 2 --as old.txt", "restore another version, under another key"),
     ("capsa bin restore -r photos", "restore a folder"),
+    ("capsa bin restore --at yesterday", "restore all files and snapshots as they were"),
     ("capsa bin empty", "free the space of removed files on this computer now"),
 )
 
@@ -72,7 +78,9 @@ def _add_list(parser: ArgumentParser) -> None:
 
 
 def _add_restore(parser: ArgumentParser) -> None:
-    parser.add_argument("keys", nargs="+", metavar="KEY", help="removed files; with -r a prefix")
+    parser.add_argument("keys", nargs="*", metavar="KEY", help="removed files; with -r or --at a prefix")
+    parser.add_argument("--at", metavar="WHEN", help="restore all versions and snapshots of that day or time")
+    parser.add_argument("--holder", metavar="NAME", help="with --at: believe only this computer about that time")
     parser.add_argument("--as", dest="key", metavar="NEWKEY", help="restore one file under this key; with -r a prefix")
     parser.add_argument("--recursive", "-r", action="store_true", help="restore everything under a prefix")
     add_keys(parser)
@@ -85,6 +93,8 @@ def _add_empty(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> Exit | None:
     """List what was removed, restore it, or delete it."""
     match options.action:
+        case "restore" if options.at is not None:
+            return await _restore_at(options, screen)
         case "restore":
             return await _restore(options, screen)
         case "list":
@@ -167,9 +177,36 @@ async def _restore(options: Namespace, screen: Screen) -> Exit:
     return report.exit
 
 
+async def _restore_at(options: Namespace, screen: Screen) -> Exit:
+    if len(options.keys) > 1 or options.key is not None or options.version is not None:
+        raise UsageError("--at takes one prefix at most, and neither --as nor --version.", "Leave out the rest.")
+    for key in options.keys:
+        Selection.check_named(key)
+    versions = snapshots = lacking = 0
+    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+        with Progress(screen, "restore", None, time.monotonic) as progress:
+            report = PutReport(screen, progress.clear, many=True, serving=connection.facts.serving)
+            async for one in restore_at(
+                connection, options.at, *options.keys, holder=options.holder, progress=progress
+            ):
+                if isinstance(one, Snapshot):
+                    screen.document({"snapshot": one})
+                    snapshots, lacking = snapshots + 1, lacking + (not one.complete)
+                else:
+                    versions += not isinstance(one, FailedFile)
+                    report.add(one)
+            report.sum_up()
+    screen.note(f"Restored {count_of(versions, 'version')} and {count_of(snapshots, 'snapshot')}.")
+    if lacking:
+        screen.note(f"Files of {count_of(lacking, 'snapshot')} lack copies: see 'capsa status'.")
+    return report.exit or (Exit.FEWER_COPIES if lacking else report.exit)
+
+
 def _keys_to_restore(options: Namespace) -> list[Spellings]:
     """Return the keys, or the one prefix; raise `UsageError` if the options make no sense together."""
     typed = options.keys
+    if not typed or options.holder is not None:
+        raise UsageError("Name the files to restore, or give --at; --holder goes with --at.", "See 'capsa bin list'.")
     for key in typed:
         Selection.check_named(key)
     if any(looks_like_cap(key) for key in typed):  # a secret: it is not repeated
@@ -203,13 +240,18 @@ async def _empty(options: Namespace, screen: Screen) -> None:
             f"{count_of(emptied.left, 'block')} still in the bin: the node continues to delete them, or waits until "
             "other members confirm its clock."
         )
-    screen.note("Other computers keep removed files for seven days.")
+    screen.note("Other computers keep removed files in their own bins.")
 
 
 def _losses(emptied: EmptiedBin) -> list[str]:
+    others = ", ".join(map(safe_line, emptied.members))
+    ends = [f"This ends the way back through this computer for: {others}."] if others else []
     if emptied.loss is None:
-        return ["Your removed files could not be checked for other copies. If the keys are locked: 'capsa unlock'."]
-    return warnings_of(emptied.loss, what="removed file")
+        return [
+            *ends,
+            "Your removed files could not be checked for other copies. If the keys are locked: 'capsa unlock'.",
+        ]
+    return [*ends, *warnings_of(emptied.loss, what="removed file")]
 
 
 def _sum_up(emptied: EmptiedBin) -> str:

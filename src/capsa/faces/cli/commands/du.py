@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import asdict
 
 from capsa.api.search.usage import DiskUsage, measure
-from capsa.core.text.quantities import parse_count, show_size
+from capsa.core.text.quantities import count_of, parse_count, show_size
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
@@ -34,7 +34,10 @@ async def main(options: Namespace, screen: Screen) -> None:
     """Show how much is stored in each folder, what that costs on this computer and others, and what could be freed."""
     async with at_home(options, keys=True, members=not options.prefix) as context:
         usage = await measure(context, options.prefix, options.depth)
-    costs = {name: getattr(usage, name) for name in ("here", "elsewhere", "missing", "binned")}
+    costs = {
+        name: getattr(usage, name)
+        for name in ("here", "elsewhere", "missing", "binned", "removed", "removed_until", "bin_days")
+    }
     screen.document(
         {
             **asdict(usage.total),
@@ -65,6 +68,12 @@ def _as_lines(usage: DiskUsage) -> list[str]:
         lines.append(f"{show_size(usage.missing)} of copies are still to be sent.")
     if usage.total.snapshots:
         lines.append(f"Forgetting all snapshots would free {show_size(usage.total.snapshots)}, and the copies of that.")
+    if usage.removed_until:
+        lines.append(f"Removed files take {show_size(usage.removed)} here until {usage.removed_until:%Y-%m-%d}.")
+    if usage.bin_days and usage.kept_by:
+        lines.append(
+            f"At the others, the space of removed files returns after {count_of(usage.bin_days, 'day')} or more."
+        )
     if usage.binned:
         lines.append(f"'capsa bin empty' would free {show_size(usage.binned)} on this computer.")
     return lines

@@ -22,7 +22,7 @@ EXPLANATION: Final = (
     "of each hour, day and so on, for the last N that have one; a snapshot stays if any rule keeps it. The rules apply "
     "to each folder and each computer by itself, together with those that it replaces, and spare snapshots that have a "
     "name. N may be 'unlimited'.\n\n"
-    "Versions of files that only these snapshots showed go into the bin for seven days, unless they are current or "
+    "Versions of files that only these snapshots showed go into the bin, unless they are current or "
     "retained. Versions that never were in a snapshot stay."
 )
 EXAMPLES: Final = (

@@ -20,7 +20,7 @@ from capsa.faces.cli.reports import Report
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
-    "Removed files no longer appear in 'capsa ls' and cannot be fetched. For seven days 'capsa bin restore' can "
+    "Removed files no longer appear in 'capsa ls' and cannot be fetched. For 30 days 'capsa bin restore' can "
     "bring them back, unless the bin is emptied. Nodes that hold copies are told to delete them, which begins as "
     "soon as one other member is online. The same content under other keys stays.\n\n"
     "Files that were stored with --retain are refused until their time is up; with -r or several keys, the others "
@@ -78,7 +78,9 @@ def _note_snapshots(screen: Screen, options: Namespace, shown: ShownKeys, *, don
         if options.from_snapshots and done and not where:
             screen.note(f"{'Would be removed' if options.dry_run else 'Removed'} from {last}.")
             if not options.dry_run and any(one.name == SHARED for one in some):
-                screen.note("Others can read folders that you shared with it for seven days more: share these again.")
+                screen.note(
+                    "Others can read folders that you shared with it until the bins are emptied: share these again."
+                )
         else:
             hint = "there" if where else "with --from-snapshots"
             screen.note(f"Still shown by {last}: 'capsa forget' ends that, or 'capsa rm' {hint}.")

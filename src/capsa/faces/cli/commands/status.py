@@ -28,7 +28,7 @@ _NODES_SHOWN: Final = 3
 _FIELDS: Final = (
     "node owner network running admitted listening blocks bytes left peers underreplicated repair distrusted missed "
     "offline damaged disk_failure bin scrub reachable waits_for keys health reasons as_of refusing version files kept "
-    "watched slowed copied backups drilled"
+    "watched slowed copied backups drilled bin_days shortest_bin_days"
 )
 
 EXAMPLES: Final = (
@@ -82,6 +82,7 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
         ("copies", _copies(report)),
         ("repair", _repair(status.repair)),
         ("bin", _bin(report.care)),
+        ("way back", _way_back(status.shortest_bin_days)),
         ("checked", _scrub(report.care)),
         ("peers", f"{peers.alive} alive, {peers.suspect} suspect, {peers.gone} gone"),
         ("reachable", _reachable(status)),
@@ -162,6 +163,10 @@ def _bin(care: NodeCare) -> str:
         return "empty"
     held = f"; nothing is deleted now, because {care.hindrance}" if care.hindrance else ""
     return f"{count_of(care.binned, 'block')}, {show_size(care.binned_size)}{held}"
+
+
+def _way_back(days: int | None) -> str:
+    return f"{count_of(days, 'day')}: the shortest bin of the computers that keep your files" if days else ""
 
 
 def _scrub(care: NodeCare) -> str:

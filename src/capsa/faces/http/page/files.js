@@ -207,7 +207,7 @@ class Folder {
 
   async remove(entries) {
     const what = entries.length === 1 ? entries[0].name : count(entries.length, "item");
-    if (entries.some((entry) => entry.folder && !entry.empty) && !(await ask(`Remove ${what}?`, "Folders are removed with all that is in them. For seven days, you can take it back from Removed.", "Remove", { danger: true }))) return;
+    if (entries.some((entry) => entry.folder && !entry.empty) && !(await ask(`Remove ${what}?`, "Folders are removed with all that is in them. For about 30 days, you can take it back from Removed.", "Remove", { danger: true }))) return;
     try {
       await removeEntries(entries, () => this.load().catch(notifyProblem));
       this.entries.remove(entries.map((one) => one.key));

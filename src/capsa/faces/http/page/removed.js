@@ -14,9 +14,9 @@ export async function show(place, main, after = "") {
   main.replaceChildren(h("div", { class: "title" }, h("div", {}, h("h1", {}, "Removed"), h("p", { class: "told" }, "Looking …"))));
   const { removed, more, next } = await call("GET", `/trash?${new URLSearchParams({ after })}`);
   main.replaceChildren(h("div", { class: "title" }, h("div", {}, h("h1", {}, "Removed"),
-    removed.length > 0 && h("p", { class: "told" }, `${count(removed.length, "file")}${more ? " and more" : ""}. They are gone for good after seven days.`))));
+    removed.length > 0 && h("p", { class: "told" }, `${count(removed.length, "file")}${more ? " and more" : ""}. They are gone for good after about 30 days.`))));
   if (!removed.length) {
-    main.append(empty("trash", "Nothing was removed", "What you remove stays here for seven days."));
+    main.append(empty("trash", "Nothing was removed", "What you remove stays here for about 30 days."));
     return;
   }
   const back = (entry) => async (event) => {

@@ -104,7 +104,7 @@ class Remove(Struct, frozen=True):
 
 
 class Removed(Struct, frozen=True):
-    """What was removed; for seven days it can be restored."""
+    """What was removed; while it is in the bin, it can be restored."""
 
     removed: tuple[RemovedFile, ...]
 
@@ -183,7 +183,7 @@ async def put_file(call: Call, query: Keep) -> Response:
 async def remove_file(call: Call, query: Remove) -> Removed:
     """Remove a file or a folder.
 
-    What was removed can be restored for seven days.
+    What was removed can be restored from the bin, usually for 30 days.
     """
     if not as_key(call.key):  # a script's variable may have been empty
         raise UsageError("This address names no file or folder, so nothing was removed.", "Give its key.")

@@ -1,0 +1,85 @@
+"""Watch for the removal or change of most files (`capsa.core.health.mass_changes`), until the owner says it was meant.
+
+Each home remembers that for itself, so that a thief at one computer cannot silence the others.
+"""
+
+from __future__ import annotations
+
+import fcntl
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.folder import folder_locked, read_note
+from capsa.client.catalog.current import CurrentContents
+from capsa.core.catalog.heads import Head
+from capsa.core.control.catalog import FindOldHeads
+from capsa.core.files.names import nothing_under
+from capsa.core.files.restore_paths import Selection
+from capsa.core.health.mass_changes import ChangeTally, ChangeWatch
+from capsa.core.messages import OldHeads
+from capsa.errors import UnknownKindError, from_os_error
+from capsa.runtime import Lane
+from capsa.stores.ownership import write_file
+
+_NOTE: Final = "changes.json"
+_NOTE_SIZE_MAX: Final = 2 * 1024 * 1024
+
+
+def read_watch(root: Path) -> ChangeWatch | None:
+    """Return what was found last; that takes no keys."""
+    return ChangeWatch.parse(read_note(root, _NOTE, _NOTE_SIZE_MAX))
+
+
+async def look_for_changes(connection: HomeConnection, contents: CurrentContents) -> None:
+    """Compare the files with those of a day or two ago, and remember the result if the disk takes it."""
+    if not contents.gaps and not contents.awaited:
+        stored = read_watch(connection.home.root)
+        watch = await _compare(connection, contents, stored or await _first_watch(connection, contents))
+        with suppress(OSError):
+            await connection.workers.run(Lane.DISK, _replace, connection.home.root, stored, watch)
+
+
+async def confirm_changes(connection: HomeConnection, folder: str = "") -> int:
+    """Take all removals and changes so far as meant, in a folder or in everything.
+
+    Returns how many other files still count as removed or changed en masse; `NotFoundError` for an unknown folder.
+    """
+    contents, root = await connection.contents(), connection.home.root
+    key = await contents.spelling(Selection.spellings(folder or "."))
+    if key and await anext(contents.scan_folder(key), None) is None:
+        raise nothing_under(key)
+    watch = read_watch(root) or await _first_watch(connection, contents)
+    watch = await _compare(connection, contents, watch.accepting(key, contents.lamport))
+    try:
+        await connection.workers.run(Lane.DISK, _replace, root, None, watch, force=True)
+    except OSError as error:
+        raise from_os_error(error, f"{root / _NOTE} cannot be written") from None
+    return watch.hit
+
+
+async def _compare(connection: HomeConnection, contents: CurrentContents, watch: ChangeWatch) -> ChangeWatch:
+    tally = ChangeTally(watch)
+    async for view in contents.scan_all():
+        tally.add(view)
+    return tally.result(contents.lamport, connection.clock.now())
+
+
+async def _first_watch(connection: HomeConnection, contents: CurrentContents) -> ChangeWatch:
+    """Begin with the first heads that this home's node kept: what happened before them is history."""
+    link, here, since = connection.link, (connection.home.node,), contents.lamport
+    with suppress(UnknownKindError):
+        first = (await link.ask(FindOldHeads(0, here), OldHeads)).first
+        heads = (await link.ask(FindOldHeads(first + 1, here), OldHeads)).heads
+        since = max((Head.parse(head, connection.home.network).lamport for head in heads), default=since)
+    return ChangeWatch(since, since)
+
+
+def _replace(root: Path, before: ChangeWatch | None, after: ChangeWatch, *, force: bool = False) -> None:
+    """Write the note, unless it is no longer as `before`: the owner may have spoken while the catalog was read."""
+    with folder_locked(root, fcntl.LOCK_EX):
+        if force or read_watch(root) == before != after:
+            write_file(root / _NOTE, msgspec.json.encode(after))

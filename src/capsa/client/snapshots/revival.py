@@ -1,0 +1,94 @@
+"""Bring back the snapshots of an earlier catalog, from the bins: each is written anew, with its name and time."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
+
+from capsa.client.bin.rewind import find_released
+from capsa.client.catalog.contents import Contents
+from capsa.client.puts.file_writer import Files
+from capsa.client.puts.jobs import Progress, Stored
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
+from capsa.client.snapshots.maker import SnapshotService
+from capsa.core.catalog.pages import PageRef
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.snapshots.differences import Differences
+from capsa.core.snapshots.listing import pages_of, versions_on
+from capsa.core.snapshots.moments import show_moment
+from capsa.errors import IncompleteError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
+
+
+class Revival:
+    """One run over the snapshots of an earlier catalog. Leaves that several of them share are read once."""
+
+    def __init__(self, files: Files, service: SnapshotService, progress: Progress) -> None:
+        self._files = files
+        self._link = files.recorder.link
+        self._service = service
+        self._progress = progress
+        self._claimed = set[PageRef]()
+        """Leaves of today's snapshots in which no claim was released."""
+        self._fetched = set[bytes]()
+        """Ids of earlier leaves, and of versions' roots, that were brought home."""
+
+    async def run(self, past: Contents, folder: str) -> AsyncIterator[StoredSnapshot | Stored]:
+        """Yield each snapshot within a folder that had to be written anew, or an outcome with the error.
+
+        One of the same name and time that shows something else, as after `rm --from-snapshots`, is forgotten.
+        """
+        wanted = await read_snapshots(self._link, past, without_lost=True)
+        today = await read_snapshots(self._link, await self._files.catalog.contents(), without_lost=True)
+        last, right, outdone = dict[str, StoredSnapshot](), list[StoredSnapshot](), list[StoredSnapshot]()
+        for old in (one for one in wanted if any(one.prefix in keys for keys in KeyRange.of_folder(folder))):
+            twins = [one for one in today if _label(one) == _label(old) and one not in right]
+            try:
+                if twin := await self._find_intact(twins, old):
+                    right.append(twin)
+                    continue
+                await self._fetch(old)
+                last[old.prefix] = await self._service.revive(old, last.get(old.prefix))
+            except LostConnectionError:
+                raise
+            except (IntegrityError, NotFoundError, UnreachableError) as error:
+                right += twins  # they are better than nothing
+                yield Stored(f"snapshot of {show_moment(old.created)}", error=error)
+            else:
+                outdone += twins
+                yield last[old.prefix]
+        if outdone := [one for one in dict.fromkeys(outdone) if one not in right]:
+            with suppress(IncompleteError):
+                await self._service.forget(outdone)
+
+    async def _find_intact(self, twins: Sequence[StoredSnapshot], old: StoredSnapshot) -> StoredSnapshot | None:
+        """Return the one of today's snapshots that shows the same as an earlier one, and still has its claims."""
+        for twin in twins:
+            differences = Differences([old.record.listing], [twin.record.listing], KeyRange(), look=lambda one: one.cap)
+            with suppress(IntegrityError, NotFoundError):
+                if not await open_snapshot(self._link, old).drive(differences.next_one()) and await self._is_kept(twin):
+                    return twin
+        return None
+
+    async def _is_kept(self, snapshot: StoredSnapshot) -> bool:
+        listing = open_snapshot(self._link, snapshot)
+        leaves, pages = await listing.drive(pages_of(snapshot.record.listing))
+        for leaf in (leaf for leaf in leaves if leaf.child.page not in self._claimed):
+            if await find_released(self._link, (one.claim for one in await listing.drive(versions_on(leaf)))):
+                return False
+            self._claimed.add(leaf.child.page)
+        return not await find_released(self._link, (snapshot.entry.claim, *(page.claim for page in pages.values())))
+
+    async def _fetch(self, snapshot: StoredSnapshot) -> None:
+        """Bring home the versions that the catalog does not keep: holders prove nothing that is in their bins."""
+        listing, today = open_snapshot(self._link, snapshot), await self._files.catalog.contents()
+        leaves, _ = await listing.drive(pages_of(snapshot.record.listing))
+        for leaf in (leaf for leaf in leaves if leaf.child.page.id not in self._fetched):
+            shown = [one for one in await listing.drive(versions_on(leaf)) if one.root not in self._fetched]
+            views = await today.look_up_all(one.key for one in shown)
+            gone = [one for one in shown if all(now.root != one.root for now in views[one.key].readable)]
+            await self._files.restorer.fetch(gone, self._progress)
+            self._fetched |= {leaf.child.page.id, *(one.root for one in gone)}
+
+
+def _label(snapshot: StoredSnapshot) -> tuple[object, ...]:
+    return snapshot.maker, snapshot.prefix, snapshot.created, snapshot.name

@@ -1,0 +1,99 @@
+"""Notice that most of an owner's files were removed or changed, as by ransomware or a slip of the hand.
+
+Entries are only added to a catalog, so today's also shows what was stored at an earlier Lamport time.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta, Struct
+from msgspec.structs import replace
+
+from capsa.core.catalog.entries import Count, VersionEntry
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.names import SEPARATOR
+from capsa.core.health.diagnosis.findings import Finding, Level
+
+_FEW: Final = 20
+"""So many files are no cause for alarm, even if they are all."""
+_STEP_SECONDS: Final = 86400
+
+
+class ChangeWatch(Struct, frozen=True):
+    """What a home remembers: files are compared with those at the Lamport time `since`.
+
+    A day after the Unix time `at`, `then` takes its place, unless `hit` of so many `files` were found gone or changed.
+    `keys` counts all that ever named a file. `meant` has a later Lamport time for some folders.
+    """
+
+    since: Count = 0
+    then: Count = 0
+    at: Count = 0
+    keys: Count = 0
+    hit: Count = 0
+    files: Count = 0
+    meant: Annotated[dict[str, Count], Meta(max_length=1000)] = {}
+
+    @classmethod
+    def parse(cls, data: bytes) -> ChangeWatch | None:
+        """Read what was written as JSON; None if it is missing or damaged."""
+        try:
+            return msgspec.json.decode(data, type=cls)
+        except (ValueError, RecursionError):
+            return None
+
+    def accepting(self, folder: str, lamport: int) -> ChangeWatch:
+        """Return this once the owner has said that all changes up to now in a folder, or in everything, were meant."""
+        if folder:
+            return replace(self, meant={**self.meant, folder: lamport})
+        return ChangeWatch(lamport, lamport, self.at)
+
+    def findings(self) -> list[Finding]:
+        """Report a mass change that was neither meant nor undone."""
+        message = f"{self.hit:,} of {self.files:,} files were removed or changed."
+        remedy = "If that was meant, run 'capsa meant'. If not, 'capsa bin restore --at WHEN' brings them back."
+        return [Finding("changes", Level.ERROR, message, remedy)] if self.hit else []
+
+
+class ChangeTally:
+    """Counts the files that are gone or have other content, in one pass over a catalog."""
+
+    def __init__(self, watch: ChangeWatch) -> None:
+        self._watch = watch
+        self._keys = self._old = self._old_hit = self._new = self._new_hit = 0
+
+    def add(self, view: KeyView) -> None:
+        """Count one key. One that was first stored since is compared with its first version; one that moved is not."""
+        self._keys += bool(view.versions or view.removed)
+        meant = (at for key, at in self._watch.meant.items() if (view.key + SEPARATOR).startswith(key + SEPARATOR))
+        since = max((self._watch.since, *meant))
+        ended = {dot for removal in view.removals if removal.lamport <= since for dot in removal.removes}
+        removed = [one for one in view.removed if one.dot not in ended and not view.has_moved(one)]
+        if not (known := sorted((*view.versions, *removed), key=lambda one: one.lamport)):
+            return
+        before = [one for one in known if one.lamport <= since]
+        is_hit = view.current is None or _content(view.current) != _content(before[-1] if before else known[0])
+        if before:
+            self._old, self._old_hit = self._old + 1, self._old_hit + is_hit
+        else:
+            self._new, self._new_hit = self._new + 1, self._new_hit + is_hit
+
+    def result(self, lamport: int, now: float) -> ChangeWatch:
+        """Return what to remember of a catalog with this highest Lamport time."""
+        watch = self._watch
+        vanished = max(0, watch.keys - self._keys)  # a thief can sign a catalog without them
+        old_hit, old = self._old_hit + vanished, self._old + vanished
+        # New files must not hide the loss of old ones: ransomware stores its garbage under new names.
+        for hit, files in ((old_hit, old), (old_hit + self._new_hit, old + self._new)):
+            if hit > _FEW and 2 * hit >= files:
+                return replace(watch, hit=hit, files=files)
+        if not 0 <= now - watch.at < _STEP_SECONDS:
+            meant = {key: at for key, at in watch.meant.items() if at > watch.then}
+            watch = replace(watch, since=watch.then, then=lamport, at=max(0, int(now)), meant=meant)
+        return replace(watch, keys=self._keys, hit=0, files=0)
+
+
+def _content(version: VersionEntry) -> tuple[int, bytes]:
+    return version.kind, version.digest

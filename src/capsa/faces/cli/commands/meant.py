@@ -1,0 +1,37 @@
+"""`meant`: say that the removal or change of most files was meant."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from capsa.api.health.mass_changes import confirm_changes
+from capsa.core.text.quantities import count_of
+from capsa.faces.cli.options import add_keys
+from capsa.faces.cli.output import Screen
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "When half of your files or more, and over twenty, are removed or changed within a day or two, 'capsa status' "
+    "reports a risk: ransomware does that. It ends when you restore them, or run this command. Each of your computers "
+    "has to be told, so that a thief at one of them cannot silence the others."
+)
+EXAMPLES: Final = (
+    ("capsa meant", "accept all removals and changes so far"),
+    ("capsa meant photos", "accept those in one folder"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("folder", nargs="?", default="", metavar="FOLDER", help="a stored folder (default: everything)")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Accept the removals and changes so far."""
+    async with at_home(options, keys=True, members=True) as connection:
+        left = await confirm_changes(connection, options.folder)
+    screen.document({"left": left})
+    screen.say("The removals and changes so far count as meant.")
+    if left:
+        screen.note(f"{count_of(left, 'file')} in other folders went or changed, too: see 'capsa status'.")

@@ -1,0 +1,86 @@
+"""Which removals and changes are a problem, and for how long."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from capsa.core.catalog.entries import MOVED, Dot, RemovalEntry, VersionEntry
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.pages import Kind
+from capsa.core.health.mass_changes import ChangeTally, ChangeWatch
+from tests.fuzz.targets.notes import vectors_of
+
+DAY = 86400
+NOW = 20_000 * DAY
+WATCH = ChangeWatch(since=2, then=2, at=NOW)
+
+
+def view(key, history):
+    """A history has a character for each Lamport time from 1: a content, - to remove, > to move, . for nothing."""
+    entries, dots = [], []
+    for lamport, what in enumerate(history, start=1):
+        dot, digest = Dot(b"d" * 32, lamport, 0), what.encode() * 32
+        if what in "->":
+            entries.append(RemovalEntry(key, dot, lamport, (*[MOVED] * (what == ">"), *dots)))
+        elif what != ".":
+            fields = (Kind.FILE, 1, "text/plain", 0, digest, digest, bytes(16), digest, 1, 1, 0)
+            entries.append(VersionEntry(key, dot, lamport, *fields))
+            dots.append(dot)
+    return KeyView.of(key, entries)
+
+
+def after(histories, watch=WATCH, now=NOW, lamport=9):
+    tally = ChangeTally(watch)
+    for folder, (history, count) in enumerate(histories.items()):
+        for number in range(count):
+            tally.add(view(f"f{folder}/{number}", history))
+    return tally.result(lamport, now)
+
+
+@pytest.mark.parametrize(
+    ("histories", "hit"),
+    [
+        pytest.param({"a.b": 21}, 21, id="garbled"),
+        pytest.param({"a.-": 11, "a.b": 10, "a": 21}, 21, id="half"),
+        pytest.param({"a.-": 21, "a": 22}, 0, id="under half"),
+        pytest.param({"a.-": 20}, 0, id="few"),
+        pytest.param({"a.-": 30, "..x": 100}, 30, id="stored under other names"),
+        pytest.param({"..a-": 30}, 30, id="stored and removed since"),
+        pytest.param({"..a-": 30, "..a": 100}, 0, id="some of what is new"),
+        pytest.param({"a.>": 30, "..a": 30}, 0, id="moved"),
+        pytest.param({"a-": 30, "ab": 30}, 0, id="earlier"),
+        pytest.param({"a.b-a": 30}, 0, id="restored"),
+    ],
+)
+def test_what_counts(histories, hit):
+    watch = after(histories)
+    assert (watch.hit, bool(watch.findings())) == (hit, bool(hit))
+
+
+def test_a_catalog_that_lost_its_entries_counts():
+    assert after({}, after({"a": 30})).hit == 30
+
+
+def test_changes_of_ordinary_days_do_not_add_up():
+    watch = after({"a.b": 15, "a": 15}, now=NOW + DAY, lamport=3)
+    watch = after({"a.b": 15, "a": 15}, watch, NOW + 2 * DAY, lamport=3)
+    assert not after({"a.b": 15, "a..b": 15}, watch, NOW + 3 * DAY).hit
+
+
+def test_a_problem_lasts_until_it_was_meant():
+    histories, watch = {"a.-": 30, "a.b": 25}, WATCH
+    for day in range(1, 5):
+        watch = after(histories, watch, NOW + day * DAY)
+    assert watch.hit == 55
+    assert after(histories, watch.accepting("f", 9)).hit == 55
+    assert after(histories, watch.accepting("f0", 9)).hit == 25
+    assert not after(histories, watch.accepting("", 9)).hit
+
+
+def test_the_note_is_frozen():
+    vectors = vectors_of("way_back")
+    watch = ChangeWatch.parse(vectors["changes"].encode())
+    assert watch == ChangeWatch(1, 2, 3, 4, 5, 6, {"photos": 7})
+    assert msgspec.json.encode(watch).decode() == vectors["changes"]
+    assert {ChangeWatch.parse(text.encode()) for text in vectors["changes_must_fail"]} == {None}

@@ -1,0 +1,124 @@
+"""Ransomware with the open keys, and the way back, with real processes."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import time
+from datetime import UTC, datetime
+
+import pytest
+
+import capsa
+from tests.faces.cli.inprocess import run, run_well
+from tests.faces.cli.networks import start, until, until_alive
+from tests.homes import stop_all
+
+NAMES = ["thesis", *(f"note {number}" for number in range(24))]
+
+
+def fill(folder):
+    folder.mkdir(exist_ok=True)
+    for name in NAMES:
+        (folder / name).write_bytes(os.urandom(1_500_000 if name == "thesis" else 100))
+    return read(folder)
+
+
+def read(folder):
+    return {path.name: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def this_second():
+    """Return the current second once it is over."""
+    now = int(time.time())
+    until(lambda: time.time() >= now + 1)
+    return datetime.fromtimestamp(now, UTC)
+
+
+@pytest.mark.full
+def test_recover_and_one_command_undo_all_that_a_thief_did(tmp_path):
+    ann, ben, new, docs = (tmp_path / name for name in ("ann", "ben", "new", "docs"))
+    words = run_well(ann, "init", "--name", "Ann", "--copies", "1").last["phrase"]
+    nodes = [start(ann)]
+    try:
+        run_well(ben, "join", "--name", "Ben", stdin=run_well(ann, "invite").last["invite"].encode())
+        (ben / "capsa.toml").write_text("bin_days = 45\n")
+        nodes.append(start(ben))
+        until_alive(ann, 2)
+        days = {}
+        for day in ("monday", "tuesday"):
+            days[day] = fill(docs)
+            run_well(ann, "put", "-r", str(docs), "--new-version")
+            run_well(ann, "snapshot", "docs", "--name", f"on {day}")
+        run_well(ann, "meant")
+        status = run_well(ann, "status").last
+        assert (status["bin_days"], status["shortest_bin_days"], status["files"]["safety"]) == (30, 45, "safe")
+        before, good = run_well(ann, "snapshots").documents, this_second()
+
+        fill(docs)
+        run_well(ann, "put", "-r", str(docs), "--new-version", "--snapshot")
+        until(lambda: "25 of 25 files were removed" in run_well(ann, "status").last["files"]["sentence"])
+        run_well(ann, "rm", "-r", ".", "--from-snapshots")
+        run_well(ann, "forget", "on monday", "on tuesday")
+        usage = run_well(ann, "du").last
+        assert usage["removed"] > 4_500_000 and usage["removed_until"] > good.isoformat() and usage["bin_days"] == 45
+        run_well(ann, "bin", "empty", "--yes")
+        run_well(ann, "put", str(docs / "note 0"), "--as", "ransom")
+        nodes[0].kill()
+        shutil.rmtree(ann)
+        with capsa.Client(ben) as client:
+            assert client.empty_trash(preview=True).members == ("Ann",)
+
+        (tmp_path / "words").write_text(words if isinstance(words, str) else " ".join(words))
+        card = run_well(ben, "card").last["card"]
+        run_well(new, "recover", card, "--phrase-file", str(tmp_path / "words"), "--name", "new", "--replaces", "Ann")
+        assert run(new, "bin", "restore", "--at", "3 days ago").code == 3
+        assert run(new, "bin", "restore", "--at", good.isoformat(), "--holder", "nobody").code == 3
+        assert len(run_well(new, "bin", "restore", "--at", good.isoformat()).documents) == 2 * len(NAMES) + 2
+        assert run_well(new, "bin", "restore", "--at", good.isoformat(), "--holder", "Ben").documents == []
+
+        with capsa.Client(new) as client:
+            assert list(client.restore_at(good, "docs")) == []
+            assert [one.number for one in client.history("docs/thesis")] == [2, 1]
+            assert client.read("docs/thesis", version=1) == days["monday"]["thesis"]
+        after = [one for one in run_well(new, "snapshots").documents if one["name"]]
+        for field in ("name", "created", "files", "device"):
+            assert [one[field] for one in after] == [one[field] for one in before]
+        for day, words in (("monday", ["--at", "on monday"]), ("tuesday", ["--at", "on tuesday"]), ("tuesday", [])):
+            run_well(new, "get", "-r", "docs", *words, "-o", str(out := tmp_path / f"{day} {len(words)}"))
+            assert read(out) == days[day]
+    finally:
+        stop_all(nodes)
+
+
+@pytest.mark.gate
+def test_a_mass_removal_is_a_risk_until_it_is_undone_or_was_meant(alone, tmp_path):
+    def is_reported():
+        return "files were removed or changed" in " ".join(alone("status")[1][0]["reasons"])
+
+    (tmp_path / "docs").mkdir()
+    for content in ("old", "new"):
+        for name in NAMES:
+            (tmp_path / "docs" / name).write_text(f"{content} {name}")
+        alone("put", "-r", str(tmp_path / "docs"), "--new-version")
+    assert is_reported()
+    assert (alone("meant", "dogs")[0], alone("meant", "docs")) == (3, (0, [{"left": 0}]))
+    assert not is_reported()
+    alone("rm", "-r", "docs")
+    assert is_reported()
+    with capsa.Client(alone.home) as client:
+        assert len(list(client.restore_folder("docs"))) == len(NAMES)
+        assert client.read("docs/thesis", version=1) == b"old thesis"
+        assert client.read("docs/thesis") == b"new thesis"
+    assert not is_reported()
+    alone("rm", "-r", "docs")
+    with capsa.Client(alone.home) as client:
+        assert client.meant() == 0
+    assert not is_reported()
+
+
+@pytest.mark.parametrize(
+    "words", [["--at", "today", "a", "b"], ["--at", "today", "--as", "a"], ["a", "--holder", "Ben"], ["--at", "soon"]]
+)
+def test_options_that_make_no_sense_with_a_time(alone, words):
+    assert alone("bin", "restore", *words)[0] == 2

@@ -1,0 +1,79 @@
+"""Old heads stay by their time of arrival, whatever comes after them."""
+
+from __future__ import annotations
+
+import apsw
+import pytest
+
+from capsa.core.catalog.heads import make_head
+from capsa.core.catalog.old_heads import TOLD_MAX, fitting, thin
+from capsa.core.ids import NetworkId, NodeId
+from capsa.core.keys import OwnerKeys
+from capsa.core.members.features import bin_days_of, bin_feature
+from capsa.node.state import old_heads
+from capsa.node.state.tables import State
+from tests.fuzz.targets.notes import vectors_of
+
+HOUR, DAY = 3600, 86400
+NOW = 20_000 * DAY
+ANN, BEN = (OwnerKeys.from_entropy(bytes([number]) * 32) for number in (1, 2))
+
+
+def head(sequence, keys=ANN, device=1):
+    fields = {"lamport": 0, "previous": None, "root": None, "entries": 0, "complete": None, "seen": {}, "created": 1}
+    return make_head(keys, NetworkId(bytes(32)), device=NodeId(bytes([device]) * 32), sequence=sequence, **fields)
+
+
+@pytest.mark.parametrize(
+    ("ages", "gone"),
+    [
+        ([500, 499, 498], []),
+        ([2 * HOUR, 2 * HOUR - 59, 2 * HOUR - 60], [2 * HOUR]),
+        ([2 * DAY, 2 * DAY - HOUR + 1, 2 * DAY - HOUR], [2 * DAY]),
+        ([40 * DAY, 39 * DAY + 1, 39 * DAY], [40 * DAY]),
+        ([400 * DAY], []),
+        ([400 * DAY, 59 * DAY], []),
+        ([400 * DAY, 60 * DAY, 5], [400 * DAY]),
+    ],
+)
+def test_the_last_of_each_minute_hour_and_day_stays_while_its_pages_do(ages, gone):
+    assert thin([NOW - age for age in ages], now=NOW, ripe=NOW - 60 * DAY) == [NOW - age for age in gone]
+
+
+def test_the_heads_before_a_time_are_told_to_their_owner():
+    rows = State(apsw.Connection(":memory:")).old_heads
+    for number in range(1, 20):
+        rows.add([head(number), head(number, BEN)], NOW + number)
+    rows.add([head(19)], NOW + DAY)  # as at each start
+    assert rows.before(ANN.owner, NOW + 15) == (tuple(head(14 - back).signed for back in range(TOLD_MAX)), NOW + 1)
+    assert rows.before(ANN.owner, NOW + 1) == ((), NOW + 1)
+    rows.thin(NOW + 2 * DAY, NOW - DAY)
+    assert rows.before(ANN.owner, NOW + 3 * DAY) == ((head(19).signed,), NOW + 19)
+
+
+def test_a_flood_pushes_out_no_old_head_and_harms_no_other_owner(monkeypatch):
+    monkeypatch.setattr(old_heads, "OLD_HEADS_SIZE_MAX", 10 * 1024)
+    rows = State(apsw.Connection(":memory:")).old_heads
+    for number in range(1, 30):
+        rows.add([head(number, device=number)], NOW + number)
+    rows.add([head(1, BEN)], NOW)
+    assert rows.before(ANN.owner, NOW + DAY)[0] == tuple(head(n, device=n).signed for n in range(1, 11))
+    assert rows.before(BEN.owner, NOW + DAY)[0] == (head(1, BEN).signed,)
+
+
+def test_an_answer_has_the_newest_head_of_each_device_first():
+    large = bytes(300_000)
+    assert fitting([[b"a", large, b"c"], [large + b"!"], [b"d"]]) == (b"a", large + b"!", b"d", b"c")
+
+
+def test_the_rows_are_frozen():
+    state = State(apsw.Connection(":memory:"))
+    state.old_heads.add([head(1)], NOW)
+    rows = {key: value.hex() for key, value in state.values_under("").items()}
+    assert rows == vectors_of("way_back")["rows"]
+
+
+@pytest.mark.parametrize(("name", "days"), vectors_of("way_back")["features"].items())
+def test_the_days_of_a_bin_are_stated_as_a_feature(name, days):
+    assert bin_days_of(["growth", name]) == days
+    assert days is None or bin_feature(days) == name
