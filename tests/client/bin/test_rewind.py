@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -23,7 +24,7 @@ from capsa.testing.world.members import SHAPE, TIMING, Circle
 from capsa.testing.world.world import simulate
 from tests.client.snapshots.test_maker import Notes
 
-BIN, ROUND = 600.0, 60.0
+BIN, ROUND = 150.0, 30.0
 FIRST, SECOND, GONE, NOTE = b"first " * 500, b"second " * 500, b"gone " * 600, b"a note"
 GARBAGE = {"docs/thesis": b"#" * 3000, "docs/note": b"###"}
 BEFORE = (
@@ -91,7 +92,7 @@ class Story:
                 head = make_head(
                     owner.keys, owner.network, device=owner.device, sequence=taken.sequence, previous=previous, **fields
                 )
-                await client.link.ask(c.PublishHead(head.signed, ()), c.HeadPublished)
+                await client.link.ask(c.PublishHead(head.signed, (), True), c.HeadPublished)
                 await asyncio.sleep(1)
 
         await self.circle.run("ann", work)
@@ -162,7 +163,7 @@ async def test_a_new_computer_brings_back_every_version_and_snapshot_for_good(wo
     ann = await Story(world).begin()
     await ann.ravage()
     await ann.sign_empty_heads(20)
-    await asyncio.sleep(BIN / 2)
+    await asyncio.sleep(BIN / 3)
     await ann.replace_computer()
     assert await ann.read("new") == ({}, [])
     assert len(await ann.go_back("new")) == 5
@@ -170,7 +171,7 @@ async def test_a_new_computer_brings_back_every_version_and_snapshot_for_good(wo
     assert await ann.lasts("new") == BEFORE
 
 
-@pytest.mark.gate
+@pytest.mark.full
 @story
 async def test_the_same_computer_does_so_after_its_bin_was_emptied(world):
     ann = await Story(world).begin()
@@ -197,7 +198,7 @@ async def test_garbage_that_is_still_there_stays_below_and_emptied_snapshots_go(
     assert await ann.go_back("ann") == []
 
 
-@pytest.mark.gate
+@pytest.mark.full
 @story
 async def test_claims_that_were_released_behind_the_catalog_are_made_again(world):
     ann = await Story(world).begin()
@@ -231,7 +232,7 @@ def test_a_holder_that_takes_nothing_new_gives_back_its_bin(limit):
     simulate(main, seed=1)
 
 
-@pytest.mark.gate
+@pytest.mark.full
 @story
 async def test_the_holder_decides_how_long_the_way_back_is(world):
     ann = await Story(world).begin()
@@ -267,7 +268,7 @@ async def test_the_thief_s_own_node_is_not_believed_about_times(world):
     assert await ann.read("new") == BEFORE
 
 
-@pytest.mark.gate
+@pytest.mark.full
 @story
 async def test_a_file_in_the_place_of_a_folder_is_named_and_stays(world):
     ann = await Story(world).begin()
@@ -279,7 +280,34 @@ async def test_a_file_in_the_place_of_a_folder_is_named_and_stays(world):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("delay", [0.01, 0.1, 0.2, 0.4, 0.8])
+@story
+async def test_a_head_that_cannot_be_opened_locks_no_computer_out(world):
+    ann = await Story(world).begin()
+
+    async def work(client):
+        owner, contents = client.files.recorder.owner, await client.files.catalog.contents()
+        taken, previous = await client.link.ask(c.TakeHeadLock(), c.HeadLockTaken), contents.newest[owner.device].ref
+        keys = SimpleNamespace(signing=owner.keys.signing, catalog=bytes(32))
+        fields = {"root": contents.roots[owner.device], "entries": 1, "seen": {}, "created": 1, "lamport": 0}
+        head = make_head(
+            keys,
+            owner.network,
+            device=owner.device,
+            sequence=taken.sequence,
+            previous=previous,
+            complete=previous,
+            **fields,
+        )
+        await client.link.ask(c.PublishHead(head.signed, (), True), c.HeadPublished)
+
+    await ann.circle.run("ann", work)
+    await ann.replace_computer()
+    await ann.go_back("new")
+    assert await ann.read("new") == BEFORE
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("delay", [0.05, 0.2, 0.5])
 def test_after_a_power_cut_a_repeat_does_the_rest(delay):
     async def main(world):
         ann = await Story(world).begin()

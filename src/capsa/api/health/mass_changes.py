@@ -26,6 +26,7 @@ from capsa.runtime import Lane
 from capsa.stores.ownership import write_file
 
 _NOTE: Final = "changes.json"
+_FRESH_SECONDS: Final = 60
 _NOTE_SIZE_MAX: Final = 2 * 1024 * 1024
 
 
@@ -69,12 +70,13 @@ async def _compare(connection: HomeConnection, contents: CurrentContents, watch:
 
 
 async def _first_watch(connection: HomeConnection, contents: CurrentContents) -> ChangeWatch:
-    """Begin with the first heads that this home's node kept: what happened before them is history."""
+    """Begin with the catalog that the node found when it began to keep heads, as after an upgrade or a recovery."""
     link, here, since = connection.link, (connection.home.node,), contents.lamport
     with suppress(UnknownKindError):
         first = (await link.ask(FindOldHeads(0, here), OldHeads)).first
         heads = (await link.ask(FindOldHeads(first + 1, here), OldHeads)).heads
-        since = max((Head.parse(head, connection.home.network).lamport for head in heads), default=since)
+        found = [Head.parse(head, connection.home.network) for head in heads]
+        since = max((head.lamport for head in found if head.created < first - _FRESH_SECONDS), default=0)
     return ChangeWatch(since, since)
 
 

@@ -26,8 +26,8 @@ from capsa.core.messages import LIST_MAX, GetOldHeads, Message, OldHeads
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, UnreachableError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
-from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.context import Component, NodeContext
+from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
 from capsa.runtime import concurrently, flat_task_group
 
@@ -45,12 +45,13 @@ _Outcome: TypeAlias = _Had | NotFoundError | UnreachableError
 class BinHandlers(Component):
     """Answers the commands that look into the bin, and take out of it."""
 
-    def __init__(self, context: NodeContext, peers: PeerStack, fetcher: Fetcher) -> None:
+    def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
         super().__init__(context)
         self._store = self._storage.store
         self._members = peers.members
         self._links = peers.links
-        self._fetcher = fetcher
+        self._fetcher = replication.fetcher
+        self._returning = replication.replicator.returning
         self.handlers: Handlers = {
             Whereabouts: self._whereabouts,
             BinHolders: self._holders,
@@ -116,6 +117,8 @@ class BinHandlers(Component):
 
     async def _take_back(self, session: Session, message: TakeBack, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
+        if message.claim not in self._returning:
+            self._returning.append(message.claim)
         async with flat_task_group() as group:
             tasks = {block: group.create_task(self._have(block)) for block in blocks}
         outcomes = {block: task.result() for block, task in tasks.items()}

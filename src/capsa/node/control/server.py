@@ -94,7 +94,7 @@ class CommandHandlers(Component):
             **self._catalog.handlers,
             **self._puts.handlers,
             **self._departure.handlers,
-            **BinHandlers(context, peers, self._fetcher).handlers,
+            **BinHandlers(context, peers, replication).handlers,
             **ClaimHandlers(context, peers, replication).handlers,
             **KeyringHandlers(context).handlers,
             **LastCopyHandlers(context, peers, replication).handlers,

@@ -7,6 +7,7 @@ and has sent what a holder lacks; `run` returns to the parts that `state.db` lis
 from __future__ import annotations
 
 import logging
+from collections import deque
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
 from typing import Final
 
@@ -15,6 +16,7 @@ from capsa.core.copies.holder_status import HolderStatus, bits_of, counting_hold
 from capsa.core.copies.plan import Need, holders_first, missing_size, room_first
 from capsa.core.copies.redundancy import CopyStatus, Redundancy
 from capsa.core.ids import ClaimId, NodeId
+from capsa.core.messages import LIST_MAX
 from capsa.errors import (
     IntegrityError,
     NotFoundError,
@@ -77,6 +79,8 @@ class Replicator(Component):
         """By part: how often `hurry` was called for it, until it was attended to since."""
         self._revisited = set[bytes]()
         """The parts that are worth one more attempt, whichever nodes are there."""
+        self.returning = deque[bytes](maxlen=LIST_MAX)
+        """The last claims whose blocks came from bins: full nodes are asked for them too, since they may have them."""
         self.progress = CopyProgress()
         """Of missing copies, not of puts."""
         self.awaits_sleepers: Callable[[], bool] = lambda: False
@@ -227,6 +231,9 @@ class Replicator(Component):
         owner_of, by_command = self._members.roster.owner_of, part.digest in self._replicating
         heirs = {node for node in statuses if owner_of(node) == part.owner} if self._members.is_inherited(part) else ()
 
+        returns = not set(self.returning).isdisjoint(item.claim for item in part.items)
+        with_bins = self._placement.full() if returns else set()
+
         def needs() -> Iterator[tuple[int, Need]]:
             preferring, pages = self._placement.preferring(part.home), part.is_of_pages
             full, refusing = (self._placement.full(), self._blocks.refusing()) if pages else (set(), set())
@@ -241,6 +248,8 @@ class Replicator(Component):
                 else:  # an offloaded block that no node has cannot be sent
                     preferred = preferring(block, there | gave) if redundancy.at_home else []
                     preferred = room_first(preferred, preferring(block, full), refusing - there) if pages else preferred
+                if with_bins:
+                    preferred = room_first(preferred, preferring(block, with_bins), ())
                 yield index, Need(redundancy.elsewhere, there, preferred)
 
         asked = set[NodeId]()

@@ -82,7 +82,7 @@ def test_recover_and_one_command_undo_all_that_a_thief_did(tmp_path):
             assert [one.number for one in client.history("docs/thesis")] == [2, 1]
             assert client.read("docs/thesis", version=1) == days["monday"]["thesis"]
         after = [one for one in run_well(new, "snapshots").documents if one["name"]]
-        for field in ("name", "created", "files", "device"):
+        for field in ("name", "time", "files", "device"):
             assert [one[field] for one in after] == [one[field] for one in before]
         for day, words in (("monday", ["--at", "on monday"]), ("tuesday", ["--at", "on tuesday"]), ("tuesday", [])):
             run_well(new, "get", "-r", "docs", *words, "-o", str(out := tmp_path / f"{day} {len(words)}"))

@@ -17,6 +17,7 @@ from capsa.core.files.restore_paths import Selection
 from capsa.core.text.quantities import count_of, show_seconds, show_size
 from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError, UsageError
+from capsa.faces.cli.commands.snapshots import snapshot_as_json
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
@@ -190,7 +191,7 @@ async def _restore_at(options: Namespace, screen: Screen) -> Exit:
                 connection, options.at, *options.keys, holder=options.holder, progress=progress
             ):
                 if isinstance(one, Snapshot):
-                    screen.document({"snapshot": one})
+                    screen.document({"snapshot": snapshot_as_json(one)})
                     snapshots, lacking = snapshots + 1, lacking + (not one.complete)
                 else:
                     versions += not isinstance(one, FailedFile)
