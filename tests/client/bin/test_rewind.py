@@ -166,7 +166,8 @@ async def test_a_new_computer_brings_back_every_version_and_snapshot_for_good(wo
     await asyncio.sleep(BIN / 3)
     await ann.replace_computer()
     assert await ann.read("new") == ({}, [])
-    assert len(await ann.go_back("new")) == 5
+    *versions, monday, tuesday = await ann.go_back("new")
+    assert ([one.durable for one in versions], monday.record.lacking, tuesday.record.lacking) == ([2, 2, 2], 0, 0)
     assert await ann.go_back("new") == []
     assert await ann.lasts("new") == BEFORE
 

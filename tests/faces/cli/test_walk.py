@@ -149,6 +149,7 @@ def walk_the_keys(walk: Walk, opened: tuple[str, ...]) -> None:
         ("succession", ("Ben",)),
         ("bin", ("list",)),
         ("bin", ("restore", "small")),
+        ("meant", ()),
         ("invite", ()),
         ("rotate", ()),
         ("kit", ()),
@@ -284,6 +285,8 @@ def walk_the_bin(walk: Walk, out: Path) -> None:
     walk("ann", "get", "drafts/b", "-o", str(out / "draft"))
     assert (out / "draft").read_bytes() == b"a draft"
     walk("ann", "bin", "restore", "nothing", code=3)
+    walk("ann", "bin", "restore", "--at", "2020-01-01", "--holder", "Ben", code=3)
+    assert walk("ann", "meant", "drafts") == [{"left": 0}]
 
 
 def walk_the_removals(walk: Walk, sea: str) -> None:

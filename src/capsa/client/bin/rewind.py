@@ -37,7 +37,7 @@ async def read_past(
     if not reply.heads:
         raise NotFoundError(
             "No computer that answers knows what you had stored at that time.",
-            f"The earliest time is {show_moment(reply.first + 60)}."
+            f"The earliest time is {show_moment(reply.first)}."
             if reply.first
             else "Have the others switched on. Those with capsa 0.2.0 or older keep nothing for this.",
         )
