@@ -103,6 +103,13 @@ class Compaction:
                 self._pass_over(load.number)
             return 0
 
+    async def seal_above(self, size: int) -> None:
+        """Seal the current segment if over `size` bytes of it are live: with them it would not be worth compacting."""
+        async with self._turn:
+            loads, _ = await self._workers.run(Lane.CARE, self._loads)
+            if any(not load.sealed and load.live > size for load in loads):
+                await self._workers.run(Lane.DISK, self._carrier.seal)
+
     def _loads(self) -> tuple[list[SegmentLoad], int]:
         return self._reader.index.loads(), self._carrier.room()
 

@@ -303,6 +303,13 @@ class SegmentStore:
         with reading():
             return await self._compaction.step()
 
+    async def seal_above(self, size: int) -> None:
+        """Begin a new segment for short-lived blocks, unless at most `size` bytes of the current one are live."""
+        if self._compaction is None:
+            raise closed()
+        with reading():
+            await self._compaction.seal_above(size)
+
     async def scrub(self, position: int, size: int) -> Scrubbed:
         if self._scrub is None:
             raise closed()
@@ -452,6 +459,10 @@ class SegmentStore:
     async def claims_on(self, blocks: Sequence[BlockId], owner: OwnerId) -> dict[BlockId, set[ClaimId]]:
         """The claims on those of `blocks` that are here or damaged, and that only an owner's claims keep."""
         return await self._read(self._reading.index.coverage.claims_on, blocks, owner)
+
+    async def covering(self, blocks: Sequence[BlockId], owner: OwnerId) -> list[tuple[BlockId, ClaimId]]:
+        """Each of `blocks`, here or not, with each of an owner's claims on it that is not released."""
+        return await self._read(self._reading.index.coverage.covering, blocks, owner)
 
     async def releases(self, owner: OwnerId, claims: Sequence[ClaimId], limit: int) -> list[bytes]:
         """Up to `limit` signed releases that end claims of an owner."""

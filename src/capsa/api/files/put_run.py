@@ -42,12 +42,13 @@ UNSTORED_MAX: Final = 10_000
 class StoredDetails(StoredFile, frozen=True):
     """A file that was stored in so many `seconds`, with the nodes that have copies and are `away`.
 
-    `redated`: its time was out of range, and the nearest one is stored.
+    `redated`: its time was out of range, and the nearest one is stored. Unless `local`, only other computers have it.
     """
 
     away: tuple[AwayLine, ...] = ()
     seconds: float = 0.0
     redated: bool = False
+    local: bool = True
 
 
 class PlannedFile(Struct, frozen=True):
@@ -67,7 +68,8 @@ def result_of(stored: Stored, seconds: float = 0.0) -> StoredDetails | FailedFil
     """Return the result for a file that was stored in so many seconds, or failed."""
     if stored.error is not None:
         return FailedFile(stored.key, stored.error)
-    return StoredDetails(**asdict(stored_file_of(stored)), away=stored.away, seconds=seconds, redated=stored.redated)
+    fields = asdict(stored_file_of(stored))
+    return StoredDetails(**fields, away=stored.away, seconds=seconds, redated=stored.redated, local=stored.local)
 
 
 def stored_or_raise(result: PutResult) -> StoredFile:

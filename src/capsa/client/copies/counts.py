@@ -150,6 +150,7 @@ class Holdings(Struct):
     blocks: int = 0
     least: int = 0
     holders: Counter[NodeId] = field(default_factory=Counter)
+    sheds: bool = False
 
     async def ask(self, link: HomeLink, blocks: Sequence[BlockId], *, here_only: bool = False) -> list[int]:
         """Ask all members for proof of 1 to `LIST_MAX` more blocks; return the copies of each.
@@ -157,7 +158,9 @@ class Holdings(Struct):
         With `here_only`, ask the home's node alone.
         """
         proven = [0] * len(blocks)
-        for line in (await link.ask(Holders(tuple(blocks), here_only), HoldersReply)).nodes:
+        reply = await link.ask(Holders(tuple(blocks), here_only), HoldersReply)
+        self.sheds = reply.sheds
+        for line in reply.nodes:
             held = {index for index in line.indexes if index < len(blocks)}
             self.holders[NodeId(line.node)] += len(held)
             for index in held:

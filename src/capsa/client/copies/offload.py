@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -18,7 +18,15 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.claims import ClaimsOfBatch, SnapshotClaims
 from capsa.core.control.status import Status, StatusReply
-from capsa.core.copies.offload import PAGE_BLOCK_SIZE_MAX, Offload, OffloadReply, OffloadStep
+from capsa.core.copies.offload import (
+    PAGE_BLOCK_SIZE_MAX,
+    TINY_SIZE_MAX,
+    Offload,
+    OffloadReply,
+    OffloadStep,
+    RoomReply,
+    TellRoom,
+)
 from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import ClaimId, NodeId
@@ -109,6 +117,11 @@ class FileOffloader:
         """Offload all files in a selection, as `offload` does; nothing is yielded if there are none."""
         return self._offload_all(view async for view in self._contents.scan_folder(selection.key) if view.versions)
 
+    async def claims_of(self, views: Iterable[KeyView]) -> list[ClaimId]:
+        """Return the claims that keep the versions of these keys at home."""
+        files = [one for view in views if view.versions and isinstance(one := await self._select(view), _File)]
+        return [claim for file in await self._with_snapshots(files) for claim in sorted(file.all_claims)]
+
     async def _offload_all(self, views: AsyncIterator[KeyView]) -> AsyncIterator[Offloaded]:
         batch: list[_File | Offloaded] = []
         size = 0
@@ -130,9 +143,11 @@ class FileOffloader:
             self._own[device] = await is_own(self._link, device, home=self._home)
         large = [version for version in view.versions if version.size > self._small]
         own = tuple(version for version in large if self._own[version.dot.device])
-        if self._undo:  # small files are not here either, if they are inherited
-            small = (one for one in view.versions if one.size <= self._small and one.dot.device != self._home)
-            own += tuple(version for version in small if self._own[version.dot.device])
+        if self._undo:  # small files are not here either, if they are inherited or shed
+            small = [one for one in view.versions if one.size <= self._small and self._own[one.dot.device]]
+            mine = tuple(one.claim for one in small if one.dot.device == self._home and one.size > TINY_SIZE_MAX)
+            shed = mine and (room := await ask_room(self._link, mine[:BATCH_MAX])) and room.shed
+            own += tuple(one for one in small if shed or one.dot.device != self._home)
         if not own:
             return Offloaded(view.key, stays="device" if large else "small")
         return _File(view.key, own)
@@ -220,6 +235,13 @@ class FileOffloader:
         return short
 
 
+async def ask_room(link: HomeLink, claims: Sequence[ClaimId] = ()) -> RoomReply | None:
+    """Return what the home's node says of its room; None if it is too old to shed files."""
+    with suppress(UnknownKindError):
+        return await link.ask(TellRoom(tuple(claims)), RoomReply)
+    return None
+
+
 def _unknown(what: str) -> UnreachableError:
     return UnreachableError(f"Its copies are not known, so {what}.", "Run 'capsa repair', then try again.")
 
@@ -228,6 +250,12 @@ def _too_few(reply: OffloadReply, status: StatusReply, *, kept: bool) -> Unreach
     what = "nothing was deleted here" if kept else "some of it is still here"
     if not reply.wanted:
         return _unknown(what)
+    nodes = count_of(reply.wanted, "other node")
+    return UnreachableError(f"It must be on {nodes}, and is on {reply.durable}: {what}.", advice_for(reply, status))
+
+
+def advice_for(reply: OffloadReply, status: StatusReply) -> str:
+    """Return what to do if too few other nodes have copies."""
     hint = "Switch on more of the other nodes, invite members, or have them free some space."
     if (lacking := reply.wanted - status.alive - status.suspect - status.gone) > 0:
         is_next = lacking == 1 and reply.wanted <= len(_ORDINALS)
@@ -235,5 +263,4 @@ def _too_few(reply: OffloadReply, status: StatusReply, *, kept: bool) -> Unreach
         hint = f"You need {members}, or fewer copies."
     elif reply.away:
         hint = f"Try again when they are online: {', '.join(line.name for line in reply.away)}."
-    nodes = count_of(reply.wanted, "other node")
-    return UnreachableError(f"It must be on {nodes}, and is on {reply.durable}: {what}.", hint)
+    return hint

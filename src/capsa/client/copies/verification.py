@@ -39,6 +39,9 @@ async def find_holdings(link: HomeLink, cap: Cap, *, shape: Shape = DEFAULT_SHAP
 
 async def count_holdings(link: HomeLink, version: VersionEntry, holdings: Holdings, *, home: NodeId) -> VersionCopies:
     """Return the copies of a version, given what `find_holdings` found."""
+    for known in await ask_copies(link, [version], home=home, prove=False) if holdings.sheds else ():
+        if known.offloaded:  # only the node knows whether a copy in place of the home's is wanted
+            return VersionCopies(version, min(holdings.least, known.wanted), known.wanted, offloaded=True)
     device = version.dot.device
     return count_proven(
         version, holdings.least, own=holdings.holders[device] > 0 or await is_own(link, device, home=home)

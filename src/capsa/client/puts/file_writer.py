@@ -26,6 +26,7 @@ from capsa.client.puts.jobs import Batches, Job, Preview, Progress, PutOptions, 
 from capsa.client.puts.journal import Journal, SeenFile
 from capsa.client.puts.metadata import MetadataChange, MetadataUpdater, RootReader
 from capsa.client.puts.sender import Draft, Sender
+from capsa.client.puts.shedder import Shedder
 from capsa.client.puts.upload import Signer
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.pages import DEFAULT_SHAPE, MTIME_MAX_NS, MTIME_MIN_NS, Kind, Shape
@@ -84,9 +85,12 @@ class Files:
             entropy=entropy,
         )
         self.mover = Mover(recorder, self.journal, roots, self._metadata, workers=workers, entropy=entropy, shape=shape)
-        self._sender = Sender(link, self._signer, self.journal, workers=workers, clock=clock, shape=shape)
+        self._shedder = Shedder(recorder, self._metadata)
+        self._sender = Sender(
+            link, self._signer, self.journal, self._shedder, workers=workers, clock=clock, shape=shape
+        )
 
-    async def put(
+    def put(
         self,
         jobs: Iterable[Job],
         options: PutOptions = _PLAIN,
@@ -98,6 +102,11 @@ class Files:
         A file that fails yields its error and does not stop the rest; an error of the node or of the catalog ends all.
         A repeat continues an interrupted put. `jobs` are read at most two batches ahead.
         """
+        if options.local_copy:
+            return self._put(jobs, options, progress)
+        return self._shedder.put(self._put, jobs, options, progress)
+
+    async def _put(self, jobs: Iterable[Job], options: PutOptions, progress: Progress) -> AsyncIterator[Stored]:
         wanted = self._wanted(options)
         await self.catalog.release_stale()
         batches = Batches(jobs)
@@ -223,7 +232,8 @@ class Files:
         changes = [
             MetadataChange(status.version, status.metadata, _at_least(status, wanted, options))
             for status in changed
-            if status.version and status.metadata
+            # The updater brings all blocks home at once. If they may not fit, the file is read again instead.
+            if status.version and status.metadata and (options.local_copy or status.version.blocks == 1)
         ]
         stored = await self._metadata.store(changes) if changes else {}
         for one in stored.values():

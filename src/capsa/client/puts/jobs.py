@@ -62,7 +62,8 @@ class PutOptions(Struct, frozen=True):
     `new_version` adds a version if a key holds other bytes; without `wait` a file is done once it is durable at home;
     `reread` reads files whatever their fingerprints are. Nobody can remove the files until `retain_until` (Unix
     seconds, 0: at any time); a stored file that is retained to within `retain_slack` seconds of that stays as it is.
-    `new_metadata` adds a version if only time or permission bits differ.
+    `new_metadata` adds a version if only time or permission bits differ. Without `local_copy`, content leaves the
+    home's store once its `copies` are proven, and the put waits for them (`capsa.client.puts.shedder`).
     """
 
     copies: int | None = None
@@ -73,6 +74,7 @@ class PutOptions(Struct, frozen=True):
     retain_until: int = 0
     retain_slack: int = 0
     new_metadata: bool = False
+    local_copy: bool = True
 
 
 class StoragePolicy(Struct, frozen=True):
@@ -94,7 +96,7 @@ class Stored(Struct, frozen=True):
     `retain_until` (Unix seconds) it cannot be removed. `redated`: its time was out of range, and the nearest one is
     stored. `growing`: it is stored up to the size that it had when it was opened. `metadata_changed`: its time or
     permission bits differ from those stored before with the same bytes; if it is `unchanged`, the old ones are still
-    stored. `version` is the permanent id of the version.
+    stored. `version` is the permanent id of the version. Unless it is `local`, only other nodes have its content.
     """
 
     key: str
@@ -113,6 +115,7 @@ class Stored(Struct, frozen=True):
     growing: bool = False
     metadata_changed: bool = False
     version: str = ""
+    local: bool = True
 
     @classmethod
     def of(cls, version: VersionEntry, durable: int, known_by: int | None = None, *, new_bytes: int = 0) -> Stored:
@@ -133,7 +136,7 @@ class Stored(Struct, frozen=True):
     @classmethod
     def kept(cls, version: VersionEntry, copies: VersionCopies) -> Stored:
         """Return the outcome for a key that has the same bytes already."""
-        stored = cls.of(version, copies.durable)
+        stored = replace(cls.of(version, copies.durable), local=not copies.offloaded)
         return replace(stored, unchanged=True, wanted=copies.wanted, offline=copies.offline, away=copies.away)
 
 
@@ -165,7 +168,8 @@ def check_put_key(key: str) -> None:
 class Batches:
     """Splits jobs into batches that are recorded together; a repeated key begins a new batch."""
 
-    def __init__(self, jobs: Iterable[Job]) -> None:
+    def __init__(self, jobs: Iterable[Job], size_max: int | None = None) -> None:
+        self._size_max = size_max
         self._jobs = iter(jobs)
         self._over: Job | None = None
 
@@ -173,7 +177,7 @@ class Batches:
         """Return the next batch; nothing at the end. Yields to other tasks often, since finding files takes time."""
         batch: dict[str, Job] = {}
         size = 0
-        while len(batch) < BATCH_FILES and size < BATCH_BYTES:
+        while len(batch) < BATCH_FILES and size < (self._size_max or BATCH_BYTES):
             job, self._over = self._over or next(self._jobs, None), None
             if job is None:
                 break

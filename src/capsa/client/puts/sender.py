@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
 from typing import Final, ParamSpec, TypeAlias, TypeVar
@@ -16,6 +16,7 @@ from capsa.client.link import HomeLink
 from capsa.client.puts.jobs import Job, Progress, PutOptions, StoragePolicy, Stored
 from capsa.client.puts.journal import Journal, OpenPut
 from capsa.client.puts.sealer import Block, Chunk, FileSealer, SealedFile, SealOptions, seal_small
+from capsa.client.puts.shedder import Shedder
 from capsa.client.puts.sources import Source
 from capsa.client.puts.upload import BUFFERS, Buffers, Signer, Upload, keep_small
 from capsa.core.batches import MEASURED_SECONDS, batch_at
@@ -99,6 +100,7 @@ class Sender:
         link: HomeLink,
         signer: Signer,
         journal: Journal,
+        shedder: Shedder,
         *,
         workers: Workers,
         clock: Clock,
@@ -109,6 +111,7 @@ class Sender:
         self._workers = workers
         self._clock = clock
         self._journal = journal
+        self._shedder = shedder
         self._shape = shape
         self._buffers = Buffers(BUFFERS, sealed_size(shape.chunk_size))
         self._per_message = 1
@@ -224,7 +227,8 @@ class Sender:
                 ask_first=task.opening.job.repeatable,
                 per_message=self._per_message,
             ) as upload:
-                await self._send_chunks(sealer, upload, progress, stream=not task.opening.job.repeatable)
+                shed = None if options.local_copy else partial(self._shedder.make_room, upload, task.opening.claim)
+                await self._send_chunks(sealer, upload, progress, shed, stream=not task.opening.job.repeatable)
                 while opened.source.growing and await self._sealing(sealer.prove):
                     pass
                 file = await self._sealing(sealer.finish)
@@ -236,7 +240,15 @@ class Sender:
         key, sent = task.opening.job.key, replace(file, pages=())
         return Draft(key, task.policy, sent, item, upload.blocks, upload.new_bytes, upload.durable, upload.parts)
 
-    async def _send_chunks(self, sealer: FileSealer, upload: Upload, progress: Progress, *, stream: bool) -> None:
+    async def _send_chunks(
+        self,
+        sealer: FileSealer,
+        upload: Upload,
+        progress: Progress,
+        shed: Callable[[], Awaitable[None]] | None,
+        *,
+        stream: bool,
+    ) -> None:
         """Encrypt and send each batch of chunks while the next one is read, so that two cores share the work.
 
         The chunks of a slow `stream` do not wait for each other.
@@ -247,6 +259,8 @@ class Sender:
             return min(upload.per_message, batch_at(rate.at(now()))) if stream else upload.per_message
 
         async def send(chunks: Sequence[Chunk]) -> None:
+            if shed is not None:
+                await shed()
             buffers = await self._buffers.take(len(chunks))
             try:
                 blocks, pages = await self._workers.run(Lane.CIPHER, sealer.seal, chunks, buffers)

@@ -181,6 +181,14 @@ class Upload:
         for page in pages:
             self.add([Block(page.id, memoryview(page.block))])
 
+    async def claim_above(self, size: int) -> bool:
+        """Claim the blocks that were added, if they have `size` bytes or half fill a part; return whether they did."""
+        if sum(self._sizes) < size and 2 * len(self._ids) < self._part_blocks:
+            return False
+        sends, self._under_way = self._under_way, []
+        await self._claim_part(self.take_item(), sends)
+        return True
+
     def take_item(self) -> ClaimItem:
         """Return the blocks that no part claims yet; after the context, they are claimed with those of others."""
         item = ClaimItem(self._claim, self._copies, self._retain_until, tuple(self._ids), tuple(self._sizes))

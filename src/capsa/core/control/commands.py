@@ -15,7 +15,7 @@ from capsa.core.control import catalog, claims, copies, members, status
 from capsa.core.control.status import Away
 from capsa.core.copies import grades
 from capsa.core.copies.departure import Leave, LeaveReply
-from capsa.core.copies.offload import Offload, OffloadReply
+from capsa.core.copies.offload import Offload, OffloadReply, RoomReply, TellRoom
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
 from capsa.core.messages import (
     LIST_MAX,
@@ -540,6 +540,7 @@ _REPLIES: Replies = {
     ChangeChain: Done,
     Leave: LeaveReply,
     Offload: OffloadReply,
+    TellRoom: RoomReply,
     ChangeSecret: SecretChanged,
     Absent: AbsentReply,
     ListPublications: PublicationList,

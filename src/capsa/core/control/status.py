@@ -30,8 +30,11 @@ class NodeHolds(msgspec.Struct, frozen=True, array_like=True):
 
 
 class HoldersReply(Message, frozen=True, array_like=True):
+    """The nodes that have some of the blocks. If the home `sheds` files, these may want fewer copies."""
+
     code = 123
     nodes: Annotated[tuple[NodeHolds, ...], Meta(max_length=1024)]
+    sheds: bool = False
 
 
 class AwayLine(msgspec.Struct, frozen=True, array_like=True):

@@ -31,18 +31,19 @@ class HolderStatus(StrEnum):
 
 class ClaimRange(Struct, frozen=True):
     """The blocks of one claim within a claim part: `blocks` of them from index `first` on, each wanted on `copies`
-    nodes besides the home. If they are `offloaded`, one more node has them in the home's place."""
+    nodes besides the home. If they are `offloaded`, one more node has them in the home's place, unless `shed`."""
 
     claim: ClaimId
     first: int
     blocks: int
     copies: int
     offloaded: bool = False
+    shed: bool = False
 
     @property
     def redundancy(self) -> Redundancy:
         """Return the copies that each block should have."""
-        return Redundancy(self.copies, at_home=not self.offloaded)
+        return Redundancy(self.copies, at_home=not self.offloaded, shed=self.shed)
 
 
 def bits_of(indexes: Iterable[int]) -> int:

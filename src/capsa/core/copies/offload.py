@@ -1,12 +1,13 @@
 """Decide which blocks of an offloaded file stay at home, and the messages by which commands offload files.
 
 An offloaded file has its copies on other nodes alone: one more of them has it in the home's place. Its pages stay at
-home, so that `ls` and `info` work while no other node is online.
+home, so that `ls` and `info` work while no other node is online. A backup without a local copy *sheds* its files
+instead: no node takes the home's place, and only tiny blocks stay.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Set
+from collections.abc import Container, Mapping, Sequence, Set
 from enum import IntEnum
 from typing import TYPE_CHECKING, Annotated, Final
 
@@ -24,6 +25,8 @@ if TYPE_CHECKING:  # every command imports the messages here, and few need claim
 
 PAGE_BLOCK_SIZE_MAX: Final = sealed_size(PAGE_SIZE_MAX)
 """No page of a file is a larger block. The node cannot read which blocks are pages, so that all of this size stay."""
+TINY_SIZE_MAX: Final = 1024
+"""Blocks and files of up to so many bytes are not shed: the records of that would take nearly as much."""
 
 
 class OffloadStep(IntEnum):
@@ -35,6 +38,8 @@ class OffloadStep(IntEnum):
     """Delete the blocks at home that other nodes prove to have, and compact the store."""
     RETURN = 2
     """Fetch the blocks back, and count the home's copy again."""
+    SHED = 3
+    """Do as `SPREAD` and `FREE` without a further copy; where too few nodes prove theirs, the node does so later."""
 
 
 class Offload(Message, frozen=True, array_like=True):
@@ -61,6 +66,32 @@ class OffloadReply(Message, frozen=True, array_like=True):
     durable: Count = 0
     wanted: Count = 0
     away: Away = ()
+
+
+class TellRoom(Message, frozen=True, array_like=True):
+    """Ask how much the home can store. The reply is `RoomReply`; a node that knows this takes the step `SHED`."""
+
+    code = 178
+    claims: Annotated[tuple[Claim16, ...], Meta(max_length=1024)] = ()
+
+
+class RoomReply(Message, frozen=True, array_like=True):
+    """The bytes until the disk refuses blocks, the nodes that take some, and whether any of the claims is shed."""
+
+    code = 179
+    room: Count
+    takers: Count
+    shed: bool
+
+
+def window_size(room: int) -> int:
+    """Return the bytes that a put stores before it sheds them. Two windows, and their compaction, must fit `room`."""
+    return max(1, min(room // 8, 256 * 1024 * 1024))
+
+
+def is_copy_of(blocks: Sequence[BlockId], others: Container[BlockId]) -> bool:
+    """Whether blocks are among `others`, but for the new root page of a file that is copied or moved."""
+    return sum(block in others for block in blocks) >= max(1, len(blocks) - 1)
 
 
 def freed_blocks(part: ClaimPart, offloaded: Set[ClaimId], page_size: int) -> dict[BlockId, int]:

@@ -73,6 +73,7 @@ class ClaimHandlers(Component):
         self._liveness = peers.liveness
         self._gossiper = peers.gossiper
         self._replicator = replication.replicator
+        self._offloader = replication.offloader
         self.handlers: Handlers = {
             TellBlocks: self._tell_blocks,
             Adopt: self._adopt,
@@ -110,6 +111,7 @@ class ClaimHandlers(Component):
         elsewhere = {part.items[index].claim for index in message.elsewhere}
         if not message.listed:
             elsewhere &= lacking
+        elsewhere |= (shed := await self._offloader.follow(part, lacking | elsewhere))
         if damaged := lacking - elsewhere:
             lost = {block for block, _, item in part.blocks if item.claim in damaged}
             await self._store.quarantine(sorted(lost & missing))  # they are fetched as damaged blocks are
@@ -117,10 +119,13 @@ class ClaimHandlers(Component):
             await self._gossiper.catch_up()  # a node that has just started knows no holder yet
         replicate = self._replicator.replicate if message.wait else self._replicator.replicate_later
         durable = await replicate(part, elsewhere)
-        if message.listed and elsewhere:  # unlike a snapshot's, these come home if too few others have them
+        if message.listed and (elsewhere := elsewhere - await self._replicator.shed_claims(part.digest)):
+            # unlike a snapshot's, these come home if too few others have them
             sizes = {claim: tuple(freed_blocks(part, {claim}, self._config.page_size).values()) for claim in elsewhere}
             await self._on_disk(self._offloaded.add, part.digest, sizes, self._liveness.holders())
         found = [count - (item.claim in damaged) for item, count in zip(part.items, durable, strict=True)]
+        # Commands count a copy at home: that of a shed file is in its folder.
+        found = [count + (count > 0 and item.claim in shed) for item, count in zip(part.items, found, strict=True)]
         return Committed(tuple(found)), ()
 
     async def _batch_claims(self, session: Session, message: BatchClaims, payload: memoryview) -> Answer:

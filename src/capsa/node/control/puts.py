@@ -36,6 +36,7 @@ class PutHandlers(Component):
         self._uplink = replication.sender.uplink
         self._arrivals = replication.arrivals
         self._replicator = replication.replicator
+        self._offloader = replication.offloader
         self._releases = replication.releases
         self._collector = maintenance.collector
         self._active = maintenance.active_puts
@@ -70,6 +71,7 @@ class PutHandlers(Component):
     async def _keep(self, session: Session, message: c.Keep, payload: memoryview) -> Answer:
         blocks = unpack(message.ids, message.sizes, payload)
         missing = self._arrivals.new(await self._store.missing([block for block, _ in blocks]))
+        missing -= await self._offloader.find_shed(sorted(missing))
         new = tuple(index for index, (block, _) in enumerate(blocks) if block in missing)
         claim = ClaimId(message.claim)
         self._active.add(session, [claim])
@@ -91,7 +93,7 @@ class PutHandlers(Component):
         if part.owner != self._config.owner:
             raise RefusedError("This home stores only claims of its own owner.")
         missing = await self._store.missing([block for block, _, _ in part.blocks])
-        if missing:
+        if missing and not await self._offloader.complete(part, missing):
             raise ChangedError(f"{len(missing)} blocks of this claim did not reach the home.", "Put the file again.")
         await self._store.claim(part)
         if await self._store.missing([block for block, _, _ in part.blocks]):  # before the claim kept them, none was

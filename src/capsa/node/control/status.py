@@ -201,7 +201,7 @@ class StatusHandlers(Component):
         lines += [
             q.NodeHolds(node, tuple(i for i in range(len(blocks)) if node in found.holders[i])) for node in others
         ]
-        return q.HoldersReply(tuple(line for line in lines if line.indexes)), ()
+        return q.HoldersReply(tuple(line for line in lines if line.indexes), self._state.offloaded.may_have_shed), ()
 
     async def _probe(self, session: Session, message: q.Probe, payload: memoryview) -> Answer:
         outcome, detail = await self._peers.routes.probe(message.address, NodeId(message.node))

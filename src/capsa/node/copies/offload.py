@@ -2,25 +2,27 @@
 
 A block is deleted here only after as many nodes as there should be copies proved, at that moment, that they hold it.
 Before that, the claims are noted as offloaded (`capsa.node.state.offloaded`), so that what is lost elsewhere from then
-on is made again there. A node that dies in between frees the blocks at its next start.
+on is made again there. A node that dies in between frees the blocks at its next start. Claims that are to be
+shed wait at home until their copies are proven, and are not fetched back when they lack some: they may not fit.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence, Set
 from contextlib import suppress
 from typing import Final
 
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
+from capsa.core.copies import offload
 from capsa.core.copies.holder_status import SILENT
 from capsa.core.copies.offload import Offload, OffloadReply, OffloadStep, freed_blocks, strictest
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError
+from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError, UnreachableError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.blocks.fetcher import Fetcher
@@ -33,6 +35,7 @@ from capsa.node.peers.stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.state.copies import PartRange
 from capsa.node.state.tables import EMPTIED, REFILLING
+from capsa.stores.wrappers.quota import FULL_PERCENT
 
 _log = logging.getLogger(__name__)
 _STEP_SECONDS: Final = 300.0
@@ -72,7 +75,7 @@ class Offloader(Component):
         """The part whose blocks other nodes are proving: none of them may delete any now."""
         self.in_doubt = frozenset[BlockId]()
         """Blocks that may be about to be deleted here: another computer of the owner must not rely on them now."""
-        self.handlers: Handlers = {Offload: self._offload}
+        self.handlers: Handlers = {Offload: self._offload, offload.TellRoom: self._tell_room}
 
     async def run(self) -> None:
         """Free what an earlier process left, or a rebuilt index found again, and fetch back what others cannot keep."""
@@ -84,7 +87,10 @@ class Offloader(Component):
             for digest in await self._on_disk(self._offloaded.parts):
                 with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched from other nodes
                     async with self._turn:
-                        await self._free(await self._storage.load_part(digest))
+                        part = await self._storage.load_part(digest)
+                        if self._offloaded.may_have_shed:
+                            await self._shed(part, await self._on_disk(self._copies.under_replicated_claims, digest))
+                        await self._free(part)
         except CapsaError as error:
             _log.warning("offloaded files are still on this disk: %s", error.message)
         await self._return_short()
@@ -97,8 +103,8 @@ class Offloader(Component):
             if self._replicator.tried_in_vain(digest):
                 lacking = await self._on_disk(self._copies.under_replicated_claims, digest)
                 offloaded = await self._on_disk(self._offloaded.of_part, digest)
-                adopted = await self._on_disk(self._offloaded.adopted, digest)
-                short |= (offloaded - adopted) & set(lacking)
+                absent = await self._on_disk(self._offloaded.never_here, digest)
+                short |= (offloaded - absent) & set(lacking)
         for digest in parts if short else ():
             async with self._turn:
                 if claims := short & await self._on_disk(self._offloaded.of_part, digest):
@@ -107,10 +113,16 @@ class Offloader(Component):
 
     # --- for commands
 
+    async def _tell_room(self, session: Session, message: offload.TellRoom, payload: memoryview) -> Answer:
+        room, shed = await self._store.room_to_spare(FULL_PERCENT), await self._shedding(message.claims)
+        return offload.RoomReply(room, len(self._placement.takers()), bool(shed)), ()
+
     async def _offload(self, session: Session, message: Offload, payload: memoryview) -> Answer:
         ranges = await self._on_disk(self._copies.ranges, message.claims, message.part, 0, LIST_MAX)
         if not ranges:
-            freed = await self._store.compact() if message.step is OffloadStep.FREE else 0
+            freed = await self._store.compact() if message.step in (OffloadStep.FREE, OffloadStep.SHED) else 0
+            if message.step is OffloadStep.SHED and not freed:
+                await self._segments.seal_above(offload.window_size(await self._store.room_to_spare(FULL_PERCENT)) // 2)
             return OffloadReply(message.part if freed else 0), ()
         number, digest = ranges[0].part, ranges[0].digest
         ranges = [one for one in ranges if one.part == number]
@@ -128,6 +140,11 @@ class Offloader(Component):
                     case OffloadStep.RETURN:
                         await self._fetch_back(part, claims)
                         return OffloadReply(number + 1, size), ()
+                    case OffloadStep.SHED:
+                        statuses = self._liveness.holders()
+                        await self._on_disk(self._offloaded.begin_shedding, part, claims, frozenset(), statuses)
+                        found = await self._shed(part)
+                        return self._reply(message, number + 1, size, found, part, (await self._free(part))[0]), ()
         except TimeoutError:
             return OffloadReply(number), ()
 
@@ -143,6 +160,7 @@ class Offloader(Component):
         """Tell which claims too few nodes have; `found` is how many proved to have each block that lacks some."""
         places = {claim: place for place, claim in enumerate(message.claims)}
         short = {places[item.claim] for index in found if (item := part.blocks[index][2]).claim in places}
+        shed = set(message.claims) if message.step is OffloadStep.SHED else set()
         worst = min(found, key=lambda index: found[index] - _offloaded(part, index).wanted, default=None)
         offline = [node for node, status in self._liveness.holders().items() if status in SILENT]
         return OffloadReply(
@@ -151,7 +169,7 @@ class Offloader(Component):
             freed,
             tuple(sorted(short)),
             durable=0 if worst is None else found[worst],
-            wanted=0 if worst is None else _offloaded(part, worst).wanted,
+            wanted=0 if worst is None else _offloaded(part, worst, shed).wanted,
             away=tuple(self._liveness.away(offline)) if short else (),
         )
 
@@ -178,6 +196,19 @@ class Offloader(Component):
             self._relied_on = b""
         return short
 
+    async def _shed(self, part: ClaimPart, without: Collection[ClaimId] = ()) -> dict[int, int]:
+        """Note those waiting claims of a part as shed whose copies are proven now; return as `_spread` does."""
+        if not (waiting := (await self._on_disk(self._offloaded.waiting, part.digest)).difference(without)):
+            return {}
+        proven = await self._prove(part, [i for i, (_, _, item) in enumerate(part.blocks) if item.claim in waiting])
+        short = {
+            index: nodes for index, nodes in proven.items() if not _offloaded(part, index, waiting).may_drop(nodes)
+        }
+        ready = waiting - {part.blocks[index][2].claim for index in short}
+        await self._on_disk(self._offloaded.end_waiting, part.digest, ready, self._liveness.holders())
+        await self._segments.settle_pending()  # small files came under one claim
+        return short
+
     async def _free(self, part: ClaimPart) -> tuple[int, dict[int, int]]:
         """Delete the blocks of a part that only offloaded claims keep, and that all wanted nodes prove to have now.
 
@@ -185,7 +216,8 @@ class Offloader(Component):
         """
         claims = await self._on_disk(self._offloaded.of_part, part.digest)
         sizes = freed_blocks(part, claims, self._config.page_size)
-        wanted, keeping = await self._unneeded(list(sizes))
+        sizes |= freed_blocks(part, await self._replicator.shed_claims(part.digest), offload.TINY_SIZE_MAX)
+        wanted, keeping = await self._unneeded(list(sizes), waiting=True)
         if not wanted:
             return 0, {}
         places = {block: index for index, block in enumerate(part.ids) if block in wanted}
@@ -199,14 +231,44 @@ class Offloader(Component):
         short = {index: proven[index] for block, index in places.items() if not wanted[block].may_drop(proven[index])}
         return sum(sizes[block] for block in free), short
 
-    async def _unneeded(self, blocks: Sequence[BlockId]) -> tuple[dict[BlockId, Redundancy], set[ClaimId]]:
+    async def _unneeded(
+        self, blocks: Sequence[BlockId], *, waiting: bool = False
+    ) -> tuple[dict[BlockId, Redundancy], set[ClaimId]]:
         """Return those blocks here, or damaged here, that only offloaded claims keep, with the copies that each
-        should have; and these claims."""
+        should have; and these claims. With `waiting`, so do claims that are still to be shed."""
         kept_by = await self._segments.claims_on(blocks, self._config.owner)
         claims = sorted(set[ClaimId]().union(*kept_by.values()))
         whole = await self._on_disk(self._offloaded.whole, claims)
+        whole |= await self._shedding(claims) if waiting else {}
         found = {block: wanted for block, some in kept_by.items() if (wanted := strictest(some, whole)) is not None}
         return found, set(whole)
+
+    async def _shedding(self, claims: Sequence[bytes]) -> dict[ClaimId, Redundancy]:
+        return await self._on_disk(self._offloaded.shedding, claims) if self._offloaded.may_have_shed else {}
+
+    async def find_shed(self, blocks: Sequence[BlockId]) -> set[BlockId]:
+        """Return those blocks that belong to claims that are shed, or wait for that."""
+        if not blocks or not self._offloaded.may_have_shed:
+            return set()
+        covering = await self._segments.covering(blocks, self._config.owner)
+        shedding = await self._shedding(sorted({claim for _, claim in covering}))
+        return {block for block, claim in covering if claim in shedding}
+
+    async def follow(self, part: ClaimPart, absent: Set[ClaimId]) -> set[ClaimId]:
+        """Shed the new claims of snapshots and moves on shed files, too; return the `absent` ones of them."""
+        shed = await self.find_shed(part.ids)
+        claims = {item.claim for item in part.items if item.copies and offload.is_copy_of(item.ids, shed)}
+        if claims:
+            await self._on_disk(self._offloaded.expect_shed, part, claims, absent, self._liveness.holders())
+        return claims & set(absent)
+
+    async def complete(self, part: ClaimPart, missing: Sequence[BlockId]) -> bool:
+        """Fetch the `missing` blocks of a new part if all were shed while a put counted on them; return if so."""
+        if not (shed := await self.find_shed(missing)).issuperset(missing):
+            return False
+        blocks = [(block, item.claim) for block, _, item in part.blocks if block in shed]
+        silent = (NotFoundError, UnreachableError)
+        return not await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=silent)
 
     async def take_back(self, part: ClaimPart, claims: set[ClaimId]) -> None:
         """Keep those of these claims of a part at home again that were offloaded."""
@@ -251,13 +313,14 @@ class Offloader(Component):
             raise refused
         needed = [i for i in indexes if i < len(part.blocks) and part.blocks[i][2].claim in claims]
         held, takers = await self._on_disk(self._copies.held, digest), self._placement.takers()
+        shed = await self._replicator.shed_claims(digest)
         for index in needed:
             possible = takers.union(other for other, bits in held.items() if bits >> index & 1) - {node}
-            if not _offloaded(part, index).may_drop(len(possible)):
+            if not _offloaded(part, index, shed).may_drop(len(possible)):
                 raise refused  # no node could take its place: its copy stays, and goes on counting
         await self._auditor.given_up(node, digest, indexes, at_once=False)
         proven = await self._prove(part, needed, without=node)
-        if any(not _offloaded(part, index).may_drop(proven[index]) for index in needed):
+        if any(not _offloaded(part, index, shed).may_drop(proven[index]) for index in needed):
             raise refused
 
     async def _prove(self, part: ClaimPart, indexes: Sequence[int], without: NodeId | None = None) -> dict[int, int]:
@@ -269,6 +332,7 @@ class Offloader(Component):
         return {index: len(found.holders[index]) for index in indexes}
 
 
-def _offloaded(part: ClaimPart, index: int) -> Redundancy:
+def _offloaded(part: ClaimPart, index: int, shed: Collection[bytes] = ()) -> Redundancy:
     """Return the copies that a block should have while it is not at home."""
-    return Redundancy(part.blocks[index][2].copies, at_home=False)
+    item = part.blocks[index][2]
+    return Redundancy(item.copies, at_home=False, shed=item.claim in shed)

@@ -134,6 +134,10 @@ class Replicator(Component):
         """Whether copies of a part were missing after the last attempt, and no node is there that may take them."""
         return part in self._asked and part not in self._replicating and not self._can_gain(part)
 
+    async def shed_claims(self, digest: bytes) -> set[ClaimId]:
+        """Return the offloaded claims of a part that want no copy in place of the home's."""
+        return await self._on_disk(self._offloaded.shed, digest) if self._offloaded.may_have_shed else set()
+
     # --- when a part is signed
 
     async def replicate(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:
@@ -216,8 +220,9 @@ class Replicator(Component):
         Returns the nodes that could be asked last, without those that came back later.
         """
         part, statuses = delivery.part, self._liveness.holders()
+        shed = await self.shed_claims(part.digest)
         wanted = {
-            index: Redundancy(item.copies, at_home=item.claim not in offloaded)
+            index: Redundancy(item.copies, at_home=item.claim not in offloaded, shed=item.claim in shed)
             for index, (_, _, item) in enumerate(part.blocks)
             if item.claim in claims
         }
@@ -310,7 +315,7 @@ class Replicator(Component):
             return 0
         claims = await self._on_disk(self._copies.under_replicated_claims, digest)
         counting = self._without_lost(await self._on_disk(self._copies.held, digest)).values()
-        offloaded = await self._on_disk(self._offloaded.of_part, digest)
+        offloaded = await self._on_disk(self._offloaded.of_part, digest) - await self.shed_claims(digest)
         return missing_size(part, claims, counting, takers=len(self._placement.takers()), offloaded=offloaded)
 
     def _attended(self, digest: bytes, times: int) -> None:

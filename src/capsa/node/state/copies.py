@@ -38,9 +38,12 @@ CREATE INDEX IF NOT EXISTS offloaded_by_part ON offloaded(part);
 """
 
 _COUNTED: Final = "copies counted"
+SHED: Final = -2
+WAITING: Final = -3
+"""In place of a size in `offloaded`: the claim is shed; it is at home, and is shed once others prove their copies."""
 _RANGE: Final = """
 claims.claim, first, claims.blocks, copies,
-    EXISTS (SELECT 1 FROM offloaded WHERE offloaded.claim = claims.claim AND offloaded.part = claims.part)
+    (SELECT size FROM offloaded WHERE offloaded.claim = claims.claim AND offloaded.part = claims.part)
 """
 _CLAIMS_OF: Final = f"SELECT {_RANGE} FROM claims WHERE part=?"
 _ASKED: Final = f"""
@@ -55,9 +58,9 @@ _HELD: Final = """
 SELECT part, node, held FROM receipts WHERE part IN
     (SELECT part FROM carray(?1) AS asked CROSS JOIN claims ON claim = asked.value)
 """
-_ALONE: Final = """
+_ALONE: Final = f"""
 SELECT claim FROM short WHERE durable<=1 UNION SELECT claim FROM claims WHERE copies=0
-    EXCEPT SELECT claim FROM offloaded UNION SELECT claim FROM short WHERE durable=0
+    EXCEPT SELECT claim FROM offloaded WHERE size<>{WAITING} UNION SELECT claim FROM short WHERE durable=0
 """
 _HELD_BY: Final = """
 SELECT DISTINCT digest FROM carray(?1) AS asked CROSS JOIN receipts ON node = asked.value JOIN parts ON number = part
@@ -396,9 +399,10 @@ class CopyRecords:
 
 
 def _range(line: Sequence[apsw.SQLiteValue]) -> ClaimRange:
-    claim, first, blocks, copies, offloaded = line
+    claim, first, blocks, copies, size = line
+    offloaded = size not in (None, WAITING)
     assert isinstance(claim, bytes)
-    return ClaimRange(ClaimId(claim), int(str(first)), int(str(blocks)), int(str(copies)), bool(offloaded))
+    return ClaimRange(ClaimId(claim), int(str(first)), int(str(blocks)), int(str(copies)), offloaded, size == SHED)
 
 
 def _packed(bits: int) -> bytes:

@@ -2,12 +2,12 @@
 
 That is noted for each part of a claim, once as many other nodes have proven its blocks, and before any is deleted here.
 *Adopted* claims are offloaded from the start: another device stored their blocks, and none belongs here, unless
-they are inherited and lack copies (`capsa.node.copies.inheritance`).
+they are inherited and lack copies (`capsa.node.copies.inheritance`). *Shed* claims want no copy in place of the home's.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Mapping, Sequence
+from collections.abc import Collection, Container, Mapping, Sequence, Set
 from typing import Final
 
 from capsa.core.claims import ClaimPart
@@ -15,7 +15,7 @@ from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import ClaimId, NodeId
-from capsa.node.state.copies import CopyRecords
+from capsa.node.state.copies import SHED, WAITING, CopyRecords
 from capsa.node.state.database import Database, durably
 
 _ADOPTED: Final = -1
@@ -25,9 +25,10 @@ _PUT: Final = """
 INSERT OR REPLACE INTO offloaded SELECT part, claim, ?3, ?4 FROM claims JOIN parts ON number = part
     WHERE digest=?1 AND claim=?2
 """
-_WHOLE: Final = """
-SELECT claim, max(copies) FROM carray(?1) AS asked CROSS JOIN claims ON claim = asked.value GROUP BY claim
-    HAVING count(*) = (SELECT count(*) FROM offloaded WHERE offloaded.claim = asked.value)
+_COPIES: Final = f"""
+SELECT claim, max(copies), min(size IS {SHED} OR size IS {WAITING} OR size IS NULL)
+    FROM carray(?1) AS asked CROSS JOIN claims ON claim = asked.value LEFT JOIN offloaded USING (claim, part)
+    GROUP BY claim HAVING
 """
 
 
@@ -37,6 +38,12 @@ class OffloadedClaims:
     def __init__(self, database: Database, copies: CopyRecords) -> None:
         self.database = database
         self._copies = copies
+        self.may_have_shed = False
+        """Whether any claim may be shed, or wait for that: homes without one are spared the queries."""
+
+    def open(self) -> None:
+        """Look whether any claim is shed, once the tables exist."""
+        self.may_have_shed = bool(self.database.rows("SELECT 1 FROM offloaded WHERE size<=? LIMIT 1", SHED))
 
     @durably
     def expect(
@@ -48,10 +55,39 @@ class OffloadedClaims:
     ) -> None:
         """Do as `CopyRecords.expect`; the blocks of claims in `elsewhere` need not be here."""
         self._copies.expect(part, statuses, without)
-        adopted = [(part.digest, item.claim, 0, _ADOPTED) for item in part.items if item.claim in elsewhere]
-        if adopted:
-            self.database.each(_PUT, adopted)
-            self._copies.recount([part.digest], statuses)
+        if adopted := {item.claim for item in part.items if item.claim in elsewhere}:
+            self._mark(part.digest, adopted - self.shed(part.digest), _ADOPTED, statuses)
+
+    @durably
+    def begin_shedding(
+        self, part: ClaimPart, claims: Set[ClaimId], absent: Set[ClaimId], statuses: Mapping[NodeId, HolderStatus]
+    ) -> None:
+        """Let claims of a part wait to be shed; those that are `absent` from this home, or adopted, are shed at once.
+
+        Claims that want no copies, or were offloaded with a further one, stay as they are.
+        """
+        self.may_have_shed = True
+        claims = {item.claim for item in part.items if item.copies} & claims
+        self._mark(part.digest, claims & (absent | self.adopted(part.digest)), SHED, statuses)
+        self._mark(part.digest, claims - self.of_part(part.digest), WAITING, statuses)
+
+    @durably
+    def expect_shed(
+        self, part: ClaimPart, claims: Set[ClaimId], absent: Set[ClaimId], statuses: Mapping[NodeId, HolderStatus]
+    ) -> None:
+        """Do as `begin_shedding` with claims of a part whose copies are not counted yet."""
+        self._copies.expect(part, statuses, {item.claim for item in part.items} - claims)
+        self.begin_shedding(part, claims, absent, statuses)
+
+    @durably
+    def end_waiting(self, digest: bytes, claims: Set[ClaimId], statuses: Mapping[NodeId, HolderStatus]) -> None:
+        """Shed claims of a part, whose copies other nodes have proven."""
+        self._mark(digest, claims, SHED, statuses)
+
+    def _mark(self, digest: bytes, claims: Set[ClaimId], mark: int, statuses: Mapping[NodeId, HolderStatus]) -> None:
+        if claims:
+            self.database.each(_PUT, [(digest, claim, 0, mark) for claim in sorted(claims)])
+            self._copies.recount([digest], statuses)
 
     @durably
     def add(
@@ -73,13 +109,27 @@ class OffloadedClaims:
 
     def of_part(self, digest: bytes) -> set[ClaimId]:
         """Return the offloaded claims of a part."""
-        sql = "SELECT claim FROM offloaded JOIN parts ON number = part WHERE digest=?"
-        return {ClaimId(claim) for claim in self.database.blobs(sql, digest)}
+        return self._find(digest, f"size<>{WAITING}")
 
     def adopted(self, digest: bytes) -> set[ClaimId]:
         """Return those of the offloaded claims of a part that are adopted."""
-        sql = "SELECT claim FROM offloaded JOIN parts ON number = part WHERE digest=? AND size=?"
-        return {ClaimId(claim) for claim in self.database.blobs(sql, digest, _ADOPTED)}
+        return self._find(digest, f"size={_ADOPTED}")
+
+    def shed(self, digest: bytes) -> set[ClaimId]:
+        """Return those that are shed."""
+        return self._find(digest, f"size={SHED}")
+
+    def never_here(self, digest: bytes) -> set[ClaimId]:
+        """Return those that are adopted or shed: not even their pages belong here, and they may not fit."""
+        return self._find(digest, f"size IN ({_ADOPTED}, {SHED})")
+
+    def waiting(self, digest: bytes) -> set[ClaimId]:
+        """Return the claims of a part that wait to be shed."""
+        return self._find(digest, f"size={WAITING}")
+
+    def _find(self, digest: bytes, condition: str) -> set[ClaimId]:
+        sql = f"SELECT claim FROM offloaded JOIN parts ON number = part WHERE digest=? AND {condition}"
+        return {ClaimId(claim) for claim in self.database.blobs(sql, digest)}
 
     @durably
     def add_batches(self, prefixes: Collection[bytes]) -> None:
@@ -99,5 +149,15 @@ class OffloadedClaims:
 
     def whole(self, claims: Sequence[bytes]) -> dict[ClaimId, Redundancy]:
         """Return those claims of which all parts are offloaded, and the copies that their blocks should have."""
-        rows = self.database.among(_WHOLE, claims)
-        return {ClaimId(claim): Redundancy(int(str(n)), at_home=False) for claim, n in rows if isinstance(claim, bytes)}
+        return self._wanted(claims, f"count(*) = total(size<>{WAITING})")
+
+    def shedding(self, claims: Sequence[bytes]) -> dict[ClaimId, Redundancy]:
+        """Return as `whole` does those of which any part is shed, or waits for that: a put may be signing more."""
+        return self._wanted(claims, f"min(size)<={SHED}")
+
+    def _wanted(self, claims: Sequence[bytes], condition: str) -> dict[ClaimId, Redundancy]:
+        return {
+            ClaimId(claim): Redundancy(int(str(copies)), at_home=False, shed=bool(shed))
+            for claim, copies, shed in self.database.among(_COPIES + condition, claims)
+            if isinstance(claim, bytes)
+        }

@@ -66,6 +66,7 @@ class State:
         self.offloaded = OffloadedClaims(self.database, self.copies)
         self.old_heads = OldHeads(self.database)
         self.database.write(self._prepare)
+        self.offloaded.open()
 
     def _prepare(self) -> None:
         [(version,)] = self.database.rows("PRAGMA user_version")

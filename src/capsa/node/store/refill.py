@@ -101,11 +101,11 @@ class Refiller(Component):
         node = self._config.node
         if part.home == node or not await self._on_disk(self._state.copies.unknown, [part.digest]):
             offloaded = await self._on_disk(self._state.offloaded.of_part, part.digest)
-            adopted = await self._on_disk(self._state.offloaded.adopted, part.digest)
+            absent = await self._on_disk(self._state.offloaded.never_here, part.digest)
             return [
                 (block, item.claim)
                 for block, size, item in part.blocks
-                if item.claim not in offloaded or (item.claim not in adopted and size <= self._config.page_size)
+                if item.claim not in offloaded or (item.claim not in absent and size <= self._config.page_size)
             ]
         return [
             (block, item.claim)

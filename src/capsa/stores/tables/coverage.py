@@ -19,6 +19,11 @@ SELECT blocks.id, owners.id, claim FROM carray(?) AS asked CROSS JOIN blocks ON 
     AND (segment <> 0 OR EXISTS (SELECT 1 FROM rot WHERE rot.number = blocks.number))
     AND NOT EXISTS (SELECT 1 FROM pending WHERE pending.number = blocks.number)
 """
+_COVERING: Final = """
+SELECT blocks.id, claim FROM carray(?) AS asked CROSS JOIN blocks ON blocks.number = asked.value
+    CROSS JOIN cover USING (number) CROSS JOIN items USING (item) CROSS JOIN owners USING (owner)
+    WHERE released = 0 AND owners.id = ?
+"""
 _RETAINED: Final = """
 SELECT blocks.id FROM carray(?) AS asked CROSS JOIN blocks ON blocks.number = asked.value WHERE segment <> 0
     AND EXISTS (SELECT 1 FROM cover CROSS JOIN items USING (item)
@@ -57,6 +62,11 @@ class Coverage:
             if signer != owner:
                 others.add(BlockId(block))
         return {block: claims for block, claims in found.items() if block not in others}
+
+    def covering(self, blocks: Sequence[BlockId], owner: OwnerId) -> list[tuple[BlockId, ClaimId]]:
+        """Return each of `blocks`, here or not, with each of an owner's claims on it that is not released."""
+        numbers = array("q", self._ids.find(blocks).values())
+        return list(self._db.execute(_COVERING, (apsw.carray(numbers), owner))) if numbers else []
 
     def retained(self, blocks: Sequence[BlockId], now: float) -> list[BlockId]:
         """Return those of `blocks` that are here and that a claim retains at Unix time `now`, released or not."""

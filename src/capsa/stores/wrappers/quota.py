@@ -60,10 +60,10 @@ class SpaceGuard(StoreWrapper):
         """Bytes free on the disk, as last looked."""
         return self._free
 
-    async def room_to_spare(self) -> int:
-        """Return how many bytes can be stored before the disk is 90 % used: the rest is left to new files."""
+    async def room_to_spare(self, percent: int = ROOM_AGAIN_PERCENT) -> int:
+        """Return how many bytes can be stored before the disk is so full; by default some is left to new files."""
         await self.look()
-        return max(0, self._total * ROOM_AGAIN_PERCENT // 100 - (self._total - self._free))
+        return max(0, self._total * percent // 100 - (self._total - self._free))
 
     async def open(self) -> None:
         await self._inner.open()

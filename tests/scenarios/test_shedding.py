@@ -1,0 +1,271 @@
+"""Puts without a local copy: the home's disk may be smaller than the folder, and the wanted copies are enough."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+
+import pytest
+
+from capsa.api.copies.holders import describe
+from capsa.api.copies.local_copy import wants_local_copy
+from capsa.api.copies.offload import offload
+from capsa.api.copies.verification import verify_copies
+from capsa.api.files.put import put_sources
+from capsa.api.files.sources import make_sources
+from capsa.api.snapshots.create import make_snapshot
+from capsa.client.files.moves import Route
+from capsa.client.puts.jobs import Job, PutOptions
+from capsa.client.puts.sources import Fingerprint
+from capsa.core.control.status import Status, StatusReply
+from capsa.errors import NoSpaceError, UnknownKindError
+from capsa.node.copies.offload import Offloader
+from capsa.testing.world.inspection import lose_store
+from capsa.testing.world.members import Content
+from capsa.testing.world.world import simulate
+from tests.scenarios.test_previews import Friends
+
+pytestmark = pytest.mark.gate
+MIB = 1024 * 1024
+FILM = 200_000
+REST = 30_000
+"""More than the catalog and other tiny blocks take."""
+
+
+class Family(Friends):
+    """Ann backs up a folder, in which no file was changed a moment ago."""
+
+    def write(self, **sizes):
+        for key, size in sizes.items():
+            self.files[key] = (self.world.chance.randbytes(size), 1)
+
+    async def back_up(self, **options):
+        def open_file(data, fingerprint):
+            source = Content(data)
+            source.fingerprint, source.mtime_ns = fingerprint, fingerprint.mtime_ns
+            self.read += 1
+            return source
+
+        jobs, self.read = [], 0
+        for key, (data, second) in self.files.items():
+            found = Fingerprint(len(data), second * 10**10, 1, 1, 1, 0o644)
+            jobs.append(Job(key, partial(open_file, data, found), len(data), fingerprint=found))
+        how = PutOptions(**{"local_copy": False, "new_version": True, **options})
+        stored = await self.at("ann", lambda home: home.files().put(jobs, how))
+        assert [one.error for one in stored] == [None] * len(jobs)
+        return {one.key: one for one in stored}
+
+    async def status(self, name="ann"):
+        return await self.at(name, lambda home: home.link.ask(Status(), StatusReply))
+
+    async def is_freed(self):
+        status = await self.status()
+        assert (status.underreplicated, status.damaged) == (0, 0)
+        return status.size_bytes < REST
+
+    async def check_content(self):
+        for key in self.files:
+            assert await self.can_read("ann", key)
+
+    def leave_free(self, size):
+        disk = self.circle.host("ann").disk
+        disk.capacity += size - disk.space()[0]
+        return disk
+
+    async def switch_on(self, name):
+        self.circle.start(name)
+        await self.circle.met()
+
+
+@pytest.fixture
+def among(tmp_path):
+    def run(names, *, copies=1, **settings):
+        def decorate(story):
+            async def main(world):
+                family = Family(world, tmp_path / "homes", names, copies, "")
+                family.files = {}
+                family.circle.change("ann", **settings)
+                await family.circle.gather()
+                await story(family)
+
+            simulate(main, 0)
+
+        return decorate
+
+    return run
+
+
+@pytest.mark.parametrize("sizes", [[20 * MIB], pytest.param([MIB] * 20, marks=pytest.mark.full), [60_000] * 300])
+def test_more_than_the_free_disk_is_stored_and_read_and_the_space_returns(among, sizes):
+    @among("ann ben", segment_size=64 * MIB)
+    async def story(net):
+        await net.put("ann", "kept", 12 * MIB)  # the newest segment is mostly live
+        disk = net.leave_free(14 * MIB)
+        net.write(**{f"file {number}": size for number, size in enumerate(sizes)})
+        stored = await net.back_up(wait=False)
+        assert {(one.local, one.durable, one.wanted) for one in stored.values()} == {(False, 1, 1)}
+        assert await net.can_read("ann", "file 0")
+        assert disk.space()[0] > 10 * MIB
+
+
+@pytest.mark.parametrize(("names", "copies"), [("ann ben", 1), ("ann ben cat dan", 3)])
+def test_the_wanted_copies_are_complete_for_every_command_and_nothing_comes_back(among, names, copies):
+    @among(names, copies=copies)
+    async def story(net):
+        net.write(film=FILM, note=40_000)
+        await net.back_up()
+        assert (await net.at("ann", make_snapshot)).complete
+        net.files["film"] = (net.files["film"][0], 2)
+        net.files["renamed"] = net.files["film"]
+        stored = await net.back_up()
+        assert stored["film"].metadata_changed and stored["renamed"].new_bytes < 1000
+        await net.at("ann", lambda home: home.files().mover.carry(Route("note", "moved", True)))
+        net.files["moved"] = net.files.pop("note")
+        await net.circle.host("ann").restart()
+        await net.circle.met()
+        await asyncio.sleep(200)
+        assert await net.is_freed()
+        again = await net.back_up(reread=True)
+        assert {(one.local, one.durable, one.wanted) for one in again.values()} == {(False, copies, copies)}
+        assert (await net.at("ann", describe, "film")).copies.complete
+        assert not (await net.at("ann", lambda home: verify_copies(home.files().recorder))).missing
+        await net.check_content()
+
+        await net.at("ann", offload, list(net.files), undo=True)
+        await asyncio.sleep(200)
+        for name in names.split()[1:]:
+            await net.circle.cut_power(name)
+        await net.check_content()
+
+
+def test_unchanged_files_leave_with_their_snapshots_unless_another_file_needs_them(among):
+    @among("ann ben")
+    async def story(net):
+        net.write(film=FILM, song=FILM, note=40_000)
+        await net.back_up(local_copy=True)
+        await net.at("ann", make_snapshot)
+        await net.put("ann", "twin", data=net.files["song"][0])
+        assert not any(one.local for one in (await net.back_up()).values())
+        assert not net.read
+        assert FILM < (await net.status()).size_bytes < FILM + REST
+        await net.circle.cut_power("ben")
+        assert await net.can_read("ann", "twin")
+
+
+def test_content_stays_while_a_holder_is_off_and_then_leaves_by_itself(among):
+    @among("ann ben cat", copies=2)
+    async def story(net):
+        await net.switch_off("cat")
+        net.write(film=FILM)
+        film = (await net.back_up())["film"]
+        assert (film.local, film.durable, film.wanted) == (True, 2, 3)
+        await net.at("ann", make_snapshot)
+        await asyncio.sleep(200)
+        assert (await net.status()).size_bytes > FILM
+        await net.switch_on("cat")
+        await asyncio.sleep(200)
+        assert await net.is_freed()
+
+
+def test_a_receipt_of_a_holder_that_is_off_frees_nothing(among):
+    @among("ann ben")
+    async def story(net):
+        net.write(film=FILM)
+        await net.back_up(local_copy=True)
+        await net.switch_off("ben")
+        assert (await net.back_up())["film"].local
+        await net.check_content()
+
+
+def test_a_disk_that_fills_while_the_holder_is_off_names_the_cause(among):
+    @among("ann ben")
+    async def story(net):
+        await net.switch_off("ben")
+        net.leave_free(8 * MIB)
+        net.write(film=10 * MIB)
+        with pytest.raises(NoSpaceError, match="until they are on 1 other node, and are on 0") as raised:
+            await net.back_up()
+        assert "online: ben" in raised.value.hint
+        await net.switch_on("ben")
+        assert not (await net.back_up())["film"].local
+
+
+def test_a_file_that_lacks_a_copy_is_not_fetched_back_and_one_that_is_lost_is_stored_again(among):
+    @among("ann ben cat", copies=2)
+    async def story(net):
+        async def wipe(name):
+            await net.circle.cut_power(name)
+            lose_store(net.circle.host(name))
+            net.circle.change(name, capacity=0)
+
+        net.write(film=FILM)
+        await net.back_up()
+        for name in ("cat", "ben"):
+            await wipe(name)
+            await net.switch_on(name)
+            await asyncio.sleep(400)
+            status = await net.status()
+            assert status.underreplicated and status.size_bytes < REST
+        await net.circle.cut_power("ben")
+        net.circle.change("ben", capacity=100 * MIB)
+        await net.switch_on("ben")
+        await asyncio.sleep(60)
+        await net.back_up()
+        await net.check_content()
+
+
+@pytest.mark.parametrize("why", ["no copies", "old node"])
+def test_nothing_leaves(among, monkeypatch, why):
+    async def unknown(*_):
+        raise UnknownKindError("This node does not know that command.")
+
+    if why == "old node":
+        monkeypatch.setattr(Offloader, "_tell_room", unknown)
+
+    @among("ann ben")
+    async def story(net):
+        net.write(film=FILM)
+        await net.back_up(local_copy=True, copies=0 if why == "no copies" else 1)
+        assert (await net.back_up(copies=0))["film"].local
+        await net.circle.cut_power("ben")
+        await net.check_content()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seconds", [0.02, 0.05, 0.1, 0.2, 0.4])
+def test_a_put_of_a_large_file_is_repeated_after_a_power_cut(among, seconds):
+    @among("ann ben")
+    async def story(net):
+        net.leave_free(14 * MIB)
+        data = net.world.chance.randbytes(10 * MIB)
+        net.files["film"] = (data + bytes(6 * MIB) + data, 1)
+        first = asyncio.create_task(net.back_up())
+        await asyncio.sleep(seconds)
+        first.cancel()
+        await net.circle.cut_power("ann")
+        await net.switch_on("ann")
+        assert not (await net.back_up())["film"].local
+        await net.check_content()
+
+
+def test_auto_counts_what_a_run_adds_and_stays_with_its_choice(among, tmp_path):
+    folder = tmp_path / "films"
+    folder.mkdir()
+    sources = make_sources([str(folder)], None, homes=[])
+
+    @among("ann ben")
+    async def story(net):
+        auto = partial(net.at, "ann", wants_local_copy, sources, "auto")
+        net.leave_free(6 * MIB)
+        (folder / "first").write_bytes(net.world.chance.randbytes(2 * MIB))
+        assert await auto()
+        await net.at("ann", put_sources, sources, PutOptions())
+        assert await auto(), "it is stored already"
+        (folder / "second").write_bytes(net.world.chance.randbytes(2 * MIB))
+        assert not await auto()
+        assert await net.at("ann", wants_local_copy, sources, "yes")
+        stored = await net.at("ann", put_sources, sources, PutOptions(local_copy=False))
+        assert [one.local for one in stored] == [False, False]
+        assert not await auto()
+        await net.at("ann", offload, ["films"], recursive=True, undo=True)
+        assert await auto()
