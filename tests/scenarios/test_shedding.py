@@ -17,6 +17,8 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.client.files.moves import Route
 from capsa.client.puts.jobs import Job, PutOptions
 from capsa.client.puts.sources import Fingerprint
+from capsa.core.control.commands import Commit
+from capsa.core.control.copies import Evict, Evicted
 from capsa.core.control.status import Status, StatusReply
 from capsa.errors import NoSpaceError, UnknownKindError
 from capsa.node.copies.offload import Offloader
@@ -30,6 +32,7 @@ MIB = 1024 * 1024
 FILM = 200_000
 REST = 30_000
 """More than the catalog and other tiny blocks take."""
+full = partial(pytest.param, marks=pytest.mark.full)
 
 
 class Family(Friends):
@@ -95,7 +98,7 @@ def among(tmp_path):
     return run
 
 
-@pytest.mark.parametrize("sizes", [[20 * MIB], pytest.param([MIB] * 20, marks=pytest.mark.full), [60_000] * 300])
+@pytest.mark.parametrize("sizes", [[5000, 20 * MIB], full([MIB] * 20), full([60_000] * 300)])
 def test_more_than_the_free_disk_is_stored_and_read_and_the_space_returns(among, sizes):
     @among("ann ben", segment_size=64 * MIB)
     async def story(net):
@@ -104,11 +107,12 @@ def test_more_than_the_free_disk_is_stored_and_read_and_the_space_returns(among,
         net.write(**{f"file {number}": size for number, size in enumerate(sizes)})
         stored = await net.back_up(wait=False)
         assert {(one.local, one.durable, one.wanted) for one in stored.values()} == {(False, 1, 1)}
-        assert await net.can_read("ann", "file 0")
+        assert (await net.at("ann", make_snapshot)).complete
+        assert await net.can_read("ann", "file 1")
         assert disk.space()[0] > 10 * MIB
 
 
-@pytest.mark.parametrize(("names", "copies"), [("ann ben", 1), ("ann ben cat dan", 3)])
+@pytest.mark.parametrize(("names", "copies"), [("ann ben", 1), full("ann ben cat dan", 3)])
 def test_the_wanted_copies_are_complete_for_every_command_and_nothing_comes_back(among, names, copies):
     @among(names, copies=copies)
     async def story(net):
@@ -177,6 +181,7 @@ def test_a_receipt_of_a_holder_that_is_off_frees_nothing(among):
         await net.check_content()
 
 
+@pytest.mark.full
 def test_a_disk_that_fills_while_the_holder_is_off_names_the_cause(among):
     @among("ann ben")
     async def story(net):
@@ -190,6 +195,7 @@ def test_a_disk_that_fills_while_the_holder_is_off_names_the_cause(among):
         assert not (await net.back_up())["film"].local
 
 
+@pytest.mark.full
 def test_a_file_that_lacks_a_copy_is_not_fetched_back_and_one_that_is_lost_is_stored_again(among):
     @among("ann ben cat", copies=2)
     async def story(net):
@@ -212,6 +218,50 @@ def test_a_file_that_lacks_a_copy_is_not_fetched_back_and_one_that_is_lost_is_st
         await asyncio.sleep(60)
         await net.back_up()
         await net.check_content()
+
+
+@pytest.mark.full
+def test_an_evicted_copy_moves_to_the_one_other_node(among):
+    @among("ann ben cat")
+    async def story(net):
+        await net.switch_off("cat")
+        net.write(film=FILM)
+        await net.back_up()
+        await net.switch_on("cat")
+        await net.at("ben", lambda home: home.link.ask(Evict((net.circle.members["ann"].keys.owner,)), Evicted))
+        await asyncio.sleep(600)
+        assert (await net.status("ben")).size_bytes < REST
+        assert await net.is_freed()
+        await net.check_content()
+
+
+@pytest.mark.full
+def test_a_put_that_counted_on_blocks_that_are_shed_meanwhile_succeeds(among):
+    @among("ann ben")
+    async def story(net):
+        net.write(film=3 * MIB)
+        await net.back_up(local_copy=True)
+        signing, shed = asyncio.Event(), asyncio.Event()
+
+        async def put_twin(home):
+            ask = home.link.ask
+
+            async def late(message, *rest):
+                if isinstance(message, Commit):
+                    signing.set()
+                    await shed.wait()
+                return await ask(message, *rest)
+
+            home.link.ask = late
+            job = Job("twin", lambda: opened.append(Content(net.files["film"][0])) or opened[-1], 3 * MIB)
+            return [one.error async for one in home.files().put([job])]
+
+        opened, twin = [], asyncio.create_task(net.at("ann", put_twin))
+        await signing.wait()
+        await net.back_up()
+        assert await net.is_freed()
+        shed.set()
+        assert await twin == [None] and len(opened) == 1
 
 
 @pytest.mark.parametrize("why", ["no copies", "old node"])

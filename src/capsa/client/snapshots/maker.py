@@ -391,17 +391,17 @@ class Claimer:
         lacking: set[ClaimId] = set()
         failed: set[ClaimId] = set()
         numbers: defaultdict[ClaimId, int] = defaultdict(int)
-        waiting: list[_Share] = []
+        waiting: dict[ClaimId, _Share] = {}
         blocks = 0
         async for share in self._shares(requests, failed):
-            is_there = waiting and waiting[-1].request is share.request  # a part names a claim once
+            is_there = share.request.claim in waiting  # a part names a claim once
             if is_there or blocks + len(share.ids) > PART_BLOCKS_MAX:
-                lacking |= await self._sign(waiting, numbers)
-                waiting, blocks = [], 0
-            waiting.append(share)
+                lacking |= await self._sign([*waiting.values()], numbers)
+                waiting, blocks = {}, 0
+            waiting[share.request.claim] = share
             blocks += len(share.ids)
         if waiting:
-            lacking |= await self._sign(waiting, numbers)
+            lacking |= await self._sign([*waiting.values()], numbers)
         await self._recorder.release(sorted(failed))
         return ClaimResult(len(lacking | failed), frozenset(failed))
 

@@ -58,7 +58,8 @@ class _Block(Struct, eq=False):
     @property
     def copies(self) -> CopyStatus:
         """Return how many copies there are; the home is a holder like any other here."""
-        return Redundancy(self.redundancy.copies, at_home=False).status(len(self.held | self.offline), len(self.held))
+        anywhere = Redundancy(self.redundancy.copies, at_home=False, shed=self.redundancy.shed)
+        return anywhere.status(len(self.held | self.offline), len(self.held))
 
 
 class Verifier(Component):
