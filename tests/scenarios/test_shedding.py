@@ -100,9 +100,9 @@ def among(tmp_path):
 
 @pytest.mark.parametrize("sizes", [[5000, 20 * MIB], full([MIB] * 20), full([60_000] * 300)])
 def test_more_than_the_free_disk_is_stored_and_read_and_the_space_returns(among, sizes):
-    @among("ann ben", segment_size=64 * MIB)
+    @among("ann ben", segment_size=64 * MIB, preallocation=0)
     async def story(net):
-        await net.put("ann", "kept", 12 * MIB)  # the newest segment is mostly live
+        await net.put("ann", "kept", 15 * MIB)  # the newest segment is mostly live
         disk = net.leave_free(14 * MIB)
         net.write(**{f"file {number}": size for number, size in enumerate(sizes)})
         stored = await net.back_up(wait=False)
