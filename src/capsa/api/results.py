@@ -123,13 +123,17 @@ class CopiedFile(StoredFile, frozen=True):
 
 
 class FetchedFile(Struct, frozen=True):
-    """A file that was fetched, and where it is now; `unchanged`: it was there already."""
+    """A file that was fetched, and where it is now; `unchanged`: it was there already.
+
+    `lacking` names what could not be restored of it, such as `owner ann`.
+    """
 
     key: str | None
     path: str
     size: int
     media_type: str
     unchanged: bool = False
+    lacking: tuple[str, ...] = ()
 
 
 class FailedFile(Struct, frozen=True):

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from capsa.client.gets import target_file
+from capsa.client.gets.attributes import Outfit
 from capsa.client.gets.group_commit import finish_all
 from capsa.client.gets.target_file import OpenTarget, UnnamedFile, may_be_unnamed
 from capsa.errors import CapsaError, RefusedError
@@ -38,7 +39,7 @@ def begun(target: Path, folder: int, content: bytes) -> UnnamedFile:
     """A file with its content, time and mode, which still has no name."""
     file = UnnamedFile(target, folder)
     file.write(content)
-    file.dress(mtime_ns=NOON_NS, mode=0o640)
+    file.dress(Outfit(NOON_NS, 0o640))
     return file
 
 

@@ -17,9 +17,10 @@ from capsa.api.runtime import ThreadWorkers
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.disk_paths import name_of
 from capsa.client.files.media import own_name
+from capsa.client.gets.attributes import AttributeRules
 from capsa.client.gets.origins import RestoredOrigins
 from capsa.client.gets.reader import FileReader, Writable, check_is_file
-from capsa.client.gets.restore import Order, Restored, Restorer, selected
+from capsa.client.gets.restore import Comparison, Order, Restored, Restorer, selected
 from capsa.client.publications.reader import OthersContents, open_shared
 from capsa.client.puts.jobs import Progress
 from capsa.client.puts.journal import Journal
@@ -32,11 +33,15 @@ from capsa.errors import NotFoundError, RefusedError
 
 
 class FetchedDetails(FetchedFile, frozen=True):
-    """A file, link or empty folder (`kind`) that was fetched in so many `seconds`; `place` is its path as given."""
+    """A file, link or empty folder (`kind`) that was fetched in so many `seconds`; `place` is its path as given.
+
+    A folder with files comes only for what it is `lacking`, and not `is_counted`.
+    """
 
     place: Path = Path()
     kind: str = ""
     seconds: float = 0.0
+    is_counted: bool = True
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -131,13 +136,17 @@ async def get_folder(
     overwrite: bool,
     all_links: bool = False,
     name: str = "",
+    numeric_ids: bool = False,
+    privileged: bool = False,
+    compared: Comparison | None = None,
     progress: Progress,
     begin: Callable[[str], None] = lambda key: None,
 ) -> AsyncGenerator[FetchedDetails | FailedFile, None]:
     """Fetch all that lies under a key, or a folder shared by its cap; a file that fails does not stop the rest.
 
     `all_links` also makes links that lead out of the folder, and is refused for another member's. `begin` is called
-    with the folder's key; in `target` it has this `name`, by default its own. Close the generator to end early.
+    with the folder's key; in `target` it has this `name`, by default its own. `numeric_ids` and `privileged` as in
+    `AttributeRules`; another member's attributes are never restored. Close the generator to end early.
     """
     contents: Contents
     if isinstance(asked, Cap):
@@ -150,7 +159,8 @@ async def get_folder(
         raise RefusedError("Links in another member's folder may lead anywhere.", "Leave out --all-links.")
     begin(selection.key)
     done: asyncio.Queue[Restored | None] = asyncio.Queue()
-    order = Order(selection, target, overwrite, done.put_nowait, progress, all_links, name)
+    rules = None if isinstance(contents, OthersContents) else AttributeRules(numeric_ids, privileged)
+    order = Order(selection, target, overwrite, done.put_nowait, progress, all_links, name, rules, compared)
     restorer = Restorer(connection.link, order, workers=connection.workers)
     origins = None if isinstance(contents, OthersContents) else await _begin_origins(connection, contents, order)
     # No task group: the caller may take each item in a task of its own.
@@ -192,7 +202,9 @@ def _result_of(restored: Restored) -> FetchedDetails | FailedFile:
         version.size,
         version.media_type,
         restored.unchanged,
+        restored.lacking,
         place=path,
         kind=version.kind.name.lower(),
         seconds=round(restored.seconds, 3),
+        is_counted=not version.is_folder_metadata,
     )

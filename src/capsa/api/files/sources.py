@@ -14,10 +14,12 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from capsa.client.files.disk_paths import part_of, status_of
+from capsa.client.puts.attributes import AttributeReader
 from capsa.client.puts.exclusions import Exclusions
+from capsa.client.puts.findings import Findings
 from capsa.client.puts.jobs import Job, Stored
-from capsa.client.puts.mounts import Borders, made_up_devices
-from capsa.client.puts.sources import FileSource, Fingerprint, Readable, StreamSource
+from capsa.client.puts.mounts import Borders, Mounts, made_up_devices
+from capsa.client.puts.sources import FileSource, Readable, StreamSource
 from capsa.client.puts.walk import Found, folder_id, shown, walk
 from capsa.errors import CapsaError, RefusedError, UsageError
 
@@ -42,6 +44,8 @@ class PutSources(Struct, frozen=True):
     streams: Sequence[Job] = ()
     unstored: set[tuple[int, int]] = field(default_factory=set)
     """Size and time of the files that a put did not store: a mirror keeps what may be their earlier names."""
+    findings: Findings | None = None
+    """Where a put notes what it meets, if a snapshot is to show just that."""
 
     @property
     def size(self) -> int | None:
@@ -76,6 +80,8 @@ class PutSources(Struct, frozen=True):
     def _found(self, path: str) -> Iterator[Found]:
         key = self.key_of(path)
         if is_folder(path):
+            if self.findings is not None:
+                self.findings.mounts.setdefault(path, Mounts(path))
             yield from walk(path, key, self.exclusions.of(path), borders=self.borders_of(Path(path)))
         elif (found := status_of(path)) is not None and found.st_dev in self.borders.made_up:
             hint = f"Store its present content through stdin: capsa put - --as {key} < {path}"
@@ -108,17 +114,20 @@ def make_sources(
     exclude: Sequence[str] = (),
     one_file_system: bool = False,
     streams: Sequence[Callable[[], InputStream]] = (),
+    snapshot: bool = False,
 ) -> PutSources:
     """Return the sources of a put that skips these `homes` of capsa; `streams` are opened late, and need a `key`.
 
-    Raises `UsageError` for an invalid pattern, and for two paths that would get the same keys.
+    With `snapshot` they note their findings. Raises `UsageError` for an invalid pattern, and for two paths that would
+    get the same keys.
     """
     if key is None:
         _check_apart(paths)
     found = (folder_id(root) for root in homes if root is not None)
     borders = Borders(frozenset(each for each in found if each is not None), made_up_devices())
     jobs = [Job(key or "", partial(_open_stream, each), repeatable=False) for each in streams]
-    return PutSources(paths, key, Exclusions(exclude, paths), borders, one_file_system, jobs)
+    findings = Findings() if snapshot else None
+    return PutSources(paths, key, Exclusions(exclude, paths), borders, one_file_system, jobs, findings=findings)
 
 
 def _open_stream(open_: Callable[[], InputStream]) -> StreamSource:
@@ -169,10 +178,10 @@ def key_of(path: str) -> str:
 def _job_of(path: str, key: str) -> Job:
     """Return a file that was named itself, as one to be put: a link that was named is followed."""
     found = status_of(path)
-    fingerprint = None if found is None else Fingerprint.of(found)
-    return Job(
-        key, lambda: FileSource(Path(path)), None if fingerprint is None else fingerprint.size, fingerprint=fingerprint
-    )
+    if found is None:
+        return Job(key, partial(FileSource, Path(path)))
+    fingerprint, attributes = AttributeReader().read(os.path.realpath(path), found)
+    return Job(key, partial(FileSource, Path(path)), fingerprint.size, fingerprint=fingerprint, attributes=attributes)
 
 
 def is_folder(path: str) -> bool:

@@ -21,6 +21,7 @@ from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, closin
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.folds import FOLDS_MAX, Fold, seen_by
 from capsa.core.catalog.heads import Head, make_head
+from capsa.core.catalog.notes import is_note
 from capsa.core.catalog.pages import NewPage, Page
 from capsa.core.catalog.update import Update, insert
 from capsa.core.claims import RELEASE_CLAIMS_MAX, ClaimItem, make_release, page_claim
@@ -217,7 +218,8 @@ class CatalogTransaction:
         Raises `IncompleteError` if the catalog has gaps and an entry removes something, unless this is only `renewing`
         what this device wrote itself.
         """
-        if not renewing and (ended or superseded or any(isinstance(entry, RemovalEntry) for entry in entries)):
+        removes = any(isinstance(entry, RemovalEntry) and not is_note(entry) for entry in entries)
+        if not renewing and (ended or superseded or removes):
             self.before.check_whole("Nothing can be removed now")
         shares = await take_over(self.before, self._taken, self.chain, self._recorder.clock.now())
         return await self._publish(entries, shares, ended, superseded)

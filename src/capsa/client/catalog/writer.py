@@ -19,6 +19,7 @@ from capsa.client.copies.counts import VersionCopies
 from capsa.client.copies.verification import prove_each
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
+from capsa.core.catalog.notes import note_on
 from capsa.core.control.catalog import FindReleased, ReleasedFound
 from capsa.core.control.commands import PutsStale, StalePuts
 from capsa.core.files.names import folders_of
@@ -131,6 +132,15 @@ class Catalog:
         added. If the node restarts meanwhile, all is repeated; existing blocks and claims are not sent again.
         """
         return await self._recorder.transact(lambda transaction: self._add(versions, transaction))
+
+    async def note(self, versions: Sequence[VersionEntry]) -> None:
+        """Record that stored versions have these attributes now."""
+
+        async def add(transaction: CatalogTransaction) -> None:
+            numbered = enumerate(versions)
+            await transaction.publish([note_on(one, transaction.dot(at), transaction.lamport) for at, one in numbered])
+
+        await self._recorder.transact(add)
 
     async def _add(self, versions: Sequence[NewVersion], transaction: CatalogTransaction) -> Added:
         entries, superseded, retired, results = await self._plan(transaction, versions)

@@ -11,7 +11,7 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from capsa.client.files.disk_paths import name_of
+from capsa.client.gets.attributes import Outfit
 from capsa.client.gets.target_file import OpenTarget, PartFile, UnnamedFile, may_be_unnamed, part_name
 from capsa.client.gets.target_tree import TargetTree
 from capsa.core.files.pages import Root
@@ -33,25 +33,14 @@ class SmallFile(Struct, frozen=True):
     path: Path
     root: Root
     block: BlockId
+    outfit: Outfit
     overwrite: bool
 
 
-class LinkOrFolder(Struct, frozen=True):
-    """A link, whose target was checked, or an empty folder."""
+Change: TypeAlias = Callable[[TargetTree], bool]
+"""Makes something without content, such as a link, or renews a file that is there; returns whether it is new."""
 
-    place: RestorePath
-    root: Root
-    overwrite: bool
-
-
-class KeptFile(Struct, frozen=True):
-    """A file that existed already, with the right bytes."""
-
-    place: RestorePath
-    block: BlockId
-
-
-Item: TypeAlias = SmallFile | PartFile | LinkOrFolder | KeptFile
+Item: TypeAlias = SmallFile | PartFile | Change
 """A part file is complete, and has its time and permissions."""
 
 
@@ -152,21 +141,16 @@ def _prepare(tree: TargetTree, item: Item, index: int, files: dict[int, OpenTarg
         case PartFile():
             files[index] = item
             return True
-        case LinkOrFolder(place, root, overwrite):
-            if root.link_target:
-                return tree.make_link(place, name_of(root.link_target), root.mtime_ns, overwrite=overwrite)
-            return tree.make_folder(place, root.mode, root.mtime_ns)
-        case KeptFile(place, block):
-            tree.drop_twin(place, part_name(place.name, block))
-            tree.touch(place)
-            return False
+        case _:
+            return item(tree)
 
 
 def _write(tree: TargetTree, item: SmallFile) -> OpenTarget:
     file = _open(tree, item)
     try:
+        file.sparse = item.outfit.is_sparse
         file.write(item.root.inline)
-        file.dress(mtime_ns=item.root.mtime_ns, mode=item.root.mode)
+        file.dress(item.outfit)
     except BaseException:
         file.close()
         raise

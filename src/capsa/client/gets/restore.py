@@ -7,7 +7,7 @@ same stay as they are, so that a repeat continues where it stopped.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Container, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -19,14 +19,17 @@ from msgspec import Struct
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
 from capsa.client.files.disk_paths import name_of
+from capsa.client.gets.attributes import AttributeRules, Outfit
 from capsa.client.gets.blocks import PATIENCE_SECONDS, LastingBlocks, ManyBlocks, NothingComesError, PatientBlocks
-from capsa.client.gets.group_commit import FileCommitter, KeptFile, LinkOrFolder, SmallFile
+from capsa.client.gets.group_commit import FileCommitter, SmallFile
 from capsa.client.gets.reader import FileReader, open_part
-from capsa.client.gets.target_file import PartFile
+from capsa.client.gets.target_file import PartFile, part_name
 from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, look
 from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.notes import attributes_of, read_attributes
 from capsa.core.catalog.view import KeyView
+from capsa.core.files.attributes import Attributes
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import DEFAULT_SHAPE, Kind, Root, Shape
 from capsa.core.files.restore_paths import RestorePath, Selection, check_link
@@ -50,13 +53,28 @@ _TO_BE_FETCHED: Final = (Existence.NOTHING, Existence.OTHER)
 
 
 class Restored(Struct, frozen=True):
-    """The outcome for one file, link or empty folder; `error` is set if it failed."""
+    """The outcome for one file, link or empty folder; `error` is set if it failed.
+
+    `lacking` names the attributes that it could not get. A folder with files has an outcome only with either.
+    """
 
     version: VersionEntry
     path: Path | None = None
     unchanged: bool = False
     seconds: float = 0.0
     error: CapsaError | None = None
+    lacking: tuple[str, ...] = ()
+
+
+class Comparison(Struct, frozen=True):
+    """What was found of existing files: those that are not `different` were the same, unless they changed `since_ns`.
+
+    Only the `replaceable` ones may be overwritten.
+    """
+
+    different: Container[str]
+    replaceable: Container[str]
+    since_ns: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +90,26 @@ class Order:
     """Whether links are made whatever their targets are."""
     name: str = ""
     """What the restored folder is called on the disk, if that was chosen; then empty folders get their modes, too."""
+    attributes: AttributeRules | None = None
+    """How owners, extended attributes, hard links and holes are restored; None for another member's files."""
+    compared: Comparison | None = None
+    """What is known of the existing files; with it, those that are the same get their permissions, too."""
+
+    def place(self, key: str) -> RestorePath:
+        """Return where a key goes, by the names on the disk, which keys may spell differently."""
+        place = self.selection.place(key)
+        names = [*map(name_of, (*place.folders, place.name))]
+        names[0] = self.name or names[0]
+        return RestorePath(tuple(names[:-1]), names[-1], place.inside)
+
+    def may_replace(self, key: str) -> bool:
+        """Whether what is in the place of a key may be overwritten."""
+        return self.overwrite and (self.compared is None or key in self.compared.replaceable)
+
+    @property
+    def renews(self) -> bool:
+        """Whether files and folders that are there get the stored permissions."""
+        return self.overwrite or self.compared is not None
 
 
 async def selected(contents: Contents, selection: Selection) -> AsyncIterator[VersionEntry]:
@@ -134,6 +172,8 @@ class Restorer:
         self._tree, self._seen = TargetTree(order.target), TargetTree(order.target)
         self._committer = FileCommitter(self._tree, workers)
         self._limiter = RequestLimiter(BUDGET // WEIGHT_MIN, BUDGET)
+        self._linked: dict[tuple[bytes, bytes, int], asyncio.Future[RestorePath | None]] = {}
+        """Of files with several names, by what these have in common: where the last one so far was restored."""
 
     async def restore(self, versions: Callable[[], AsyncIterator[VersionEntry]]) -> None:
         """Restore the files that `versions` yields, the same at each call; report each when it is durable.
@@ -178,11 +218,13 @@ class Restorer:
                 await self._finish_folders(some)
 
     def _place(self, version: VersionEntry) -> RestorePath:
-        """Return where a version goes, by the names on the disk, which keys may spell differently."""
-        place = self._order.selection.place(version.key)
-        names = [*map(name_of, (*place.folders, place.name))]
-        names[0] = self._order.name or names[0]
-        return RestorePath(tuple(names[:-1]), names[-1], place.inside)
+        return self._order.place(version.key)
+
+    def _attributes(self, version: VersionEntry) -> Attributes | None:
+        return read_attributes(version) if self._order.attributes else None
+
+    def _outfit(self, version: VersionEntry, mode: int) -> Outfit:
+        return Outfit(version.mtime_ns, mode, self._attributes(version), self._order.attributes)
 
     async def _begin_folder(self, folder: VersionEntry, kind: Kind) -> None:
         """Make a folder before its first file, so that its files are private from the start."""
@@ -194,11 +236,14 @@ class Restorer:
     async def _finish_folders(self, folders: Sequence[VersionEntry]) -> None:
         """Set the times and permissions of folders."""
         blocks = await self._blocks.fetch_several([folder.cap.root for folder in folders])
+        renews = self._order.renews
         for folder in folders:
             try:
                 place, root = self._place(folder), await self._reader.open(folder.cap, blocks.get(folder.cap.root))
-                finish = partial(self._tree.finish_folder, overwrite=self._order.overwrite)
-                await self._workers.run(Lane.DISK, finish, place, root.mode, root.mtime_ns)
+                outfit = self._outfit(folder, root.mode)
+                await self._workers.run(Lane.DISK, partial(self._tree.finish_folder, overwrite=renews), place, outfit)
+                if outfit.lacking:
+                    self._order.report(Restored(folder, self._tree.path_of(place), lacking=tuple(outfit.lacking)))
             except NotFoundError:  # none of its files could be restored
                 continue
             except CapsaError as error:
@@ -212,7 +257,8 @@ class Restorer:
         wanted = [
             version.cap.root
             for version, found in zip(versions, looks, strict=True)
-            if not isinstance(found, CapsaError) and found[1] in _TO_BE_FETCHED
+            if not isinstance(found, CapsaError)
+            if found[1] in _TO_BE_FETCHED or (self._order.renews and not attributes_of(version))
         ]
         roots = await self._blocks.fetch_several(wanted) if wanted else {}
         for version, found in zip(versions, looks, strict=True):
@@ -229,55 +275,102 @@ class Restorer:
         for version in versions:
             try:
                 place = self._place(version)
-                there: Look = Existence.NOTHING
-                if version.kind is Kind.FILE:
-                    there = look(self._seen, place, version, overwrite=self._order.overwrite)
-                found.append((place, there))
+                found.append((place, self._look(version, place)))
             except CapsaError as error:
                 found.append(error)
         return found
+
+    def _look(self, version: VersionEntry, place: RestorePath) -> Look:
+        attributes, compared = None if version.size else self._attributes(version), self._order.compared
+        if version.kind is not Kind.FILE or (attributes and attributes.special):
+            return Existence.NOTHING
+        same_before = compared.since_ns if compared and version.key not in compared.different else 0
+        return look(self._seen, place, version, overwrite=self._order.may_replace(version.key), same_before=same_before)
 
     async def _restore(
         self, version: VersionEntry, place: RestorePath, there: Look, weight: int, block: memoryview | None
     ) -> None:
         loop = asyncio.get_running_loop()
         began = loop.time()
-        path = self._seen.path_of(place)
+        path, outfit = self._seen.path_of(place), self._outfit(version, 0)
+        done: asyncio.Future[RestorePath | None] = loop.create_future()
+        before = None
+        if outfit.attributes and outfit.attributes.extras.inode:
+            file = attributes_of(version), version.digest, version.mtime_ns
+            before, self._linked[file] = self._linked.get(file), done
+        first = None
         try:
-            new = await self._bring(version, place, path, there, block)
+            first = await before if before else None
+            new = await self._bring(version, place, outfit, there, block, first)
         except CapsaError as error:
             self._order.report(Restored(version, path, error=error))
             if isinstance(error, NoSpaceError | NothingComesError | LostConnectionError):
                 raise
         else:
-            self._order.report(Restored(version, path, not new, loop.time() - began))
+            self._order.report(Restored(version, path, not new, loop.time() - began, lacking=tuple(outfit.lacking)))
+            first = place
         finally:
+            if not done.cancelled():
+                done.set_result(first)
             self._limiter.leave(weight)
 
     async def _bring(
-        self, version: VersionEntry, place: RestorePath, path: Path, there: Look, block: memoryview | None
+        self,
+        version: VersionEntry,
+        place: RestorePath,
+        outfit: Outfit,
+        there: Look,
+        block: memoryview | None,
+        first: RestorePath | None,
     ) -> bool:
-        """Restore a version to its place; return whether it is new. `block` has its root, if that is there already."""
+        """Restore a version to its place; return whether it is new. `block` has its root, if that is there already.
+
+        It becomes a hard link of the file at `first`, if possible.
+        """
+        order, commit = self._order, self._committer.commit
         if isinstance(there, ExistingFile):
             there = await self._compare(there)
-        if there is Existence.SAME:
-            self._order.progress(version.size)
-            return await self._committer.commit(KeptFile(place, version.cap.root))
-        root = await self._reader.open(version.cap, block)
-        _check_root(root, version)
-        overwrite = there is Existence.OTHER
-        if version.kind is not Kind.FILE:
-            if version.kind is Kind.LINK and not self._order.all_links:
+        root = None
+        if there is not Existence.SAME or (order.renews and outfit.attributes is None):
+            root = await self._reader.open(version.cap, block)
+            _check_root(root, version)
+            outfit.mode = root.mode
+            if version.kind is Kind.LINK and not order.all_links:
                 check_link(place, root.link_target)
-            return await self._committer.commit(LinkOrFolder(place, root, self._order.overwrite))
+        overwrite = order.renews if there is Existence.SAME else order.may_replace(version.key)
+        spare = part_name(place.name, version.cap.root)
+        if first is not None:
+            link = partial(self._tree.make_hard_link, first, place, spare, overwrite=overwrite)
+            if (new := await self._workers.run(Lane.DISK, link)) is not None:
+                order.progress(version.size)
+                return await commit(lambda _: new and there is not Existence.SAME)
+            outfit.lacking.append("hard link")
+        if root is None or there is Existence.SAME:
+            order.progress(version.size)
+            return await commit(partial(_keep, place, spare, outfit, permissions=order.renews))
+        if version.kind is Kind.LINK:
+            return await commit(
+                lambda tree: tree.make_link(place, name_of(root.link_target), outfit, overwrite=overwrite)
+            )
+        if version.kind is Kind.FOLDER:
+            return await commit(lambda tree: tree.make_folder(place, outfit, overwrite=order.renews))
+        if outfit.attributes and outfit.attributes.special and not version.size:
+            return await commit(lambda tree: tree.make_special(place, outfit, overwrite=overwrite))
+        return await self._write(version, place, root, outfit, overwrite=there is Existence.OTHER)
+
+    async def _write(
+        self, version: VersionEntry, place: RestorePath, root: Root, outfit: Outfit, *, overwrite: bool
+    ) -> bool:
         if not root.entries:
-            new = await self._committer.commit(SmallFile(place, path, root, version.cap.root, overwrite))
+            path = self._seen.path_of(place)
+            new = await self._committer.commit(SmallFile(place, path, root, version.cap.root, outfit, overwrite))
             self._order.progress(version.size)
             return new
         part = await open_part(self._workers, Lane.DISK, partial(self._open_part, place, version, overwrite))
         try:
+            part.sparse = outfit.is_sparse
             await self._reader.fill(part, root, progress=self._order.progress)
-            await self._workers.run(Lane.DISK, part.dress, mtime_ns=root.mtime_ns, mode=root.mode)
+            await self._workers.run(Lane.DISK, part.dress, outfit)
             return await self._committer.commit(part)
         finally:
             # On the lane of the committer, which may be using it.
@@ -294,6 +387,14 @@ class Restorer:
     def _open_part(self, place: RestorePath, version: VersionEntry, overwrite: bool) -> PartFile:
         folder = self._tree.open(place.folders, make=True)
         return PartFile(self._tree.path_of(place), version.cap.root, overwrite=overwrite, folder=folder)
+
+
+def _keep(place: RestorePath, spare: str, outfit: Outfit, tree: TargetTree, *, permissions: bool) -> bool:
+    """Finish a file that was there already, with the right bytes."""
+    tree.drop_twin(place, spare)
+    tree.dress(place, outfit, permissions=permissions)
+    tree.touch(place)
+    return False
 
 
 def _check_root(root: Root, version: VersionEntry) -> None:

@@ -12,13 +12,14 @@ import os
 import stat
 import sys
 from abc import ABC, abstractmethod
+from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 from typing import Final
 
 from capsa.client.files.disk_paths import hint_on_name
 from capsa.client.files.mount_table import read_mounts
-from capsa.core.files.pages import MODE_MAX
+from capsa.client.gets.attributes import Outfit
 from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.ids import BlockId, Buffer, to_base32
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError, RefusedError, from_os_error
@@ -26,6 +27,7 @@ from capsa.stores.durable_files import sync_whole, write_at
 
 _NAME_SIZE_MAX: Final = 255
 _CACHED_TAIL_SIZE: Final = 64 * 1024 * 1024
+_ZEROS: Final = bytes(4096)
 _OPEN_TRIES_MAX: Final = 8
 _PRIVATE_MODE: Final = 0o600
 _FOLDER: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
@@ -45,21 +47,24 @@ class OpenTarget(ABC):
     _size = 0
     _synced = 0
     """Bytes that are known to be on the disk."""
+    sparse = False
+    """Whether blocks of zeros become holes."""
 
     def write(self, data: Buffer) -> None:
         """Append verified bytes; `NoSpaceError` on a full disk keeps what was written before."""
         try:
-            write_at(self._descriptor, self._size, [data])
+            for start, stop in _without_zeros(bytes(data)) if self.sparse else ((0, len(data)),):
+                write_at(self._descriptor, self._size + start, [memoryview(data)[start:stop]])
         except OSError as error:
             raise self._failed(error) from error
         self._size += len(data)
 
-    def dress(self, *, mtime_ns: int, mode: int) -> None:
-        """Set its time (nanoseconds since 1970) and permission bits; nothing may be written afterwards."""
+    def dress(self, outfit: Outfit) -> None:
+        """Set its time, permissions and other attributes; nothing may be written afterwards."""
         try:
-            with contextlib.suppress(PermissionError):  # some file systems have no permission bits
-                os.fchmod(self._descriptor, mode & MODE_MAX)
-            os.utime(self._descriptor, ns=(mtime_ns, mtime_ns))
+            if self.sparse:  # it may end with a hole
+                os.ftruncate(self._descriptor, self._size)
+            outfit.put_on(self._descriptor)
         except OSError as error:
             raise self._failed(error) from error
 
@@ -119,6 +124,18 @@ class OpenTarget(ABC):
         full = error.errno in {errno.ENOSPC, errno.EDQUOT}
         hint = "Free some space, then run 'get' again: it continues where it stopped." if full else hint_on_name(error)
         return from_os_error(error, f"{path} cannot be written", hint)
+
+
+def _without_zeros(data: bytes) -> Iterator[tuple[int, int]]:
+    """Yield the ranges of some bytes that are left without the blocks that have only zeros."""
+    start = 0
+    for at in range(0, len(data), len(_ZEROS)):
+        if data.startswith(_ZEROS, at):
+            if start < at:
+                yield start, at
+            start = at + len(_ZEROS)
+    if start < len(data):
+        yield start, len(data)
 
 
 def part_name(target: str, root: BlockId, tag: str = "") -> str:
@@ -197,7 +214,7 @@ class PartFile(OpenTarget):
             disk = os.fstatvfs(self._descriptor)
         except OSError as error:
             raise self._failed(error, self.path) from error
-        if size - self._size > disk.f_bavail * disk.f_frsize:
+        if size - self._size > disk.f_bavail * disk.f_frsize and not self.sparse:
             raise NoSpaceError(
                 f"The disk is too full for {self._target}: {size - self._size:,} more bytes are needed.",
                 "Free some space, or choose another place with -o.",
@@ -218,7 +235,7 @@ class PartFile(OpenTarget):
 
         Raises `RefusedError`, and keeps the part file, if the target exists now and may not be overwritten.
         """
-        self.dress(mtime_ns=mtime_ns, mode=mode)
+        self.dress(Outfit(mtime_ns, mode))
         self.sync()
         self.take_name()
         self.sync_folder()
@@ -269,7 +286,7 @@ class PartFile(OpenTarget):
 
     def _lock(self, descriptor: int) -> bool:
         opened = os.fstat(descriptor)
-        if not stat.S_ISREG(opened.st_mode) or opened.st_uid != os.geteuid():
+        if not stat.S_ISREG(opened.st_mode) or os.geteuid() not in (opened.st_uid, 0):
             raise RefusedError(
                 f"{self.path} is not a regular file, or not yours.", "Remove it, or choose another place with -o."
             )
@@ -283,7 +300,7 @@ class PartFile(OpenTarget):
             return False
         if not os.path.samestat(there, opened):
             return False
-        if there.st_nlink > 1:
+        if there.st_nlink > 1 or there.st_uid != os.geteuid():  # or root had given it to its owner already
             os.unlink(self._name, dir_fd=self._folder)
             return False
         with contextlib.suppress(PermissionError):

@@ -18,6 +18,7 @@ from typing import Final, TypeAlias
 from blake3 import blake3
 
 from capsa.client.files.disk_paths import hint_on_name
+from capsa.client.gets.attributes import PRIVILEGED, Outfit
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.pages import MODE_MAX
 from capsa.core.files.restore_paths import UNFINISHED, RestorePath
@@ -28,6 +29,7 @@ _OPEN_MAX: Final = 32
 """Folders that are kept open, for the next files in them."""
 _UNSYNCED_MAX: Final = 64
 _FOLDER: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
+_DESCRIPTORS: Final = Path("/proc/self/fd")
 _OTHER_PLACE: Final = "Use --force to replace it, or -o for another place."
 _AT_ONCE_SIZE: Final = 1024 * 1024
 _SLICE_SIZE: Final = 64 * 1024 * 1024
@@ -87,7 +89,7 @@ class TargetTree:
         except OSError as error:
             raise from_os_error(error, f"{self.path_of(place)} cannot be read") from error
 
-    def make_link(self, place: RestorePath, target: str, mtime_ns: int, *, overwrite: bool = False) -> bool:
+    def make_link(self, place: RestorePath, target: str, outfit: Outfit, *, overwrite: bool = False) -> bool:
         """Make a symbolic link at a place; return False if the very same exists already.
 
         The caller has checked its target. Raises `RefusedError` if something else is there; with `overwrite`, only if
@@ -96,38 +98,108 @@ class TargetTree:
         folder = self.open(place.folders, make=True)
         found = self.find(place)
         try:
-            if found is not None:
-                is_link = stat.S_ISLNK(found.st_mode)
-                if is_link and os.readlink(place.name, dir_fd=folder) == target:
-                    self.touch(place)
-                    return False
-                if not (overwrite and (is_link or stat.S_ISREG(found.st_mode))):
-                    raise _taken(self.path_of(place))
-                os.unlink(place.name, dir_fd=folder)
-            os.symlink(target, place.name, dir_fd=folder)
+            is_link = found is not None and stat.S_ISLNK(found.st_mode)
+            is_new = not (is_link and os.readlink(place.name, dir_fd=folder) == target)
+            if is_new:
+                self._make_way(place, found, overwrite=overwrite)
+                os.symlink(target, place.name, dir_fd=folder)
             with contextlib.suppress(OSError):  # not every file system keeps a link's time
-                os.utime(place.name, ns=(mtime_ns, mtime_ns), dir_fd=folder, follow_symlinks=False)
+                outfit.put_on(self._path_in(folder, place), permissions=outfit.attributes is not None)
         except OSError as error:
             raise _cannot(error, self.path_of(place)) from error
         self.touch(place)
+        return is_new
+
+    def make_special(self, place: RestorePath, outfit: Outfit, *, overwrite: bool = False) -> bool:
+        """Make the fifo, socket or device that an outfit's attributes describe, if that is allowed; as `make_link`."""
+        assert outfit.attributes is not None
+        kind, device = stat.S_IFMT(outfit.attributes.mode), os.makedev(*outfit.attributes.extras.device or (0, 0))
+        folder = self.open(place.folders, make=True)
+        found = self.find(place)
+        try:
+            if is_new := found is None or (stat.S_IFMT(found.st_mode), found.st_rdev) != (kind, device):
+                if outfit.attributes.special == "device" and not (outfit.rules and outfit.rules.privileged):
+                    outfit.lacking.append(f"the device itself{PRIVILEGED}")
+                    return False
+                self._make_way(place, found, overwrite=overwrite)
+                os.mknod(place.name, kind | stat.S_IRUSR | stat.S_IWUSR, device, dir_fd=folder)
+            outfit.put_on(self._path_in(folder, place))
+        except (PermissionError, NotImplementedError):
+            outfit.lacking.append(f"the {outfit.attributes.special} itself")
+        except OSError as error:
+            raise _cannot(error, self.path_of(place)) from error
+        self.touch(place)
+        return is_new
+
+    def make_hard_link(self, first: RestorePath, place: RestorePath, spare: str, *, overwrite: bool) -> bool | None:
+        """Give a restored file a further name; return False if it has that already, None if it cannot get it.
+
+        What is there is replaced only with `overwrite`, at once, by way of the name `spare`.
+        """
+        source = os.dup(self.open(first.folders))
+        try:
+            folder, found = self.open(place.folders, make=True), self.find(place)
+            if found and os.path.samestat(found, os.stat(first.name, dir_fd=source, follow_symlinks=False)):
+                return False
+            if found and not (overwrite and _is_replaceable(found)):
+                return None
+            with contextlib.suppress(FileNotFoundError):
+                os.unlink(spare, dir_fd=folder)
+            name = spare if found else place.name
+            os.link(first.name, name, src_dir_fd=source, dst_dir_fd=folder, follow_symlinks=False)
+            if found:
+                os.rename(spare, place.name, src_dir_fd=folder, dst_dir_fd=folder)
+        except OSError:  # as across disks, or on one that has no hard links
+            return None
+        finally:
+            os.close(source)
+        self.touch(place)
         return True
 
-    def make_folder(self, place: RestorePath, mode: int, mtime_ns: int) -> bool:
-        """Make a folder, and set mode and time if it is empty; return False if it existed already."""
+    def _make_way(self, place: RestorePath, found: os.stat_result | None, *, overwrite: bool) -> None:
+        if found is not None:
+            if not (overwrite and _is_replaceable(found)):
+                raise _taken(self.path_of(place))
+            os.unlink(place.name, dir_fd=self.open(place.folders))
+
+    def _path_in(self, folder: int, place: RestorePath) -> str:
+        """Return a path for calls that take no descriptor of a folder; if possible one without links on the way."""
+        return f"{_DESCRIPTORS}/{folder}/{place.name}" if _DESCRIPTORS.is_dir() else str(self.path_of(place))
+
+    def dress(self, place: RestorePath, outfit: Outfit, *, permissions: bool) -> None:
+        """Set the time of a file that was there already and, with `permissions`, all else."""
+        descriptor = self.open_file(place)
+        try:
+            if permissions or os.fstat(descriptor).st_mtime_ns != outfit.mtime_ns:
+                outfit.put_on(descriptor, permissions=permissions)
+        except OSError as error:
+            raise _cannot(error, self.path_of(place)) from error
+        finally:
+            os.close(descriptor)
+
+    def make_folder(self, place: RestorePath, outfit: Outfit, *, overwrite: bool = False) -> bool:
+        """Make a folder, and dress it if it is empty, or with `overwrite`; return False if it existed already."""
         before = self.find(place)
         folder = self.open((*place.folders, place.name), make=True)
         try:
             with os.scandir(folder) as inside:
                 empty = next(inside, None) is None
-            if empty:
-                with contextlib.suppress(PermissionError):
-                    os.fchmod(folder, mode & MODE_MAX)
-                    os.utime(folder, ns=(mtime_ns, mtime_ns))
+            if empty or overwrite:
+                outfit.put_on(folder)
                 sync_whole(folder)
         except OSError as error:
             raise _cannot(error, self.path_of(place)) from error
         self.touch(place)
         return before is None
+
+    def remove(self, place: RestorePath) -> None:
+        """Remove a file, a link or an empty folder, if it is there."""
+        try:
+            if found := self.find(place):
+                (os.rmdir if stat.S_ISDIR(found.st_mode) else os.unlink)(place.name, dir_fd=self.open(place.folders))
+                self.touch(place)
+        except OSError as error:
+            raise from_os_error(error, f"{self.path_of(place)} cannot be deleted") from error
 
     def begin_folder(self, place: RestorePath, *, adopt: bool = False) -> None:
         """Make a folder, if there is none, that only its owner can use until `finish_folder`, even after a crash.
@@ -147,14 +219,11 @@ class TargetTree:
         with contextlib.suppress(PermissionError):  # some file systems have no permission bits
             os.fchmod(self.open((*place.folders, place.name)), UNFINISHED)
 
-    def finish_folder(self, place: RestorePath, mode: int, mtime_ns: int, *, overwrite: bool = False) -> None:
-        """Set a folder's time and, if it was begun here or with `overwrite`, its permission bits."""
+    def finish_folder(self, place: RestorePath, outfit: Outfit, *, overwrite: bool = False) -> None:
+        """Set a folder's time and, if it was begun here or with `overwrite`, all else."""
         folder = self.open((*place.folders, place.name))
         try:
-            with contextlib.suppress(PermissionError):  # it may be another user's
-                if overwrite or stat.S_IMODE(os.fstat(folder).st_mode) == UNFINISHED:
-                    os.fchmod(folder, mode & MODE_MAX)
-                os.utime(folder, ns=(mtime_ns, mtime_ns))
+            outfit.put_on(folder, permissions=overwrite or stat.S_IMODE(os.fstat(folder).st_mode) == UNFINISHED)
         except OSError as error:
             raise _cannot(error, self.path_of(place)) from error
 
@@ -273,7 +342,7 @@ class ExistingFile:
         self._buffer = memoryview(bytearray(min(_READ_SIZE, version.size + 1)))
 
     def compare(self) -> Existence | None:
-        """Read the next slice; return the result at the end, else None. An equal file gets the stored time.
+        """Read the next slice; return the result at the end, else None.
 
         Raises `RefusedError` if the file differs and may not be replaced.
         """
@@ -300,25 +369,25 @@ class ExistingFile:
     def _judge(self) -> Existence:
         if self._hasher.digest() != self._version.digest:
             return _other(self._path, overwrite=self._overwrite)
-        if os.fstat(self._descriptor).st_mtime_ns != self._version.mtime_ns:
-            with contextlib.suppress(PermissionError):  # it belongs to another user
-                os.utime(self._descriptor, ns=(self._version.mtime_ns, self._version.mtime_ns))
         return Existence.SAME
 
 
 Look: TypeAlias = Existence | ExistingFile
 
 
-def look(tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwrite: bool) -> Look:
+def look(tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwrite: bool, same_before: int = 0) -> Look:
     """Find out what exists at a place. A long file is returned for the caller to compare and close.
 
-    Raises `RefusedError` if something else is there and may not be replaced.
+    A file is known to be the same if its change time is `same_before` this one, in nanoseconds since 1970. Raises
+    `RefusedError` if something else is there and may not be replaced.
     """
     found = tree.find(place)
     if found is None:
         return Existence.NOTHING
     if not stat.S_ISREG(found.st_mode) or found.st_size != version.size:
         return _other(tree.path_of(place), overwrite=overwrite)
+    if found.st_ctime_ns < same_before:
+        return Existence.SAME
     existing = ExistingFile(tree, place, version, overwrite=overwrite)
     if version.size > _AT_ONCE_SIZE:
         return existing
@@ -327,6 +396,10 @@ def look(tree: TargetTree, place: RestorePath, version: VersionEntry, *, overwri
     finally:
         existing.close()
     return existing if existence is None else existence
+
+
+def _is_replaceable(found: os.stat_result) -> bool:
+    return stat.S_ISREG(found.st_mode) or stat.S_ISLNK(found.st_mode)
 
 
 def _other(path: Path, *, overwrite: bool) -> Existence:

@@ -28,6 +28,7 @@ from capsa.client.snapshots.listings import (
     store_written,
 )
 from capsa.client.snapshots.lookup import LISTING
+from capsa.core.catalog.notes import describe
 from capsa.core.catalog.pages import PageRef, Place
 from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.encoding import decode, encode
@@ -152,7 +153,7 @@ class Publisher:
                 continue
             async for entries in current_in(contents, key, span):
                 for entry in entries:
-                    writer.add(entry)
+                    writer.add(describe(entry, b""))  # owners and extended attributes are not for others
             await store_written(self._recorder, writer)
         root = writer.finish()
         await store_written(self._recorder, writer)

@@ -145,6 +145,18 @@ class Exclusions:
         rules = Rules.of([pattern for _, pattern in meant])
         return replace(rules, notice=partial(self._notice, watched)) if meant else rules
 
+    def patterns_of(self, folder: str) -> list[str]:
+        """Return the patterns for one of the folders as gitignore(5) has them, with paths made relative to it."""
+        return [pattern for given in self._patterns for pattern in self._within(given, folder)]
+
+    def as_meant(self, folder: str) -> list[str]:
+        """Return the patterns so that they mean the same for a folder from any other place: paths begin at it."""
+        return [
+            pattern
+            for given in self._patterns
+            for pattern in (self._within(given, folder) if _is_relative(given, folder) else (given,))
+        ]
+
     def _notice(self, watched: Sequence[tuple[str, Rules]], path: str, is_folder: bool) -> None:
         if self._left:
             for given, rules in watched:
@@ -166,6 +178,11 @@ class Exclusions:
             yield f"{sign}/{_escape_existing(folder, path.removeprefix(_HERE))}"  # so `./` means the stored folder
         if path.startswith(os.sep):  # in gitignore(5) it begins at that folder
             yield from (sign + one for one in _readings(folder, path))
+
+
+def _is_relative(given: str, folder: str) -> bool:
+    path = given.removeprefix(_NOT)
+    return path.startswith((_HERE, "../")) or _goes_on(folder, path)
 
 
 def _readings(folder: str, pattern: str) -> list[str]:

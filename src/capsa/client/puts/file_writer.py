@@ -29,6 +29,8 @@ from capsa.client.puts.sender import Draft, Sender
 from capsa.client.puts.shedder import Shedder
 from capsa.client.puts.upload import Signer
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.notes import attributes_of, describe
+from capsa.core.files.attributes import look_alike
 from capsa.core.files.pages import DEFAULT_SHAPE, MTIME_MAX_NS, MTIME_MIN_NS, Kind, Shape
 from capsa.errors import CapsaError, ChangedError, NoSpaceError
 from capsa.runtime import Clock, Entropy, Workers, flat_task_group
@@ -120,7 +122,8 @@ class Files:
                 for status in statuses
                 if status.version and _is_kept(status, wanted) and not _has_new_metadata(status, options)
             ]
-            other = {status.job.key for status in statuses if status.metadata is not None}
+            other = {status.job.key for status in statuses if _looks_different(status)}
+            await self._store_attributes(statuses, options)
             to_send = await self._to_send(statuses, options)
             if to_send:
                 described = await self._describe(unchanged)
@@ -158,7 +161,7 @@ class Files:
                 error = _refusal(status, options)
                 size = status.version.size if status.version and _is_same(status) else status.job.size
                 what = status.what.value if status.what else None
-                yield Preview(status.job.key, size or 0, what, error, status.metadata is not None)
+                yield Preview(status.job.key, size or 0, what, error, _looks_different(status))
 
     # --- what is there already
 
@@ -230,7 +233,9 @@ class Files:
         wanted = self._wanted(options)
         changed = [status for status in statuses if _has_new_metadata(status, options)]
         changes = [
-            MetadataChange(status.version, status.metadata, _at_least(status, wanted, options))
+            MetadataChange(
+                describe(status.version, status.job.attributes), status.metadata, _at_least(status, wanted, options)
+            )
             for status in changed
             # The updater brings all blocks home at once. If they may not fit, the file is read again instead.
             if status.version and status.metadata and (options.local_copy or status.version.blocks == 1)
@@ -244,6 +249,17 @@ class Files:
         options = replace(options, new_metadata=True)
         sent = await self._store(left, await self._send(left, options, progress), options, progress)
         return [*stored.values(), *(replace(one, metadata_changed=one.error is None) for one in sent)]
+
+    async def _store_attributes(self, statuses: Sequence[FileStatus], options: PutOptions) -> None:
+        """Record the attributes of files in which nothing else differs; those of folders are always renewed."""
+        same = (one for one in statuses if _is_same(one) and one.metadata is None and one.job.attributes)
+        if changed := [
+            describe(one.version, one.job.attributes)
+            for one in same
+            if one.version and one.job.attributes != attributes_of(one.version)
+            if options.new_version or one.job.folder_metadata
+        ]:
+            await self.catalog.note(changed)
 
     async def _send(self, jobs: Sequence[tuple[Job, StoragePolicy]], options: PutOptions, progress: Progress) -> _Sent:
         """Send files; once more if the home lost their blocks before they were claimed."""
@@ -363,6 +379,13 @@ def _are_repeatable(jobs: Sequence[tuple[Job, StoragePolicy]]) -> bool:
 def _is_same(status: FileStatus) -> bool:
     """Whether the key holds these bytes."""
     return status.what is What.UNCHANGED and status.version is not None
+
+
+def _looks_different(status: FileStatus) -> bool:
+    """Whether the key holds these bytes, but with another time, other permission bits or other attributes."""
+    if status.metadata is not None or status.version is None or not _is_same(status):
+        return status.metadata is not None
+    return not look_alike(status.job.attributes, attributes_of(status.version))
 
 
 def _has_new_metadata(status: FileStatus, options: PutOptions) -> bool:

@@ -42,7 +42,8 @@ class Job(Struct, frozen=True):
     `repeatable`: opened again, it gives the same bytes, so that an interrupted put can continue. `fingerprint` is the
     file's when it was listed: if it is remembered for the version under the key, the file is not opened.
     `folder_metadata`: it is a folder that has files, and only its time and permissions are stored. `place` is where it
-    was found in a folder that is put (`FolderPlace.text_of`).
+    was found in a folder that is put (`FolderPlace.text_of`). `attributes` are encoded, and empty if unknown. A walk
+    gives its `path`, and whether it `is_folder`.
     """
 
     key: str
@@ -52,6 +53,9 @@ class Job(Struct, frozen=True):
     fingerprint: Fingerprint | None = None
     folder_metadata: bool = False
     place: str = ""
+    attributes: bytes = b""
+    path: str = ""
+    is_folder: bool = False
 
 
 class PutOptions(Struct, frozen=True):

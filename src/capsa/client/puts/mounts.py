@@ -33,12 +33,15 @@ class Borders(Struct, frozen=True):
     """The folders of a tree that are not entered.
 
     `homes` grow while they are read. `made_up` are device numbers of the kernel's file systems; `device` is the only
-    one that is entered, unless it is None.
+    one that is entered, unless it is None. Without `caches`, folders that are tagged as such are left out; with
+    `specials`, fifos, sockets, devices and each `.capsaignore` are stored.
     """
 
     homes: Collection[FolderId] = frozenset()
     made_up: Collection[int] = frozenset()
     device: int | None = None
+    caches: bool = True
+    specials: bool = False
 
     def reason(self, folder: os.stat_result) -> str | None:
         """Return why a folder is not entered: it is a `home`, the `kernel`'s, or a `mount`; None if it is."""
@@ -82,6 +85,12 @@ class Mounts:
         path = "".join(f"/{part_of(part)}" for part in Path(self._real).parts[1:])
         found = None if above else status_of(real)
         self.top = FolderPlace(mounted[max(above, key=len)] if above else _numbered(found.st_dev if found else 0), path)
+
+    @property
+    def disks(self) -> dict[str, str]:
+        """Return the names of the file systems that are mounted below the folder, by their keys within it."""
+        start = len(self._real) + 1
+        return {"/".join(map(part_of, Path(point[start:]).parts)): name for point, name in self._below.items()}
 
     def have_changed(self) -> bool:
         """Whether the folder lies on another file system by now, or others are mounted in it."""

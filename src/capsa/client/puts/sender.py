@@ -21,6 +21,7 @@ from capsa.client.puts.sources import Source
 from capsa.client.puts.upload import BUFFERS, Buffers, Signer, Upload, keep_small
 from capsa.core.batches import MEASURED_SECONDS, batch_at
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.notes import describe
 from capsa.core.claims import ClaimItem
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.encryption import sealed_size
@@ -56,11 +57,12 @@ class Draft(Struct, frozen=True):
     new_bytes: int
     durable: int
     parts: int = 0
+    attributes: bytes = b""
 
     @property
     def entry(self) -> VersionEntry:
         """Return the version to add to the catalog."""
-        return VersionEntry(
+        version = VersionEntry(
             key=self.key,
             dot=UNPLACED,
             lamport=0,
@@ -76,6 +78,7 @@ class Draft(Struct, frozen=True):
             copies=self.policy.copies,
             retain_until=self.policy.retain_until,
         )
+        return describe(version, self.attributes)
 
 
 class _Task(Struct, frozen=True):
@@ -146,7 +149,10 @@ class Sender:
         except NoSpaceError:
             await self._signer.give_up([opening.claim for opening in openings])
             raise
-        return [outcomes[job.key] for job, _ in jobs]
+        return [
+            replace(one, attributes=job.attributes) if isinstance(one := outcomes[job.key], Draft) else one
+            for job, _ in jobs
+        ]
 
     async def _open(self, jobs: Sequence[tuple[Job, StoragePolicy]]) -> list[OpenPut]:
         opened: dict[str, OpenPut] = {}

@@ -13,6 +13,8 @@ from typing import Final, Protocol
 from blake3 import blake3
 from msgspec import Struct
 
+from capsa.client.files.extended import Target, get_extended
+from capsa.core.files.attributes import ACCESS_ACL, without_acl
 from capsa.core.files.filenames import spell_target
 from capsa.core.files.pages import LINK_TARGET_SIZE_MAX, Kind, nearest_mtime
 from capsa.errors import ChangedError, RefusedError, UsageError, from_os_error
@@ -47,13 +49,13 @@ class Fingerprint(Struct, frozen=True, gc=False):
     mode: int = 0
 
     @classmethod
-    def of(cls, found: os.stat_result) -> Fingerprint:
+    def of(cls, found: os.stat_result, acl: bytes | None = None) -> Fingerprint:
         """Return the fingerprint of what `stat` found, with the permission bits that are to be stored.
 
-        In a sticky folder, such as /tmp, many may write, but users can remove only their own files. That bit is not
-        stored; without it, the folder would be restored more open than it was, so only its owner may write there then.
+        These must not open it to more users where they alone are restored, without its `acl` and the sticky bit. In a
+        sticky folder, such as /tmp, many may write, but users can remove only their own files.
         """
-        mode = stat.S_IMODE(found.st_mode)
+        mode = without_acl(stat.S_IMODE(found.st_mode), acl) if acl else stat.S_IMODE(found.st_mode)
         if mode & stat.S_ISVTX and stat.S_ISDIR(found.st_mode):
             mode &= ~(stat.S_IWGRP | stat.S_IWOTH)
         return cls(found.st_size, nearest_mtime(found.st_mtime_ns), found.st_ino, found.st_dev, found.st_ctime_ns, mode)
@@ -107,9 +109,9 @@ class Source:
         """Return the digest that a catalog has for a link (that of its target) or a folder."""
         return blake3(self.link_target.encode()).digest()
 
-    def _describe(self, found: os.stat_result) -> None:
+    def _describe(self, found: os.stat_result, target: Target | None = None) -> None:
         """Take fingerprint, time and permission bits from the disk."""
-        self.fingerprint = Fingerprint.of(found)
+        self.fingerprint = Fingerprint.of(found, None if target is None else get_extended(target, ACCESS_ACL))
         self.mtime_ns, self.mode = self.fingerprint.mtime_ns, self.fingerprint.mode
 
 
@@ -143,7 +145,7 @@ class FileSource(Source):
             raise RefusedError(f"{path} is not a regular file.", "To store what it outputs, use stdin: put - --as KEY.")
         self._file = FileIO(descriptor)
         self.size = self._before.st_size
-        self._describe(self._before)
+        self._describe(self._before, descriptor)
 
     def read_into(self, buffer: memoryview) -> int:
         try:
@@ -218,7 +220,14 @@ class FolderSource(Source):
             raise from_os_error(error, f"{path} cannot be read") from error
         if not stat.S_ISDIR(found.st_mode):
             raise ChangedError(f"{path} is no longer a folder.", "Try again when no program writes to it.")
-        self._describe(found)
+        self._describe(found, f"{path}/.")
+
+
+class SpecialSource(Source):
+    """A fifo, a socket or a device, as an empty file: its attributes say what it is."""
+
+    def __init__(self, fingerprint: Fingerprint) -> None:
+        self.fingerprint, self.mtime_ns, self.mode = fingerprint, fingerprint.mtime_ns, fingerprint.mode
 
 
 class StreamSource(Source):

@@ -16,22 +16,21 @@ from typing import Final, NamedTuple, TypeAlias
 from msgspec import Struct
 
 from capsa.client.files.disk_paths import name_of, part_of, status_of
+from capsa.client.puts.attributes import AttributeReader
 from capsa.client.puts.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.puts.jobs import Job, Stored, check_put_key
 from capsa.client.puts.mounts import NO_BORDERS, Borders, FolderId, FolderPlace, Mounts
-from capsa.client.puts.sources import FileSource, Fingerprint, FolderSource, LinkSource
+from capsa.client.puts.sources import FileSource, Fingerprint, FolderSource, LinkSource, SpecialSource
+from capsa.core.files.attributes import SPECIAL_KINDS
 from capsa.core.files.filenames import plain, spell_exactly
 from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR
 from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.core.files.restore_paths import PART_SUFFIX, UNFINISHED
 from capsa.errors import CapsaError, UsageError, from_os_error
 
-_SPECIAL: Final = {
-    stat.S_IFIFO: "fifo",
-    stat.S_IFSOCK: "socket",
-    stat.S_IFBLK: "device",
-    stat.S_IFCHR: "device",
-}
+_CACHE_TAG: Final = "CACHEDIR.TAG"
+_CACHE_SIGNATURE: Final = b"Signature: 8a477f597d28d172789f06886806bc55"
+"""What such a file begins with, by the Cache Directory Tagging Specification."""
 _LISTING: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
 _READING: Final = os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC
 
@@ -40,7 +39,7 @@ class Skipped(Struct, frozen=True):
     """Something in the tree that is not stored, which is no failure.
 
     `what` it is: a `fifo`, a `socket`, a `device`, a `part` that an unfinished get left, or a folder outside the
-    `Borders`: a `home` of capsa, one of the `kernel`, or a `mount`.
+    `Borders`: a `home` of capsa, one of the `kernel`, a `mount`, or a `cache`.
     """
 
     key: str
@@ -58,6 +57,7 @@ class _DirEntry(NamedTuple):
     """The name on the disk."""
     mode: int
     fingerprint: Fingerprint
+    attributes: bytes
 
 
 class _Folder(Struct):
@@ -69,6 +69,7 @@ class _Folder(Struct):
     place: FolderPlace
     rest: Iterator[_DirEntry]
     fingerprint: Fingerprint | None = None
+    attributes: bytes = b""
 
     def path_of(self, name: str) -> str:
         return f"{self.path}{name}" if self.path.endswith(os.sep) else f"{self.path}{os.sep}{name}"
@@ -101,6 +102,7 @@ class _Walk:
         self._borders = borders
         self._mounts = mounts
         self._start = start
+        self._attributes = AttributeReader()
         self._open: list[_Folder] = []  # not recursion: trees may be deeper than Python's stack
 
     def run(self, path: str, key: str, rules: Rules) -> Iterator[Found]:
@@ -137,16 +139,22 @@ class _Walk:
         if entries:
             here.rest = iter(entries)
             self._open.append(here)
-        if here.fingerprint and here.fingerprint.mode == UNFINISHED:  # neither its mode nor its emptiness is meant
+        if here.fingerprint is None:
+            return
+        if here.fingerprint.mode == UNFINISHED:  # neither its mode nor its emptiness is meant
             yield from [Skipped(key, "part")] if key and not entries else []
         elif key and (entries or not any(isinstance(line, Stored) for line in reported)):
             opener = partial(FolderSource, Path(path))
-            yield Job(key, opener, 0, fingerprint=here.fingerprint, folder_metadata=bool(entries), place=found_at)
+            yield Job(key, opener, 0, True, here.fingerprint, bool(entries), found_at, here.attributes, path, True)
 
     def _listed(self, here: _Folder, reported: list[Skipped | Stored], *, follow: bool) -> list[_DirEntry]:
         """Return the entries to store of a folder, in order; raise `CapsaError` if it cannot be listed."""
         with open_folder(here.path, here.rules, plain(here.key[self._start :]), follow=follow) as listing:
-            entries, here.rules, here.fingerprint = listing
+            entries, here.rules, status = listing
+            if not (follow or self._borders.caches) and _CACHE_TAG in entries and _is_cache(here.path):
+                reported.append(Skipped(here.key, "cache"))
+                return []
+            here.fingerprint, here.attributes = self._attributes.read(here.path_of("."), status)
             return sorted(_distinct(self._chosen(here, entries.values(), reported)))
 
     def _chosen(
@@ -157,7 +165,12 @@ class _Walk:
             is_folder = found.is_dir(follow_symlinks=False)
             name = part_of(found.name)
             key = here.key_of(name)
-            if here.rules.levels and here.rules.exclude(plain(key[self._start :]), is_folder=is_folder):
+            is_needed = self._borders.specials and name == IGNORE_FILE  # by a restore, to spare what it excludes
+            if (
+                here.rules.levels
+                and here.rules.exclude(plain(key[self._start :]), is_folder=is_folder)
+                and not is_needed
+            ):
                 continue
             try:
                 status = found.stat(follow_symlinks=False)
@@ -171,7 +184,7 @@ class _Walk:
                 reported.append(Skipped(key, what))
                 continue
             order = name + SEPARATOR if stat.S_ISDIR(status.st_mode) else name
-            yield _DirEntry(order, found.name, status.st_mode, Fingerprint.of(status))
+            yield _DirEntry(order, found.name, status.st_mode, *self._attributes.read(here.path_of(found.name), status))
 
     def _reason(self, name: str, status: os.stat_result) -> str | None:
         """Return why something is skipped; None if it is not."""
@@ -179,7 +192,17 @@ class _Walk:
             return "part"
         if stat.S_ISDIR(status.st_mode):
             return self._borders.reason(status)
-        return _SPECIAL.get(stat.S_IFMT(status.st_mode))
+        return None if self._borders.specials else SPECIAL_KINDS.get(stat.S_IFMT(status.st_mode))
+
+
+def _is_cache(folder: str) -> bool:
+    try:
+        with os.fdopen(os.open(Path(folder, _CACHE_TAG), _READING), "rb", buffering=0) as file:
+            return (
+                stat.S_ISREG(os.fstat(file.fileno()).st_mode) and file.read(len(_CACHE_SIGNATURE)) == _CACHE_SIGNATURE
+            )
+    except OSError:
+        return False
 
 
 def shown(text: str) -> str:
@@ -215,11 +238,22 @@ def _distinct(entries: Iterable[_DirEntry]) -> Iterable[_DirEntry]:
     ]
 
 
+def job_at(path: str, key: str, reader: AttributeReader) -> Job:
+    """Return the job for what is at a path, as a walk would find it; raises `OSError`."""
+    status = os.lstat(path)
+    return _job(path, key, _DirEntry("", "", status.st_mode, *reader.read(path, status)), "")
+
+
 def _job(path: str, key: str, entry: _DirEntry, place: str) -> Job:
+    fingerprint, attributes = entry.fingerprint, entry.attributes
     if stat.S_ISLNK(entry.mode):
-        return Job(key, partial(LinkSource, Path(path)), size=0, place=place)
-    size = entry.fingerprint.size
-    return Job(key, partial(FileSource, path, follow=False), size=size, fingerprint=entry.fingerprint, place=place)
+        return Job(key, partial(LinkSource, Path(path)), size=0, place=place, attributes=attributes, path=path)
+    opener = (
+        partial(FileSource, path, follow=False) if stat.S_ISREG(entry.mode) else partial(SpecialSource, fingerprint)
+    )
+    return Job(
+        key, opener, size=fingerprint.size, fingerprint=fingerprint, place=place, attributes=attributes, path=path
+    )
 
 
 def _fault(key: str, name: str) -> UsageError | None:
@@ -236,20 +270,20 @@ def _fault(key: str, name: str) -> UsageError | None:
 @contextmanager
 def open_folder(
     path: str, rules: Rules, within: str, *, follow: bool
-) -> Iterator[tuple[Mapping[str, os.DirEntry[str]], Rules, Fingerprint]]:
-    """Give a folder's entries, the rules with those of its `.capsaignore`, and its fingerprint.
+) -> Iterator[tuple[Mapping[str, os.DirEntry[str]], Rules, os.stat_result]]:
+    """Give a folder's entries, the rules with those of its `.capsaignore`, and its status.
 
     `within` is where it lies in the tree. Raises `CapsaError` if it, or that file, cannot be read.
     """
     try:
         descriptor = os.open(path, _LISTING if follow else _LISTING | os.O_NOFOLLOW)
         try:
-            fingerprint = Fingerprint.of(os.fstat(descriptor))
+            status = os.fstat(descriptor)
             with os.scandir(descriptor) as found:
                 entries = {entry.name: entry for entry in found}
             if (ignore := entries.get(IGNORE_FILE)) is not None and not ignore.is_dir(follow_symlinks=False):
                 rules = _rules_within(rules, descriptor, path, within)
-            yield entries, rules, fingerprint
+            yield entries, rules, status
         finally:
             os.close(descriptor)
     except OSError as error:

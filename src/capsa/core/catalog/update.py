@@ -8,7 +8,8 @@ from typing import Final, TypeVar
 
 from msgspec import Struct
 
-from capsa.core.catalog.entries import Entry, NewerEntry, Order, StoredEntry, check_entry, order_of
+from capsa.core.catalog.entries import Entry, NewerEntry, Order, StoredEntry, VersionEntry, check_entry, order_of
+from capsa.core.catalog.notes import as_entries
 from capsa.core.catalog.pages import (
     PAGE_SIZE_MAX,
     Child,
@@ -68,6 +69,7 @@ def insert(
     """
     assert PAGE_SIZE_MIN <= page_size_max <= PAGE_SIZE_MAX
     writer = _Writer(secret, new_claim, page_size_max)
+    entries = [one for entry in entries for one in (as_entries(entry) if isinstance(entry, VersionEntry) else (entry,))]
     for entry in entries:
         check_entry(decode(type(entry), encode(entry), size_max=PAGE_SIZE_MAX))  # checks the limits of its fields
     added = _merge(_merge((), taken), entries)

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from msgspec import Struct
 
 from capsa.core.catalog.entries import MOVED, Dot, Entry, NewerEntry, RemovalEntry, StoredEntry, VersionEntry
+from capsa.core.catalog.notes import is_note, with_notes
 from capsa.core.catalog.pages import PageRef, Steps
 from capsa.core.catalog.scan import Cursor, KeyRange
 from capsa.core.encoding import encode
@@ -22,7 +23,8 @@ class KeyView(Struct, frozen=True):
     """One key's history. All lists begin with the newest; `lamport` is the highest that any entry has.
 
     Entries of a later capsa count as far as this one understands them. `metadata` and `removed_metadata` are those of
-    the folder of this name, which are no versions of the key; nor are `snapshots`.
+    the folder of this name, which are no versions of the key; nor are `snapshots`. Versions have the attributes of
+    their notes, which are not among the `removals`.
     """
 
     key: str
@@ -38,12 +40,12 @@ class KeyView(Struct, frozen=True):
     def of(cls, key: str, entries: Iterable[StoredEntry]) -> KeyView:
         """Return the view of a key, given its entries in all catalogs, in any order and with any repeats."""
         entries = tuple(entries)
-        if len(entries) == 1 and isinstance(entries[0], VersionEntry):  # as nearly all keys have it
-            if entries[0].is_folder_metadata:
-                return cls(key, (), (), entries[0].lamport, metadata=(entries[0],))
-            if entries[0].is_snapshot:
-                return cls(key, (), (), entries[0].lamport, snapshots=(entries[0],))
-            return cls(key, (entries[0],), (), entries[0].lamport)
+        if (only := _only_version(entries)) is not None:  # as nearly all keys have it
+            if only.is_folder_metadata:
+                return cls(key, (), (), only.lamport, metadata=(only,))
+            if only.is_snapshot:
+                return cls(key, (), (), only.lamport, snapshots=(only,))
+            return cls(key, (only,), (), only.lamport)
         removals: set[RemovalEntry] = set()
         versions: set[VersionEntry] = set()
         lamport = 0
@@ -57,6 +59,9 @@ class KeyView(Struct, frozen=True):
                 removals.add(known)
             else:
                 versions.add(known)
+        if notes := sorted(filter(is_note, removals), key=_age, reverse=True):
+            removals.difference_update(notes)
+            versions = {with_notes(version, notes) for version in versions}
         ended = {dot for removal in removals for dot in removal.removes}
         # Only a fork gives one dot to two versions; their bytes then keep the order the same everywhere.
         newest_first = sorted(versions, key=_age, reverse=True)
@@ -86,6 +91,18 @@ class KeyView(Struct, frozen=True):
     def has_moved(self, version: VersionEntry) -> bool:
         """Whether a removed version went to another key, and so is not in the bin."""
         return any(one.removes[0] == MOVED and version.dot in one.removes for one in self.removals)
+
+
+def _only_version(entries: tuple[StoredEntry, ...]) -> VersionEntry | None:
+    """Return the one version in a key's entries, if they have nothing else but the note that was written with it."""
+    if not 0 < len(entries) <= 2 or not isinstance(first := entries[0], VersionEntry):
+        return None
+    if len(entries) == 1:
+        return first
+    note = entries[1]
+    if isinstance(note, RemovalEntry) and note.lamport == first.lamport and is_note(note):
+        return with_notes(first, (note,))
+    return None
 
 
 def _age(entry: Entry) -> tuple[int, Dot, bytes]:

@@ -9,7 +9,7 @@ so a catalog's pages can be added in any order.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from itertools import pairwise
 from struct import Struct as Layout
 from typing import Final, NamedTuple, TypeAlias, cast
@@ -17,6 +17,7 @@ from typing import Final, NamedTuple, TypeAlias, cast
 import msgspec
 
 from capsa.core.catalog.entries import NewerEntry, RemovalEntry, StoredEntry, VersionEntry
+from capsa.core.catalog.notes import is_note
 from capsa.core.search.patterns import plain
 
 REMOVED: Final = 1
@@ -126,7 +127,7 @@ class Lines:
 
 def merge_rows(known: bytes, entries: Iterable[StoredEntry], type_of: Callable[[str], int]) -> bytes:
     """Return the rows of one key with further entries of it."""
-    entries = entries if isinstance(entries, Sequence) else tuple(entries)
+    entries = [entry for entry in entries if not (isinstance(entry, RemovalEntry) and is_note(entry))]
     if len(entries) == 1 and isinstance(entries[0], VersionEntry):  # as nearly all keys have it
         if not _is_file(entries[0]):
             return known

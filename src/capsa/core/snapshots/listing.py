@@ -1,4 +1,4 @@
-"""Write a listing: the versions that a snapshot shows, in the same pages as a catalog, but without removals.
+"""Write a listing: the versions that a snapshot shows, with their notes, in the same pages as a catalog.
 
 A page ends where a hash of its last item says so, or where it is full. So a change rewrites the pages around it, and
 all others are shared with the listing before, whatever the history of both.
@@ -10,7 +10,8 @@ import zlib
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.entries import Entry, RemovalEntry, VersionEntry, order_of
+from capsa.core.catalog.notes import as_entries, with_notes
 from capsa.core.catalog.pages import (
     PAGE_SIZE_MAX,
     Child,
@@ -29,13 +30,16 @@ from capsa.core.catalog.pages import (
 )
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.encoding import encode
+from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
 from capsa.core.files.names import KEY_SIZE_MAX
+from capsa.core.files.pages import Kind
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 
 _CUTS: Final = 128
 """One item in so many ends a page."""
 _CHILD_SIZE_MAX: Final = KEY_SIZE_MAX + 256
 _ENTRY_SIZE_MAX: Final = KEY_SIZE_MAX + 1024
+_NOTE_SIZE_MAX: Final = KEY_SIZE_MAX + ATTRIBUTES_SIZE_MAX * 4 // 3
 
 
 UNCLAIMED: Final = ClaimId(bytes(CLAIM_ID_SIZE))
@@ -55,7 +59,7 @@ class ListingWriter:
         self._secret = secret
         self._new_claim = new_claim
         self._known = known
-        self._entries: list[VersionEntry] = []
+        self._entries: list[Entry] = []
         self._size = 0
         self._ends = False
         """Whether the last version ends its leaf."""
@@ -69,11 +73,14 @@ class ListingWriter:
 
     def add(self, entry: VersionEntry) -> None:
         """Add a version; its key and dot are behind those of the one before."""
-        ends = self._ends or page_size(self._size) > PAGE_SIZE_MAX - 2 * _ENTRY_SIZE_MAX
+        entries = as_entries(entry)
+        may_be_noted = len(entries) > 1 or entry.kind is Kind.FOLDER  # only a folder's key has two versions
+        room = 2 * (_ENTRY_SIZE_MAX + _NOTE_SIZE_MAX * may_be_noted)
+        ends = self._ends or page_size(self._size) > PAGE_SIZE_MAX - room
         if ends and self._entries and entry.key != self._entries[-1].key:  # a key is never on two leaves
             self._close_leaf()
-        self._entries.append(entry)
-        self._size += len(encode(entry))
+        self._entries += entries
+        self._size += sum(len(encode(one)) for one in entries)
         self._ends = ends_leaf(entry.key)
 
     def take_over(self, leaf: Child) -> None:
@@ -103,7 +110,7 @@ class ListingWriter:
         return None
 
     def _close_leaf(self) -> None:
-        leaf, self._entries, self._size = Leaf(tuple(self._entries)), [], 0
+        leaf, self._entries, self._size = Leaf(tuple(sorted(self._entries, key=order_of))), [], 0
         self._add_child(self._write(leaf), 0)
 
     def _add_child(self, child: Child, height: int) -> None:
@@ -182,7 +189,10 @@ def versions_on(leaf: Place) -> Steps[list[VersionEntry]]:
     """Return the versions on a leaf of a listing."""
     page = yield from fetch(leaf)
     assert isinstance(page, Leaf)
-    return [entry for entry in page.items if isinstance(entry, VersionEntry)]
+    notes: dict[str, list[RemovalEntry]] = {}
+    for note in (entry for entry in page.items if isinstance(entry, RemovalEntry)):
+        notes.setdefault(note.key, []).append(note)
+    return [with_notes(entry, notes.get(entry.key, ())) for entry in page.items if isinstance(entry, VersionEntry)]
 
 
 def layers(prefixes: Sequence[str]) -> list[tuple[KeyRange, int]]:

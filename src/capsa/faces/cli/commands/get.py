@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from argparse import ArgumentParser, Namespace
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from contextlib import aclosing, closing
 from pathlib import Path
 from typing import Final
@@ -26,7 +26,7 @@ from capsa.faces.cli.inputs import STDIN, read_text
 from capsa.faces.cli.keys.prompts import read_or_paste
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.outlets import Outlet, is_stdout, open_outlet, open_stdout
-from capsa.faces.cli.output import Screen, one_line, path_as_text
+from capsa.faces.cli.output import Screen, and_more, one_line, path_as_text
 from capsa.faces.cli.point_in_time import add_at, view_at
 from capsa.faces.cli.reports import Report
 from capsa.faces.cli.start import at_home
@@ -36,7 +36,8 @@ EXPLANATION: Final = (
     "and checked. Run an interrupted get again: it continues where it stopped.\n\n"
     "--range takes A-B (both included), A- (from A to the end) or -N (the last N bytes). With -r, links are "
     "restored only if they stay within the folder; for a folder that you stored yourself, --all-links restores the "
-    "others, too. One bad file does not stop the rest."
+    "others, too. Your own files get their owners, attributes, hard links and holes back. One bad file does not stop "
+    "the rest. Files that are extra in an existing folder stay: 'capsa restore --delete' removes them."
 )
 EXAMPLES: Final = (
     ("capsa get sea.jpg", "fetch a file into the current folder, under its own name"),
@@ -61,7 +62,14 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--range", metavar="A-B", help="only these bytes, both included; or A-, or -N for the last N")
     add_at(parser)
     parser.add_argument("--force", action="store_true", help="overwrite existing files")
+    add_attribute_options(parser)
     add_keys(parser)
+
+
+def add_attribute_options(parser: ArgumentParser) -> None:
+    """Add how the attributes of a folder's files are restored."""
+    parser.add_argument("--numeric-ids", action="store_true", help="set owners and groups by number, not by name")
+    parser.add_argument("--privileged", action="store_true", help="also setuid, setgid, devices, security.*, trusted.*")
 
 
 def main(options: Namespace, screen: Screen) -> Coroutine[None, None, int | None]:
@@ -70,8 +78,9 @@ def main(options: Namespace, screen: Screen) -> Coroutine[None, None, int | None
         raise UsageError("The path after -o is empty.", "Write . for the current folder, or leave out -o.")
     if _goes_to_stdout(options) and screen.json:
         raise UsageError(f"--json and -o {options.output} both write to stdout.", "Leave out one of them.")
-    if options.all_links and not options.recursive:
-        raise UsageError("--all-links is for folders.", "Add -r.")
+    for name in ("all_links", "numeric_ids", "privileged"):
+        if getattr(options, name) and not options.recursive:
+            raise UsageError(f"--{name.replace('_', '-')} is for folders.", "Add -r.")
     if options.at is not None and options.version is not None:
         raise UsageError("--at and --version both choose a version.", "Leave out one of them.")
     if options.recursive:
@@ -174,13 +183,15 @@ async def _get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen
     async with at_home(options, keys=not isinstance(asked, Cap), members=True) as connection:
         shown = await _look_back(options, connection, asked, screen)
         with Progress(screen, "get", None, time.monotonic) as progress:
-            report = _FolderReport(screen, progress.clear)
+            report = FolderReport(screen, progress.clear)
             results = get_folder(
                 shown,
                 asked,
                 target,
                 overwrite=options.force,
                 all_links=options.all_links,
+                numeric_ids=options.numeric_ids,
+                privileged=options.privileged,
                 progress=progress,
                 begin=progress.begin,
             )
@@ -192,13 +203,24 @@ async def _get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen
     return report.exit
 
 
-class _FolderReport(Report):
-    """Prints each file that is fetched."""
+class FolderReport(Report):
+    """Prints the files that are fetched: for people `each`, or only those that fail."""
+
+    def __init__(self, screen: Screen, make_room: Callable[[], None], *, each: bool = True) -> None:
+        super().__init__(screen, make_room)
+        self._each = each
+        self._lacking: dict[str, tuple[str, int]] = {}
+        """By what could not be restored, the first key and how many more."""
 
     def add(self, file: FetchedDetails | FailedFile) -> None:
         """Print one file."""
         if isinstance(file, FailedFile):
             self.fail(file.key, file.error)
+            return
+        for what in file.lacking:
+            first, more = self._lacking.get(what, (file.key or "", -1))
+            self._lacking[what] = first, more + 1
+        if not file.is_counted:
             return
         self._files["unchanged" if file.unchanged else "new"] += 1
         self._size += file.size
@@ -209,14 +231,21 @@ class _FolderReport(Report):
             "size": file.size,
             "media_type": file.media_type,
             "seconds": file.seconds,
+            **({"lacking": list(file.lacking)} if file.lacking else {}),
         }
         self._make_room()
         self._screen.document({**line, "unchanged": True} if file.unchanged else line)
-        if not file.unchanged:
+        if self._each and not file.unchanged:
             size = show_size(file.size) if file.kind == "file" else file.kind
             self._screen.say(f"{one_line(path_as_text(file.place))}: {size}")
 
+    def name_lacking(self) -> None:
+        """Say what could not be restored, and of which files."""
+        for what, (first, more) in self._lacking.items():
+            self._screen.note(one_line(f"Not restored: {what}, of {first}{and_more(more)}."))
+
     def sum_up(self, target: Path, seconds: float) -> None:
         """Print all of them in one line."""
+        self.name_lacking()
         counts = ", ".join(f"{count:,} {what}" for what, count in self._files.items())
         self._screen.say(f"{target}: {counts}; {show_size(self._size)} in {seconds:.1f} s")

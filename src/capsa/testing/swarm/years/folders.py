@@ -12,7 +12,9 @@ from pathlib import Path
 from typing import Final
 from unittest import mock
 
+from capsa.client.puts.attributes import AttributeReader
 from capsa.client.puts.sources import Fingerprint
+from capsa.core.files.attributes import Account, Attributes
 from capsa.testing.swarm.years.files import draw_content
 from capsa.testing.world.sources import START
 
@@ -56,12 +58,19 @@ def scratch_folder() -> Iterator[Path]:
         tempfile.TemporaryDirectory(prefix="capsa-", dir=_MEMORY if os.access(_MEMORY, os.W_OK) else None) as folder,
         mock.patch.dict(os.environ, HOME=os.path.realpath(folder)),
         mock.patch.object(Fingerprint, "of", _fingerprint),
+        mock.patch.object(AttributeReader, "read", _attributes),
     ):
         yield Path.home()
 
 
-def _fingerprint(found: os.stat_result) -> Fingerprint:
+def _fingerprint(found: os.stat_result, acl: bytes | None = None) -> Fingerprint:
     """Return what a plan decides of a file: not its inode, its change time, or the effect of the umask."""
     if stat.S_ISDIR(found.st_mode):
         return Fingerprint(0, int(START) * 10**9, 0, 0, int(START) * 10**9, 0o755)
     return Fingerprint(found.st_size, found.st_mtime_ns, 0, 0, found.st_mtime_ns, 0o644)
+
+
+def _attributes(reader: AttributeReader, path: str, found: os.stat_result) -> tuple[Fingerprint, bytes]:
+    """Give each file the same owner, whichever user runs the world."""
+    fingerprint, user = _fingerprint(found), Account(1000, "")
+    return fingerprint, Attributes(fingerprint.mode, user, user).encode()

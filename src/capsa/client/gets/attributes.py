@@ -1,0 +1,149 @@
+"""Give restored files their attributes, as far as the user may, and never leave one more open than it was.
+
+Synchronous; it runs on the lane that writes.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+from contextlib import suppress
+from typing import Final
+
+from msgspec import Struct, field
+
+from capsa.client.files.accounts import Accounts
+from capsa.client.files.extended import Target, get_extended, list_extended, set_extended
+from capsa.core.files.attributes import (
+    ACCESS_ACL,
+    DEFAULT_ACL,
+    Account,
+    Attributes,
+    Tag,
+    is_acl,
+    is_privileged,
+    renumbered,
+    without_acl,
+    without_group,
+)
+from capsa.core.files.pages import MODE_MAX
+
+PRIVILEGED: Final = " (needs --privileged)"
+_SET_ID: Final = stat.S_ISUID | stat.S_ISGID
+_REMOVED: Final = (b"user.", b"system.posix_acl_")
+_REMOVED_PRIVILEGED: Final = (*_REMOVED, b"trusted.", b"security.capability")
+"""What a file loses if it did not have it; other attributes, such as SELinux's, are the system's to give."""
+
+
+class AttributeRules(Struct, frozen=True):
+    """How attributes are restored: owners by their `numeric_ids`, and whether those that need to be `privileged`."""
+
+    numeric_ids: bool = False
+    privileged: bool = False
+    accounts: Accounts = field(default_factory=Accounts)
+
+    def number_of(self, tag: Tag, account: Account) -> int | None:
+        """Return the number that a user or group has here; None if it has none."""
+        return account.number if self.numeric_ids else self.accounts.number_of(tag, account)
+
+
+class Outfit(Struct):
+    """The time and permissions that one restored file is to get; its `attributes`, if any, count before the `mode`.
+
+    `lacking` names what could not be restored.
+    """
+
+    mtime_ns: int
+    mode: int
+    attributes: Attributes | None = None
+    rules: AttributeRules | None = None
+    lacking: list[str] = field(default_factory=list)
+
+    @property
+    def is_sparse(self) -> bool:
+        """Whether the file had holes."""
+        return self.attributes is not None and self.attributes.extras.sparse
+
+    def put_on(self, target: Target, *, permissions: bool = True) -> None:
+        """Set the time and, with `permissions`, all else; a link at a path is not followed. Raises `OSError`."""
+        if permissions and self.attributes is not None and self.rules is not None:
+            self._set_attributes(target, self.attributes, self.rules)
+        elif permissions:
+            _set_mode(target, self.mode & MODE_MAX)
+        with suppress(PermissionError):  # it may be another user's
+            os.utime(target, ns=(self.mtime_ns, self.mtime_ns), follow_symlinks=isinstance(target, int))
+
+    def _set_attributes(self, target: Target, stored: Attributes, rules: AttributeRules) -> None:
+        """Set the owner first, which ends setuid and capabilities; and the mode last, which an ACL changes."""
+        found, mode = _status(target), stat.S_IMODE(stored.mode)
+        user, group = rules.number_of(Tag.USER, stored.user), rules.number_of(Tag.GROUP, stored.group)
+        has_user = user == found.st_uid or (user is not None and _set_owner(target, user, -1))
+        has_group = group == found.st_gid or (group is not None and _set_owner(target, -1, group))
+        had = found.st_mode if (user, group) == (found.st_uid, found.st_gid) else 0
+        if mode & _SET_ID & ~had and stat.S_ISREG(found.st_mode) and not rules.privileged:
+            self.lacking.append(f"setuid or setgid{PRIVILEGED}")
+            mode &= ~_SET_ID
+        if not has_user:
+            self.lacking.append(f"owner {stored.user.name or stored.user.number}")
+            mode &= ~stat.S_ISUID
+        failed = self._set_extended(target, found, stored, rules, with_acl=has_group)
+        if any(is_acl(name) and name != DEFAULT_ACL for name in failed):
+            acl = dict(stored.extras.extended).get(ACCESS_ACL)
+            is_gone = acl is not None and get_extended(target, ACCESS_ACL) is None
+            mode = without_acl(mode, acl) if acl and is_gone else mode & ~0o077
+        if not has_group:
+            self.lacking.append(f"group {stored.group.name or stored.group.number}")
+            mode = without_group(mode)
+        if not stat.S_ISLNK(found.st_mode):
+            _set_mode(target, mode)
+            if stat.S_IMODE(_status(target).st_mode) != mode:
+                self.lacking.append("permissions")
+
+    def _set_extended(
+        self, target: Target, found: os.stat_result, stored: Attributes, rules: AttributeRules, *, with_acl: bool
+    ) -> list[bytes]:
+        """Set the stored extended attributes, and remove others, such as an inherited ACL; return those that fail."""
+        extras, present = stored.extras, list_extended(target)
+        if not (present or extras.extended or extras.unread):
+            return []
+        named = {Tag.USER: extras.users, Tag.GROUP: extras.groups}
+
+        def number_of(tag: Tag, number: int) -> int | None:
+            return rules.number_of(tag, next((one for one in named[tag] if one.number == number), Account(number, "")))
+
+        removed = _REMOVED_PRIVILEGED if rules.privileged else _REMOVED
+        wanted: dict[bytes, bytes | None] = {
+            name: None for name in present if name.startswith(removed) and name not in extras.unread
+        }
+        failed = list(extras.unread)
+        for name, value in extras.extended:
+            if name in (ACCESS_ACL, DEFAULT_ACL):
+                wanted[name] = renumbered(value, number_of) if with_acl else None
+                failed += [name] if wanted[name] is None else []
+            elif rules.privileged or not is_privileged(name):
+                wanted[name] = value
+            elif get_extended(target, name) != value:
+                self.lacking.append(f"{os.fsdecode(name)}{PRIVILEGED}")
+        changed = [name for name, new in wanted.items() if new != get_extended(target, name)]
+        if changed and not found.st_mode & stat.S_IWUSR:  # which those in `user.` take
+            _set_mode(target, stat.S_IMODE(found.st_mode) & MODE_MAX | stat.S_IWUSR)
+        failed += [name for name in sorted(changed, key=is_acl) if not set_extended(target, name, wanted[name])]
+        self.lacking += dict.fromkeys("ACL" if is_acl(name) else os.fsdecode(name) for name in failed)
+        return failed
+
+
+def _status(target: Target) -> os.stat_result:
+    return os.fstat(target) if isinstance(target, int) else os.lstat(target)
+
+
+def _set_owner(target: Target, user: int, group: int) -> bool:
+    try:
+        os.chown(target, user, group, follow_symlinks=isinstance(target, int))
+    except (OSError, OverflowError):
+        return False
+    return True
+
+
+def _set_mode(target: Target, mode: int) -> None:
+    with suppress(PermissionError, NotImplementedError):  # some file systems have no modes, and no link has one
+        os.chmod(target, mode, follow_symlinks=isinstance(target, int))  # noqa: PTH101 - it may be a descriptor

@@ -1,0 +1,88 @@
+"""Notes: how the attributes of a version lie in a catalog, where every release keeps them and none is disturbed.
+
+Capsa 0.1.0 refuses further fields and new kinds of entries. So a note is a removal whose dots name no entry, and carry
+bytes. It holds for the versions of its key with a certain root page; a later one takes its place, so that a new owner
+costs no new claim. In memory, a version and its note are one `DescribedVersion`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from msgspec.structs import astuple
+
+from capsa.core.catalog.entries import MOVED, Dot, RemovalEntry, VersionEntry
+from capsa.core.files.attributes import Attributes
+from capsa.core.ids import ID_SIZE, NodeId
+from capsa.errors import FormatError
+
+_MARK_SIZE: Final = 4
+"""Bytes of the root's id by which a note names its versions."""
+_START: Final = _MARK_SIZE + 2
+_CARRIED: Final = ID_SIZE - 1
+"""Bytes in a dot, behind the one that keeps the dots in order."""
+_NOTES: Final = 2**31
+"""Added to the index of a dot, it names that version's note."""
+
+
+class DescribedVersion(VersionEntry, frozen=True, array_like=True, gc=False):
+    """A version with its encoded `Attributes`."""
+
+    attributes: bytes
+
+
+_FIELDS: Final = len(VersionEntry.__struct_fields__)
+
+
+def describe(version: VersionEntry, attributes: bytes) -> VersionEntry:
+    """Return a version with these encoded attributes; without any if they are empty."""
+    if not attributes and not isinstance(version, DescribedVersion):
+        return version
+    fields = astuple(version)[:_FIELDS]
+    return DescribedVersion(*fields, attributes) if attributes else VersionEntry(*fields)  # type: ignore[call-arg]
+
+
+def attributes_of(version: VersionEntry) -> bytes:
+    """Return the encoded attributes of a version; nothing if none are stored."""
+    return version.attributes if isinstance(version, DescribedVersion) else b""
+
+
+def read_attributes(version: VersionEntry) -> Attributes | None:
+    """Return the attributes of a version; None if none are stored that can be read."""
+    try:
+        return Attributes.parse(version.attributes) if isinstance(version, DescribedVersion) else None
+    except FormatError:
+        return None
+
+
+def note_on(version: VersionEntry, dot: Dot, lamport: int) -> RemovalEntry:
+    """Return the note with a version's attributes, named after a dot that may name another entry."""
+    attributes = attributes_of(version)
+    data = version.root[:_MARK_SIZE] + len(attributes).to_bytes(2, "big") + attributes
+    pieces = (data[start : start + _CARRIED].ljust(_CARRIED, b"\0") for start in range(0, len(data), _CARRIED))
+    dots = tuple(Dot(NodeId(bytes((place,)) + piece), 0, 0) for place, piece in enumerate(pieces))
+    return RemovalEntry(version.key, Dot(dot.device, dot.sequence, dot.index | _NOTES), lamport, dots)
+
+
+def as_entries(version: VersionEntry) -> tuple[VersionEntry] | tuple[VersionEntry, RemovalEntry]:
+    """Return a version as it lies in a page, with its note if it has attributes."""
+    if not isinstance(version, DescribedVersion):
+        return (version,)
+    return describe(version, b""), note_on(version, version.dot, version.lamport)
+
+
+def is_note(removal: RemovalEntry) -> bool:
+    """Whether a removal is a note, and removes nothing."""
+    first = removal.removes[0]
+    return not first.sequence and not first.index and first != MOVED
+
+
+def with_notes(version: VersionEntry, notes: Iterable[RemovalEntry]) -> VersionEntry:
+    """Return a version with the attributes in the first of some notes of its key that holds for it."""
+    mark = b"\0" + version.root[:_MARK_SIZE]
+    for note in notes:
+        if note.removes[0].device.startswith(mark):
+            data = b"".join([dot.device[1:] for dot in note.removes])
+            return describe(version, data[_START : _START + int.from_bytes(data[_MARK_SIZE:_START], "big")])
+    return version
