@@ -35,8 +35,11 @@ RECORD = SettingsRecord(
 
 
 def test_a_record_is_written_and_read_as_ever():
-    assert RECORD.encode().hex() == VECTORS["record"]
     assert SettingsRecord.parse(bytes.fromhex(VECTORS["record"])) == RECORD
+    folder = msgspec.structs.replace(DOCUMENTS, copies=3, retain="30d", caches=False, forget=(1,) * 7, commands=True)
+    detailed = msgspec.structs.replace(RECORD, folders=(folder,))
+    assert detailed.encode().hex() == VECTORS["detailed"]
+    assert SettingsRecord.parse(bytes.fromhex(VECTORS["detailed"])) == detailed
 
 
 def test_a_record_of_a_later_capsa_is_read_as_far_as_it_is_understood():

@@ -119,7 +119,7 @@ def check_every_day(ann: Path, ben: Path, walker: Walker) -> None:
 def check_the_night(ann: Path, walker: Walker) -> None:
     """The script says nothing while all is well, and names what is not."""
     assert (ann / "said.txt").read_text() == ""
-    night = [json.loads(line) for line in (ann / "put.jsonl").read_text().splitlines()]
+    night = [json.loads(line) for line in (ann / "backup.jsonl").read_text().splitlines()]
     assert {line["snapshot"]["prefix"] for line in night if "snapshot" in line} == {"letters", "photos"}
     far_away = ann.joinpath("letters", *["so far " * 36] * 4)
     far_away.mkdir(parents=True)
@@ -128,11 +128,12 @@ def check_the_night(ann: Path, walker: Walker) -> None:
     assert walker.run("ann", by_night("nightly.sh")).code == 1
     [told] = (ann / "said.txt").read_text().splitlines()
     assert "that no key leads there: This key is longer than" in told
-    lines = [json.loads(line) for line in (ann / "put.jsonl").read_text().splitlines()]
+    lines = [json.loads(line) for line in (ann / "backup.jsonl").read_text().splitlines()]
     assert [line["key"] for line in lines if "error" in line] == [
         f"{(far_away / 'that no key leads there').relative_to(ann)}"
     ]
-    assert [line["key"] for line in lines if line.get("unchanged") is False] == ["letters/new"]
+    assert [line["snapshot"]["partial"] for line in lines if "snapshot" in line] == [True, False]
+    assert [line["backup"]["new"] for line in lines if "backup" in line] == [1, 0]
 
 
 def lose_the_laptop(walker: Walker, folder: Path) -> Path:

@@ -12,6 +12,7 @@ A method of a client calls one function of these packages, and so does a command
 |---|---|
 | use a home | `async_client` on `open_home`, and `blocking_client`; `results`: what they return |
 | run its node | `node_runner`; `schedule` backs up folders beside it; `web`: where it answers HTTP |
+| back up a folder, and restore it | `backup` |
 | put, get, copy, move, remove, restore | `files` |
 | list, look up, share; find, add up | `catalog`; `search` |
 | make snapshots, and read files as they were | `snapshots` |
@@ -31,6 +32,8 @@ from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
+    from capsa.api.backup.restore import RestoreArguments, RestoreSummary
+    from capsa.api.backup.run import BackupSummary
     from capsa.api.blocking_client import Client
     from capsa.api.copies.departure import Departure
     from capsa.api.copies.holders import Holder, Holders
@@ -83,6 +86,7 @@ if TYPE_CHECKING:
         Version,
         WatchedFolder,
     )
+    from capsa.api.schedule.folders import BackupArguments
     from capsa.api.search.find import FindArguments, FoundFile
     from capsa.api.search.usage import DiskUsage, UsedFolder
     from capsa.api.snapshots.listing import Snapshot
@@ -97,6 +101,8 @@ __all__ = [
     "AsyncClient",
     "AsyncStoredFile",
     "Backup",
+    "BackupArguments",
+    "BackupSummary",
     "Backups",
     "Balance",
     "Change",
@@ -149,6 +155,8 @@ __all__ = [
     "RepairWork",
     "Replacement",
     "Restoration",
+    "RestoreArguments",
+    "RestoreSummary",
     "Resumption",
     "Revocation",
     "Rotation",

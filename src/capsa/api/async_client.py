@@ -9,6 +9,9 @@ from datetime import datetime
 from pathlib import Path
 from typing import BinaryIO, Unpack
 
+from capsa.api.backup.mass_changes import confirm_changes
+from capsa.api.backup.restore import RestoreArguments, RestoreSummary, restore_folder
+from capsa.api.backup.run import BackupSummary
 from capsa.api.catalog import listing
 from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
 from capsa.api.copies import holders, offload
@@ -21,7 +24,6 @@ from capsa.api.files.bin import EmptiedBin, empty_bin, list_bin, restore, restor
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, PutFolderArguments
 from capsa.api.files.put_run import stored_or_raise
-from capsa.api.health.mass_changes import confirm_changes
 from capsa.api.home.connection import HomeConnection
 from capsa.api.open_home import OpenHome
 from capsa.api.publications.sharing import share
@@ -46,6 +48,7 @@ from capsa.api.results import (
     narrow,
 )
 from capsa.api.schedule.backups import list_backups
+from capsa.api.schedule.folders import BackupArguments, backup, continue_backup, stop_backup
 from capsa.api.schedule.resume import dismiss_backup, restore_backup, resume_backup
 from capsa.api.search import find
 from capsa.api.search.find import FindArguments, FoundFile
@@ -63,7 +66,7 @@ from capsa.core.files.names import prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.text.quantities import parse_duration
-from capsa.errors import LockedError
+from capsa.errors import LockedError, UsageError
 
 
 class AsyncClient(OpenHome):
@@ -137,6 +140,48 @@ class AsyncClient(OpenHome):
         async for outcome in put.put_folder(connection, folder, key, options, exclude=exclude, progress=progress):
             yield outcome
 
+    # --- backups
+
+    async def backup(
+        self,
+        folder: str | os.PathLike[str],
+        key: str | None = None,
+        *,
+        progress: Progress = ignore_progress,
+        **options: Unpack[BackupArguments],
+    ) -> BackupSummary:
+        """Store a folder as it is, under `key` or its name, and make one snapshot; `BackupArguments` has the options.
+
+        A file that fails does not stop the rest, and makes the snapshot partial.
+        """
+        return await backup(await self._unlocked(), folder, key, options, progress=progress)
+
+    @may_be_incomplete
+    async def restore_folder(
+        self,
+        key: str | os.PathLike[str],
+        target: str | os.PathLike[str] | None = None,
+        *,
+        in_place: bool = False,
+        progress: Progress = ignore_progress,
+        **options: Unpack[RestoreArguments],
+    ) -> RestoreSummary:
+        """Bring a folder or a file back as it was, into `target` or `in_place`; `RestoreArguments` has the options.
+
+        It does not ask before it overwrites or deletes: `dry_run` tells what it would.
+        """
+        if in_place == bool(target):
+            raise UsageError("Say where to restore it.", "Give either a target or in_place=True.")
+        return await restore_folder(await self._unlocked(), os.fspath(key), target, options, progress=progress)
+
+    async def stop_backup(self, folder: str | os.PathLike[str]) -> None:
+        """Have the node back up a folder, given by its path or key, no longer."""
+        await stop_backup(await self._unlocked(), folder)
+
+    async def continue_backup(self, folder: str | os.PathLike[str]) -> Resumption:
+        """Have the node back up a folder again that was stopped, or is paused."""
+        return await continue_backup(await self._unlocked(), folder)
+
     # --- fetching
 
     @may_be_incomplete
@@ -174,7 +219,10 @@ class AsyncClient(OpenHome):
         connection = await self._looking_back(at, prefix)
         asked = Selection.spellings(prefix)
         async for result in get.get_folder(connection, asked, Path(target), overwrite=overwrite, progress=progress):
-            yield result if isinstance(result, FailedFile) else narrow(result, FetchedFile)
+            if isinstance(result, FailedFile):
+                yield result
+            elif result.is_counted:
+                yield narrow(result, FetchedFile)
 
     @may_be_incomplete
     async def open(self, key: str, *, version: str | int | None = None, at: When | None = None) -> AsyncStoredFile:
@@ -339,7 +387,7 @@ class AsyncClient(OpenHome):
         ]
         return stored_or_raise(result)
 
-    async def restore_folder(
+    async def restore_removed(
         self, prefix: str, *, to: str | None = None
     ) -> AsyncIterator[StoredFile | FailedFile | SkippedFile]:
         """Bring the removed files under a prefix back, each with all its versions; the prefix `.` means everything."""

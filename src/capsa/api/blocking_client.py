@@ -120,6 +120,11 @@ class Client:
     write_several = _waits_for(AsyncClient.write_several)
     put_folder = _each_of(AsyncClient.put_folder)
 
+    backup = _waits_for(AsyncClient.backup)
+    restore_folder = _waits_for(AsyncClient.restore_folder)
+    stop_backup = _waits_for(AsyncClient.stop_backup)
+    continue_backup = _waits_for(AsyncClient.continue_backup)
+
     get = _waits_for(AsyncClient.get)
     get_folder = _each_of(AsyncClient.get_folder)
     read = _waits_for(AsyncClient.read)
@@ -144,7 +149,7 @@ class Client:
     trash = _each_of(AsyncClient.trash, together=_TOGETHER)
     empty_trash = _waits_for(AsyncClient.empty_trash)
     restore = _waits_for(AsyncClient.restore)
-    restore_folder = _each_of(AsyncClient.restore_folder)
+    restore_removed = _each_of(AsyncClient.restore_removed)
     restore_at = _each_of(AsyncClient.restore_at)
     meant = _waits_for(AsyncClient.meant)
 

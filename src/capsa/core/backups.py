@@ -11,14 +11,14 @@ from typing import Annotated, Final, TypeAlias
 import msgspec
 from blake3 import blake3
 from msgspec import Meta
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from capsa.core.catalog.entries import Count, Device
 from capsa.core.encoding import decode, encode
 from capsa.core.files.names import is_sound
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.ids import Buffer
-from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX
+from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, FolderHistory, FolderRule
 from capsa.core.text.quantities import count_of
 from capsa.errors import FormatError
 
@@ -34,13 +34,15 @@ _SYSTEM: Final = frozenset(
     "applications bin boot dev etc lib lib32 lib64 library opt private proc root run sbin system sys usr var".split()  # noqa: SIM905
 )
 
+Numbers: TypeAlias = Annotated[tuple[Count, ...], Meta(min_length=7, max_length=7)]
 Mark: TypeAlias = Annotated[bytes, Meta(min_length=_MARK_SIZE, max_length=_MARK_SIZE)]
 
 
 class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
     """A `[[keep]]` table, as `FolderRule`; `~` stands for the home directory, `mirror_max` is empty without a mirror.
 
-    Its last run began at `kept` (Unix seconds; 0: never), and may have `failed`.
+    Its last run began at `kept` (Unix seconds; 0: never), and may have `failed`. `forget` is as in `SettingsRecord`.
+    Of its `commands` it says only that it has some: they may hold passwords, and no other computer is to run them.
     """
 
     folder: Annotated[str, Meta(max_length=4096)]
@@ -53,6 +55,35 @@ class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
     mirror_max: Annotated[str, Meta(max_length=20)] = ""
     kept: Count = 0
     failed: bool = False
+    copies: Annotated[int, Meta(ge=0, le=255)] | None = None
+    retain: Annotated[str, Meta(max_length=64)] = ""
+    caches: bool = True
+    local_copy: Annotated[str, Meta(max_length=20)] = "yes"
+    forget: Numbers | None = None
+    commands: bool = False
+
+    @classmethod
+    def of(cls, rule: FolderRule, path: str = "", history: FolderHistory | None = None) -> FolderRecord:
+        """Return the record of a folder at a `path` as other computers can use it, with its last run."""
+        limit = rule.mirror
+        return cls(
+            path,
+            rule.key,
+            rule.every,
+            rule.at,
+            rule.watch,
+            rule.exclude,
+            rule.one_file_system,
+            "" if limit is None else f"{limit.percent}%" if limit.count is None else str(limit.count),
+            int(history.kept) if history else 0,
+            bool(history and (history.problem or history.failed)),
+            rule.copies,
+            rule.retain,
+            rule.caches,
+            rule.local_copy,
+            astuple(rule.forget) if rule.forget else None,
+            bool(rule.before or rule.after),
+        )
 
     @property
     def period(self) -> int:
@@ -70,14 +101,14 @@ class SettingsRecord(msgspec.Struct, frozen=True, array_like=True):
     device: Device
     written: Count = 0
     folders: Annotated[tuple[FolderRecord, ...], Meta(max_length=FOLDERS_MAX)] = ()
-    forget: Annotated[tuple[Count, ...], Meta(min_length=7, max_length=7)] = (0,) * 7
+    forget: Numbers = (0,) * 7
     on_problem: Annotated[tuple[str, ...], Meta(max_length=64)] = ()
     settled: Annotated[tuple[Mark, ...], Meta(max_length=SETTLED_MAX)] = ()
 
     @classmethod
     def parse(cls, content: Buffer) -> SettingsRecord:
         """Read the content of such a file; raises `FormatError`."""
-        record = decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
+        record = decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True, grown=True)
         for one in record.folders:
             if not is_sound(one.key) or "\0" in one.folder or not f"{one.folder}/".startswith(("/", "~/")):
                 raise FormatError("A stored schedule has an invalid name or path.")

@@ -26,11 +26,12 @@ def encode(value: msgspec.Struct) -> bytes:
     return _encoder.encode(value)
 
 
-def decode(kind: type[T], data: Buffer, *, size_max: int, grows: bool = False) -> T:
+def decode(kind: type[T], data: Buffer, *, size_max: int, grows: bool = False, grown: bool = False) -> T:
     """Return the value that `data` encodes; `FormatError` if larger than `size_max`, malformed or not canonical.
 
     If the value `grows`, a later version may have added items at the end of any array that stands for a struct. They
-    are not returned, so keep the original bytes to pass the value on.
+    are not returned, so keep the original bytes to pass the value on. If it has `grown` itself, an earlier version may
+    have left out its last fields, which have defaults.
     """
     if len(data) > size_max:
         raise FormatError(f"A stored value has {len(data)} bytes where at most {size_max} are allowed.")
@@ -41,7 +42,7 @@ def decode(kind: type[T], data: Buffer, *, size_max: int, grows: bool = False) -
     known = _encoder.encode(value)
     if known == bytes(data):  # a memoryview would be compared item by item, fifty times as slowly
         return value
-    if not grows or not _extends(bytes(data), known):
+    if not (grows and _extends(bytes(data), known)) and not (grown and _extends(known, bytes(data))):
         raise FormatError("A stored value is not in its canonical form.")
     return value
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final
@@ -12,12 +13,16 @@ from msgspec.structs import replace
 
 from capsa.core.files.mirror import MirrorLimit
 from capsa.core.snapshots.rules import KeepRules
-from capsa.core.text.quantities import count_of
+from capsa.core.text.quantities import count_of, parse_duration, show_seconds
+from capsa.errors import UsageError
 
 DAY: Final = 86400
 FOLDERS_MAX: Final = 100
 EVERY_SECONDS: Final = (60, 366 * DAY)
 """The shortest and the longest time between two runs."""
+LOCAL_COPY: Final = ("auto", "yes", "no")
+_CLOCK: Final = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])", re.ASCII)
+
 QUIET_S: Final = 5.0
 """How long nothing may have changed before a folder, or a file in it, is read: it may be half written."""
 _RESTLESS_S: Final = 600.0
@@ -42,6 +47,8 @@ class FolderRule(Struct, frozen=True):
 
     With `watch`, changes are stored soon, and those that were not noticed within the hour. `named` is whether the owner
     chose the key. `exclude` takes patterns of gitignore(5). With `mirror`, what is gone leaves the current view.
+    `copies` to `after` are the options of `capsa backup`; `forget` takes the place of the home's rules. The node leaves
+    a `stopped` folder alone.
     """
 
     folder: str
@@ -53,6 +60,29 @@ class FolderRule(Struct, frozen=True):
     one_file_system: bool = False
     named: bool = False
     mirror: MirrorLimit | None = None
+    copies: int | None = None
+    retain: str = ""
+    caches: bool = True
+    local_copy: str = "yes"
+    before: str = ""
+    after: str = ""
+    forget: KeepRules | None = None
+    stopped: bool = False
+
+
+def parse_time_of_day(text: str) -> int:
+    """Return the minutes after midnight of a time such as `03:00`; `UsageError`."""
+    if (found := _CLOCK.fullmatch(text.strip())) is None:
+        raise UsageError(f"{text!r} is no time of the day.", "Write it like 03:00 or 22:30.")
+    return int(found[1]) * 60 + int(found[2])
+
+
+def parse_every(text: str) -> int:
+    """Return the seconds between two runs; `UsageError`."""
+    low, high = EVERY_SECONDS
+    if not low <= (every := parse_duration(text)) <= high:
+        raise UsageError(f"A backup cannot run every {text}.", f"Give {show_seconds(low)} to {show_seconds(high)}.")
+    return every
 
 
 def next_time(rule: FolderRule, kept: float, zone: tzinfo | None = None) -> float:

@@ -64,7 +64,7 @@ async def test_an_empty_or_half_restored_folder_removes_nothing(tmp_path):
             0,
             True,
         )
-        assert (await list_snapshots(new))[-1].size == len("".join(NAMES).encode())
+        assert (await list_snapshots(new))[-1].size == len("".join(NAMES[:-1]).encode())  # as it is on the disk
         (docs / "a").unlink()
         assert await mirror(new, docs) == (["docs/a"], {"docs/é e": "unrestored"})
 

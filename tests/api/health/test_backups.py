@@ -9,6 +9,7 @@ import pytest
 
 from capsa.api.health.backups import check_backups
 from capsa.api.home.folder import Home
+from capsa.api.keystore.unattended import note_given
 from capsa.api.results import KeysState
 from capsa.api.schedule.status import KeptRecords, write_records
 from capsa.core.health.diagnosis.findings import Level
@@ -51,9 +52,12 @@ def test_a_folder_that_is_empty_or_gone(pictures, monkeypatch):
 def test_locked_keys_unless_a_run_can_open_them(pictures, monkeypatch):
     monkeypatch.setattr("capsa.api.keystore.keychain.recall_keys", lambda home: None)
     assert "the keys are locked" in faults(pictures, LOCKED)
-    note(pictures, has_passphrase=True)
+    monkeypatch.setenv("CAPSA_PASSPHRASE", "as the node was given it")
+    note_given(pictures.parent)
     assert not faults(pictures, LOCKED)
-    note(pictures)
+    monkeypatch.delenv("CAPSA_PASSPHRASE")
+    note_given(pictures.parent)
+    assert "the keys are locked" in faults(pictures, LOCKED)
     monkeypatch.setattr("capsa.api.keystore.keychain.recall_keys", lambda home: b"entropy")
     assert not faults(pictures, LOCKED)
 

@@ -264,12 +264,11 @@ async def test_the_last_run_is_restored_however_soon_it_came_and_whoever_stored_
 async def test_a_run_is_restored_though_copies_were_missing_and_waiting_for_them_piles_up_no_snapshots(
     house, monkeypatch
 ):
-    monkeypatch.setattr(run, "_COPIES_S", 0.0)
-    laptop = await house.first(OFTEN)
+    monkeypatch.setattr("capsa.api.backup.run._COPIES_S", 0.0)
+    laptop = await house.first(OFTEN + "copies = 2")  # there is only one other computer
     laptop.write(letter=b"Monday", draft=b"Monday")
     await laptop.next_run()
-    async with laptop.client() as client:
-        await client.write("documents/plan", b"new", copies=2)  # there is only one other computer
+    laptop.write(plan=b"new")
     (laptop.documents / "draft").unlink()
     assert "Not all files have their copies" in (first := await laptop.next_run()).kept_back
     second = await laptop.next_run()
@@ -403,7 +402,7 @@ async def test_a_computer_that_is_lost_in_its_first_night_is_covered(house, monk
         raise OSError("lost")
 
     with monkeypatch.context() as patch, pytest.raises(OSError, match="lost"):
-        patch.setattr(run, "_finish", lost)
+        patch.setattr("capsa.api.backup.run._Run._finish", lost)
         await laptop.night()
     async with laptop.client() as client:
         await client.wait()

@@ -13,6 +13,7 @@ from msgspec import json
 from msgspec.structs import replace
 
 import capsa
+from capsa.api.files.put_run import StoredDetails
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.results import Copies, FailedFile, StoredFile
@@ -124,13 +125,13 @@ async def test_a_full_disk_is_a_problem_and_one_bad_file_is_none(
     home: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("CAPSA_PASSPHRASE", "correct horse")
-    outcomes = [StoredFile("a", "", 0, 0, 0, False, Copies(1, 1)), FailedFile("b", DiskError("It cannot be read."))]
+    outcomes = [StoredDetails("a", "", 0, 0, 0, False, Copies(1, 1)), FailedFile("b", DiskError("It cannot be read."))]
 
-    async def put(*_: object) -> AsyncIterator[StoredFile | FailedFile]:
+    async def put(*_: object, **__: object) -> AsyncIterator[StoredFile | FailedFile]:
         for outcome in outcomes:
             yield outcome
 
-    monkeypatch.setattr("capsa.api.schedule.run.put_sources", put)
+    monkeypatch.setattr("capsa.api.backup.run.put_sources", put)
     order = order_for(home, tmp_path)
     assert await run_once(order) == Run(files=1, failed=1, failure="It cannot be read", changed=True)
     outcomes[1] = FailedFile("b", DiskError("caf\udce9 cannot be read."))

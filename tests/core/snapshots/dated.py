@@ -16,6 +16,8 @@ class Snapshot(Struct, frozen=True):
     prefix: str = ""
     device: bytes = b"laptop"
     number: int = 0
+    id: str = ""
+    displaces: bool = True
 
 
 def berlin(text: str, fold: int = 0) -> float:

@@ -16,6 +16,7 @@ from capsa.core.backups import SettingsRecord, describe_backup
 from capsa.core.catalog import pages as catalog
 from capsa.core.catalog.entries import NewerEntry, RemovalEntry, order_of
 from capsa.core.encryption import pad, unseal
+from capsa.core.files.attributes import Attributes, renumbered, without_acl
 from capsa.core.files.names import is_sound
 from capsa.core.files.pages import BlockRef, Root, Shape, encode_page, parse_page, parse_root
 from capsa.core.files.tree import (
@@ -157,10 +158,24 @@ def _snapshot(data: bytes) -> None:
 
 def _snapshots() -> list[bytes]:
     vectors = json.loads((Path(__file__).parents[2] / "vectors" / "snapshots.json").read_text())
-    return [bytes.fromhex(vectors[name]) for name in ("record", "inherited")]
+    return [bytes.fromhex(vectors[name]) for name in ("record", "inherited", "run")]
+
+
+def _attributes(data: bytes) -> None:
+    attributes = Attributes.parse(data)
+    assert Attributes.parse(attributes.encode()) == attributes
+    for _, value in attributes.extras.extended:
+        assert not without_acl(attributes.mode, value) & ~attributes.mode
+        assert renumbered(value, lambda _, number: number) is not None
+
+
+def _all_attributes() -> list[bytes]:
+    vectors = json.loads((Path(__file__).parents[2] / "vectors" / "attributes.json").read_text())
+    return [bytes.fromhex(vectors[name]) for name in ("plain", "rich")]
 
 
 TARGETS: Final = [
+    Target("attributes of a file", _attributes, _all_attributes, 500),
     Target("file of a snapshot", _snapshot, _snapshots, 500),
     Target("root of a file", _both_ways(_file_root), _file_roots, 2_000),
     Target("page of a file", _both_ways(_file_page), _file_pages, 2_000),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final, Literal
+from typing import Final
 
 from capsa.api.files.sources import PutSources
 from capsa.api.home.connection import HomeConnection
@@ -19,10 +19,8 @@ _SAMPLE: Final = 64
 """The first files of a folder tell how it is kept: a run sheds all of them, or none."""
 
 
-async def wants_local_copy(
-    connection: HomeConnection, sources: PutSources, choice: Literal["auto", "yes", "no"]
-) -> bool:
-    """Return the value for `PutOptions.local_copy`.
+async def wants_local_copy(connection: HomeConnection, sources: PutSources, choice: str) -> bool:
+    """Return the value for `PutOptions.local_copy`; the `choice` is auto, yes or no.
 
     With `auto` it is false if a folder is kept without one already, or if its new and changed files would take over
     half of the room on the home's disk.

@@ -13,7 +13,8 @@ from capsa.api.drill.record import change_drills, read_proven, write_proven
 from capsa.api.drill.run import try_and_record
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_transfers
-from capsa.api.keystore.unlock import are_lent, ask_how_long, open_unattended
+from capsa.api.keystore.unattended import open_unattended
+from capsa.api.keystore.unlock import are_lent, ask_how_long
 from capsa.client.catalog.current import ask_heads
 from capsa.client.drill.trial import DrillOrder
 from capsa.core.drill import SEED_SIZE, Drill

@@ -6,21 +6,24 @@ leaves the rest to the next put.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import TypeAlias
 
 from capsa.api.files.put_run import UNSTORED_MAX
+from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, removal_result
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.client.catalog.removal import Removed
+from capsa.client.files.disk_paths import status_of
 from capsa.client.puts.file_writer import Files
 from capsa.client.puts.mirror import FolderMirror, StoredFolder
 from capsa.client.puts.walk import shown
+from capsa.core.catalog.view import KeyView
 from capsa.core.files.mirror import FEW, MirrorLimit
 from capsa.core.ids import NodeId
 from capsa.core.text.quantities import count_of
@@ -40,7 +43,7 @@ async def finish_put(
 ) -> AsyncIterator[Snapshot | RemovedFile | FailedFile | SkippedFile]:
     """Yield each snapshot that is made, and each key that is taken out of the view, as `Mirror.carry_out` does.
 
-    There is one before anything goes, and with `snapshot` one of what is left: so each shows what the folder held.
+    There is one of all that is stored before anything goes, and with `snapshot` one of what the put has found.
     A key that stays since another computer stored it is skipped, for a reason of `capsa.client.puts.mirror.Staying`.
     Raises as `Mirror.carry_out`; the snapshot is made all the same. A `dry_run` only yields the keys.
     """
@@ -71,10 +74,23 @@ async def finish_put(
                 yield removal_result(removed) if isinstance(removed, Removed) else removed
         except CapsaError as error:
             failure = error
-    if snapshot and not dry_run and (gone or not made):
-        await make()
     for one in made[reported:]:
         yield one
+    for path in sources.paths if snapshot and not dry_run else ():
+        key = sources.key_of(path)
+        if key and sources.findings is not None and path in sources.findings.mounts:
+            run = await RunSnapshot.open(connection, sources, path)
+            try:
+                if mirror is None or failure is not None:
+                    await run.check_not_emptied(nearly=False)
+            except RefusedError as error:
+                failure = failure or error
+                continue
+            await run.compare()
+            yield await run.make()
+        elif (gone or not made) and status_of(path):  # a file; or a folder without a key, among all others
+            with suppress(NotFoundError):
+                yield await make_snapshot(connection, key)
     if failure is not None:
         raise failure
 
@@ -83,9 +99,18 @@ class Mirror:
     """Takes out of the view what is no longer in some folders."""
 
     def __init__(
-        self, files: Files, sources: PutSources, limit: MirrorLimit, predecessors: Collection[NodeId] = ()
+        self,
+        files: Files,
+        sources: PutSources,
+        limit: MirrorLimit | None,
+        predecessors: Collection[NodeId] = (),
+        on_gone: Callable[[Sequence[KeyView]], Awaitable[None]] | None = None,
     ) -> None:
-        """Prepare it for the folders of a put that has ended, on the computer that replaces these `predecessors`."""
+        """Prepare it for the folders of a put that has ended, on the computer that replaces these `predecessors`.
+
+        Without a `limit` all may go. `on_gone` is given the keys that are to go, before any does.
+        """
+        self._on_gone = on_gone
         self._limit = limit
         self._unstored = sources.unstored
         self._mirrors = [
@@ -140,9 +165,12 @@ class Mirror:
                     yield SkippedFile(key, reason.value)
                 for view in share.gone if preview else ():
                     yield Removed(view.key, len(view.versions), sum(version.size for version in view.versions))
+                if share.gone and self._on_gone:
+                    await self._on_gone(share.gone)
                 gone += len(share.gone)
                 there += share.there
-            _check(mirror.folder, gone, there + gone, self._limit)
+            if self._limit is not None:
+                _check(mirror.folder, gone, there + gone, self._limit)
             going.append(gone)
 
 

@@ -16,7 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace as replace_options
 
 from capsa.api.files.after_put import finish_put
-from capsa.api.files.put_run import PlannedFile, PutResult, PutRun, stored_or_raise
+from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, PutRun, stored_or_raise
 from capsa.api.files.sources import PutSources, is_folder, key_of, make_sources
 from capsa.api.files.stream_bridge import arriving
 from capsa.api.home.connection import HomeConnection
@@ -76,13 +76,14 @@ async def put_sources(
     expected: Expected | None = None,
     progress: Progress = ignore_progress,
     begin: Callable[[str], None] = lambda key: None,
+    before_removal: BeforeRemoval | None = None,
 ) -> AsyncIterator[PutResult]:
     """Store all sources, and yield each file once it is durable and recorded; one that fails does not stop the rest.
 
     `expected` is asked about the version under the sources' key when that is recorded. `begin` is called with the key
     of each file that is read, on any thread. `capsa.api.files.after_put` has what may follow a put of folders.
     """
-    files, run = connection.files(), PutRun(sources, options, begin=begin)
+    files, run = connection.files(), PutRun(sources, options, begin=begin, before_removal=before_removal)
     if expected is not None:
         assert sources.key is not None
         (await files.catalog.contents()).check_whole(CONDITION_UNKNOWN)  # before a byte is sent
@@ -226,7 +227,7 @@ async def put_folder(
     if not is_folder(path):
         raise UsageError(f"{path} is not a folder.", "Use put for a file.")
     key, patterns = None if key is None else check_new_key(key), [exclude] if isinstance(exclude, str) else exclude
-    sources = make_sources([path], key, homes=[connection.home.root], exclude=patterns)
+    sources = make_sources([path], key, homes=[connection.home.root], exclude=patterns, snapshot=snapshot)
     if mirror is not None:
         put_options = replace_options(put_options, new_version=True)
     async for result in put_sources(connection, sources, put_options, progress=progress):

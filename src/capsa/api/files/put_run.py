@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Final, TypeAlias
@@ -30,7 +30,14 @@ from capsa.core.control.status import AwayLine
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.files.restore_paths import Selection
 from capsa.core.messages import LIST_MAX
-from capsa.errors import CapsaError, ChangedError, IncompleteError, NoSpaceError, NotFoundError, RefusedError
+from capsa.errors import (
+    CapsaError,
+    ChangedError,
+    IncompleteError,
+    NoSpaceError,
+    NotFoundError,
+    RefusedError,
+)
 
 AGAIN_MAX: Final = 1000
 """Files that are read again, at the end, since they changed while they were read. What is more has failed."""
@@ -64,6 +71,10 @@ PutResult: TypeAlias = StoredDetails | PlannedFile | FailedFile | SkippedFile | 
 """What a put reports of a file. A removed one made way for others."""
 
 
+BeforeRemoval: TypeAlias = Callable[[str], Awaitable[None]]
+"""Called with a key before it makes way, with all that lies under it; they stay if it raises `IncompleteError`."""
+
+
 def result_of(stored: Stored, seconds: float = 0.0) -> StoredDetails | FailedFile:
     """Return the result for a file that was stored in so many seconds, or failed."""
     if stored.error is not None:
@@ -84,12 +95,18 @@ class PutRun:
     """One put. It reports a folder that has files only if that failed."""
 
     def __init__(
-        self, sources: PutSources, put_options: PutOptions, *, begin: Callable[[str], None] = lambda key: None
+        self,
+        sources: PutSources,
+        put_options: PutOptions,
+        *,
+        begin: Callable[[str], None] = lambda key: None,
+        before_removal: BeforeRemoval | None = None,
     ) -> None:
         """Prepare it; `begin` is called with the key of each file that is read."""
         self._sources = sources
         self._options = put_options
         self._begin = begin
+        self._before_removal = before_removal
         self._aside: deque[PutResult] = deque()
         """What is to be reported besides the files that are put."""
         self._begun: dict[str, tuple[float, Job]] = {}
@@ -125,8 +142,13 @@ class PutRun:
         """Store files, and have the home remember where they were found."""
         async for stored in files.put(map(self._expected, jobs), self._options, progress=progress):
             await self._origins.note(stored, files.journal)
+            self._note(stored.key, stored.error)
             yield stored
         await self._origins.flush(files.journal)
+
+    def _note(self, key: str, error: CapsaError | None) -> None:
+        if self._sources.findings is not None:
+            self._sources.findings.note(key, error, is_folder=key in self._folders)
 
     def _expected(self, job: Job) -> Job:
         self._origins.expect(job)
@@ -140,6 +162,7 @@ class PutRun:
                 yield self._aside.popleft()
             error = await way.left_of(found.key, found.error, of_folder=found.key in self._folders)
             self._begun.pop(found.key, None)
+            self._note(found.key, error)
             if not self._is_reported(found.key, error):
                 continue
             if error is not None:
@@ -157,14 +180,17 @@ class PutRun:
     def _way(self, files: Files, *, dry_run: bool = False) -> WayMaker:
         """Return what removes keys in the way of others; only files found in folders prove that they replaced them."""
         may_replace = self._sources.lies_in_folder if self._options.new_version else lambda _: False
-        return WayMaker(files.remover, may_replace, self._aside.append, dry_run=dry_run)
+        return WayMaker(files.remover, may_replace, self._aside.append, dry_run=dry_run, before=self._before_removal)
 
     def _jobs(self) -> Iterator[Job]:
         """Yield the files that are found, and put everything else aside."""
         for found in self._sources.find():
             if isinstance(found, Skipped):
                 self._aside.append(SkippedFile(found.key, found.what))
+                if self._sources.findings is not None:
+                    self._sources.findings.skipped[found.key] = found.what
             elif isinstance(found, Stored):
+                self._note(found.key, found.error)
                 self._aside.append(result_of(found))
             elif found.folder_metadata:
                 self._folders.add(found.key)
@@ -211,12 +237,14 @@ class WayMaker:
         report: Callable[[RemovedFile], None],
         *,
         dry_run: bool = False,
+        before: BeforeRemoval | None = None,
     ) -> None:
         """Ask `may_replace` whether other keys may go for a file's key; call `report` for each that goes, or would."""
         self._remover = remover
         self._may_replace = may_replace
         self._report = report
         self._dry_run = dry_run
+        self._before = None if dry_run else before
         self._tried: dict[str, CapsaError | None] = {}
         self._files: set[str] = set()
         self._folders: list[tuple[str, str]] = []
@@ -244,6 +272,8 @@ class WayMaker:
             return error
         if place not in self._tried:
             try:
+                if self._before is not None:
+                    await self._before(place if above else key)
                 self._tried[place] = await (self._remove_file(place) if above else self._remove_folder(key))
             except IncompleteError as refusal:  # other files can be stored all the same
                 self._tried[place] = refusal

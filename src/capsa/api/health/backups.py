@@ -32,14 +32,15 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
     if not known and records.folders:
         findings += _check_settings(home)
     until = math.inf
-    if known and keys is not None and keys.passphrase and not records.has_passphrase:
-        from capsa.api.keystore.keychain import recall_keys  # here, since few homes need it
+    if known and keys is not None and keys.passphrase:
+        from capsa.api.keystore.keychain import recall_keys  # here, since few homes need them
+        from capsa.api.keystore.unattended import has_own_way
 
         until = keys.until.timestamp() if keys.until else 0.0
-        if until <= max(now, *(next_run_by(*one) for one in known)) and recall_keys(home) is not None:
+        if has_own_way(home) or (until <= max(now, *(next_run_by(*one) for one in known)) and recall_keys(home)):
             until = math.inf
     for rule, history in known:
-        unreadable = _look_at(rule.folder, history.files)
+        unreadable = "" if rule.before else _look_at(rule.folder, history.files)  # which may mount it
         findings.append(check_backup(rule, history, now, unreadable=unreadable, open_until=until))
     for one in watched_folders(home.root):
         if one.problem:
@@ -80,7 +81,7 @@ def _look_at(folder: str, files: int) -> str:
 
     A disk that hangs keeps one thread, which nothing waits for. The next run reports it.
     """
-    from capsa.api.schedule.settled import check_folder  # here: all clients load this module, few keep folders
+    from capsa.api.backup.settled import check_folder  # here: all clients load this module, few keep folders
 
     name, reasons = f"capsa-look {folder}", [""]
 

@@ -12,9 +12,9 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.api.backup.mass_changes import look_for_changes, read_watch
 from capsa.api.drill.record import read_drills
 from capsa.api.health.backups import check_backups, check_other_backups
-from capsa.api.health.mass_changes import look_for_changes, read_watch
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with

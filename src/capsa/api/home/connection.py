@@ -69,6 +69,8 @@ class HomeConnection:
     """Those of the catalog that was read last, by the roots of its trees. They hold keys, too."""
     view: Contents | None = field(default=None, repr=False)
     """The files to read in place of the current catalog: those of a snapshot, or of another member's folder."""
+    covered: tuple[str, ...] = ()
+    """The folders that the snapshots of the `view` show, if that is only a part of what was asked for."""
 
     @property
     def keys(self) -> OwnerKeys:

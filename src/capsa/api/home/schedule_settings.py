@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 import difflib
-import re
 from collections.abc import Collection, Iterable, Mapping
 from datetime import time
 from itertools import pairwise
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from msgspec.structs import asdict
 
 from capsa.client.files.disk_paths import part_of
 from capsa.core.backups import FolderRecord
+from capsa.core.claims import COPIES_MAX
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import typed_new_key
-from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, FolderRule
-from capsa.core.snapshots.rules import KeepRules, parse_keep_count, parse_keep_within
+from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, LOCAL_COPY, FolderRule, parse_time_of_day
+from capsa.core.snapshots.rules import KEEP_ALL, KeepRules, parse_keep_count, parse_keep_within
 from capsa.core.text.quantities import parse_duration, show_seconds
 from capsa.errors import UsageError
 
@@ -33,9 +33,17 @@ _EXAMPLES: Final = {
     "one_file_system": "true",
     "mirror": "true",
     "mirror_max": '"30%"',
+    "copies": "3",
+    "retain": '"30d"',
+    "caches": "false",
+    "local_copy": '"auto"',
+    "before": '"pg_dump shop > ~/shop/db.sql"',
+    "after": '"curl -s https://ping.example.net/$CAPSA_EXIT"',
+    "forget": "{ keep_daily = 30 }",
+    "stopped": "true",
 }
+TABLE_NAMES: Final = tuple(_EXAMPLES)
 _KEEP_RULES: Final = tuple(f"keep_{name}" for name in KeepRules.__struct_fields__)
-_CLOCK: Final = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])", re.ASCII)
 
 
 def check_names(names: Iterable[str], known: Collection[str], problem: str, listing: str, more: str = "") -> None:
@@ -96,9 +104,9 @@ def parse_keep_rules(value: object, path: Path) -> KeepRules:
     return KeepRules(**rules)
 
 
-def folder_table(folder: FolderRecord) -> dict[str, object]:
-    """Return the `[[keep]]` table of a folder, without the settings that have their default."""
-    table = {
+def folder_table(folder: FolderRecord, commands: Mapping[str, str] | None = None) -> dict[str, object]:
+    """Return the `[[keep]]` table of a folder and its `commands`, without the settings that have their default."""
+    table: dict[str, object] = {
         "folder": folder.folder,
         "key": folder.key,
         "every": _duration(folder.every) if folder.at is None else "",
@@ -108,14 +116,23 @@ def folder_table(folder: FolderRecord) -> dict[str, object]:
         "one_file_system": folder.one_file_system,
         "mirror": bool(folder.mirror_max),
         "mirror_max": "" if folder.mirror_max == _MIRROR_MAX else folder.mirror_max,
+        "retain": folder.retain,
+        "local_copy": "" if folder.local_copy == "yes" else folder.local_copy,
+        **(commands or {}),
+        "forget": folder.forget and forget_table(KeepRules(*folder.forget)),
     }
-    return {name: value for name, value in table.items() if value}
+    table = {name: value for name, value in table.items() if value}
+    return (
+        table
+        | ({} if folder.caches else {"caches": False})
+        | ({} if folder.copies is None else {"copies": folder.copies})
+    )
 
 
 def forget_table(rules: KeepRules) -> dict[str, object]:
     """Return the `[forget]` table of some rules."""
-    numbers = {name: number for name, number in asdict(rules).items() if number}
-    return {f"keep_{name}": _duration(number) if name == "within" else number for name, number in numbers.items()}
+    numbers = {name: "unlimited" if number == KEEP_ALL else number for name, number in asdict(rules).items() if number}
+    return {f"keep_{name}": _duration(rules.within) if name == "within" else one for name, one in numbers.items()}
 
 
 def _duration(seconds: int) -> str:
@@ -133,7 +150,9 @@ def _rule(table: Mapping[str, object], path: Path) -> FolderRule:
     patterns = _texts(exclude)
     if patterns is None:
         raise _error("exclude", path)
-    flags = {name: table.get(name, False) for name in ("watch", "one_file_system", "mirror")}
+    flags = {
+        name: table.get(name, name == "caches") for name in ("watch", "one_file_system", "mirror", "caches", "stopped")
+    }
     for name, flag in flags.items():
         if not isinstance(flag, bool):
             raise _error(name, path)
@@ -150,7 +169,28 @@ def _rule(table: Mapping[str, object], path: Path) -> FolderRule:
         flags["one_file_system"] is True,
         "key" in table,
         _limit(table, path) if flags["mirror"] else None,
+        caches=flags["caches"] is True,
+        forget=parse_keep_rules(table["forget"], path) if "forget" in table else None,
+        stopped=flags["stopped"] is True,
+        **_options(table, path),
     )
+
+
+def _options(table: Mapping[str, object], path: Path) -> dict[str, Any]:
+    """Return how a folder is stored, and the commands around that."""
+    options = {name: table[name] for name in ("copies", "retain", "local_copy", "before", "after") if name in table}
+    for name, value in options.items():
+        if name == "copies":
+            is_valid = type(value) is int and 0 <= value <= COPIES_MAX
+        else:
+            is_valid = isinstance(value, str) and "\0" not in value and (name != "local_copy" or value in LOCAL_COPY)
+        if not is_valid:
+            raise _error(name, path)
+    try:
+        parse_duration(str(options.get("retain", "1d")))
+    except UsageError:
+        raise _error("retain", path) from None
+    return options
 
 
 def _expanded(folder: str, path: Path) -> Path:
@@ -192,10 +232,10 @@ def _at(table: Mapping[str, object], path: Path) -> int | None:
         return None
     if isinstance(at, time):  # written without quotes
         return at.hour * 60 + at.minute
-    found = _CLOCK.fullmatch(at) if isinstance(at, str) else None
-    if found is None:
-        raise _error("at", path)
-    return int(found[1]) * 60 + int(found[2])
+    try:
+        return parse_time_of_day(str(at))
+    except UsageError:
+        raise _error("at", path) from None
 
 
 def _limit(table: Mapping[str, object], path: Path) -> MirrorLimit:

@@ -122,6 +122,7 @@ ABOUT: Final = {
         '"/etc/capsa/ca.pem"',
     ),
     "on_problem": ("command that is run when something is wrong, and when it is over", '["/home/ann/bin/tell-me"]'),
+    "passphrase_file": ("file with the passphrase, for scheduled backups and drills", '"/media/key/passphrase"'),
     "drill": ("most data of your files that the monthly drill fetches from others; 0 means no drill", '"200MB"'),
     "keep": (
         "folders that this node keeps by itself; or write a [[keep]] table for each, at the end of this file",
@@ -175,6 +176,12 @@ class HomeSettings(Struct, frozen=True):
     forget: KeepRules | None = None
     drill: int | None = None
     bin_days: int | None = None
+    passphrase_file: str | None = None
+
+    @property
+    def scheduled(self) -> tuple[FolderRule, ...]:
+        """Return the folders to keep that are not stopped."""
+        return tuple(rule for rule in self.keep or () if not rule.stopped)
 
     @property
     def tls(self) -> TlsFiles:
@@ -209,7 +216,14 @@ def write_settings(root: Path, settings: HomeSettings) -> None:
         _write(path, _revised(_template() if text is None else text, changed))
 
 
-def add_folder(root: Path, folder: FolderRecord, forget: KeepRules, *, dry_run: bool = False) -> HomeSettings:
+def add_folder(
+    root: Path,
+    folder: FolderRecord,
+    forget: KeepRules,
+    commands: Mapping[str, str] | None = None,
+    *,
+    dry_run: bool = False,
+) -> HomeSettings:
     """Add a `[[keep]]` table to a home's `capsa.toml`, unless it has that folder; return the new settings.
 
     The rules to `forget` are added only with the first folder, if there are none: they must not cost other folders
@@ -222,7 +236,7 @@ def add_folder(root: Path, folder: FolderRecord, forget: KeepRules, *, dry_run: 
     before = _parse(text, path)
     if any((rule.key, rule.folder) == (folder.key, folder.folder) for rule in before.keep or ()):
         return before
-    document, table = tomlkit.parse(text), folder_table(folder)
+    document, table = tomlkit.parse(text), _inline(folder_table(folder, commands))
     tables: dict[str, object] = {}
     if forget and before.forget is None and not before.keep:
         tables["forget"] = forget_table(forget)
@@ -230,9 +244,39 @@ def add_folder(root: Path, folder: FolderRecord, forget: KeepRules, *, dry_run: 
         listed.append(table)
     else:
         tables["keep"] = [table]
-    text = f"{document.as_string().rstrip()}\n\n{tomlkit.dumps(tables)}"
+    return _replace(path, f"{document.as_string().rstrip()}\n\n{tomlkit.dumps(tables)}", folder.folder, dry_run=dry_run)
+
+
+def change_folder(root: Path, key: str, changes: Mapping[str, object]) -> None:
+    """Change the `[[keep]]` table of a key; a setting that is None is removed. Raises as `add_folder`."""
+    import tomlkit  # takes 12 ms
+
+    path = root / SETTINGS_FILE
+    text = _read(path) or ""
+    document: Any = tomlkit.parse(text)
+    for rule, table in zip(_parse(text, path).keep or (), document.get("keep", ()), strict=True):
+        for name, value in _inline(changes).items() if rule.key == key else ():
+            if value is None:
+                table.pop(name, None)
+            elif table.get(name) != value:
+                table[name] = value
+    _replace(path, document.as_string(), key)
+
+
+def _inline(table: Mapping[str, object]) -> dict[str, object]:
+    """Return a table in which inner ones take one line: what a person adds below it then belongs to it."""
+    import tomlkit
+
+    def line_of(inner: dict[str, object]) -> object:
+        (line := tomlkit.inline_table()).update(inner)
+        return line
+
+    return {name: line_of(value) if isinstance(value, dict) else value for name, value in table.items()}
+
+
+def _replace(path: Path, text: str, folder: str, *, dry_run: bool = False) -> HomeSettings:
     if len(text.encode(errors="replace")) > _SIZE_MAX or text != text.encode(errors="replace").decode():
-        raise UsageError(f"{folder.folder} cannot be added to {path}: that would be too long, or not UTF-8.")
+        raise UsageError(f"{folder} cannot be added to {path}: that would be too long, or not UTF-8.")
     after = _parse(text, path)
     if not dry_run:
         _write(path, text)
@@ -350,6 +394,7 @@ class _Setting(Struct, frozen=True):
             "tls_authorities": self._file,
             "on_problem": lambda: parse_command(value, path),
             "drill": self._drill,
+            "passphrase_file": lambda: "" if value == "" else self._file(),
             "keep": lambda: parse_folders(value, path),
             "forget": lambda: parse_keep_rules(value, path),
         }

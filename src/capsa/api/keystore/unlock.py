@@ -85,19 +85,6 @@ def unlock_with(passphrase: Passphrase) -> Unlocker:
     return Unlocker(passphrase)
 
 
-async def open_unattended(connection: HomeConnection) -> OwnerKeys:
-    """Return the owner's keys, from the keychain if nothing else opens them; `LockedError` if that does not either."""
-    from capsa.api.keystore.keychain import recall_keys  # here, since every command loads this module
-
-    try:
-        return await unlock_with(None)(connection.home, connection.link)
-    except LockedError:
-        entropy = await asyncio.to_thread(recall_keys, connection.home)
-        if entropy is None:
-            raise
-        return OwnerKeys.from_entropy(entropy)
-
-
 def are_lent(home: Home, passphrase: Passphrase) -> bool:
     """Whether a program without a passphrase of its own has keys only as long as the home's node keeps them open."""
     has_none = passphrase is only_unlocked or (passphrase is None and not os.environ.get(VARIABLE))

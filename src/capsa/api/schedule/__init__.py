@@ -1,7 +1,8 @@
 """Folders that are backed up by themselves.
 
 Begin with `scheduler`, which starts a process of `run` for each folder that is due; `supervisor` runs it beside the
-node. `backups` stores the schedule in the network, and `resume` takes it over on a new computer.
+node. `folders` changes the schedule, `backups` stores it in the network, and `resume` takes it over on a new
+computer.
 
-May use, of the packages beside it: `copies`, `files`, `home`, `keystore`, `publications`, `snapshots`.
+May use, of the packages beside it: `backup`, `files`, `home`, `keystore`, `publications`, `snapshots`.
 """

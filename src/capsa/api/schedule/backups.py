@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from shlex import quote
@@ -15,6 +14,7 @@ from msgspec.structs import replace
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
 from capsa.api.home.node_status import ask_peers
+from capsa.api.home.places import doubt_about, local
 from capsa.api.home.settings import read_settings, settings_or_defaults
 from capsa.api.results import Backup, Backups, moment_if
 from capsa.api.schedule.status import (
@@ -24,7 +24,6 @@ from capsa.api.schedule.status import (
     note_settings,
     read_records,
     settings_record,
-    users_home,
 )
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import snapshots_turn
@@ -39,7 +38,6 @@ from capsa.core.backups import (
     describe_backup,
     describe_problem,
     describe_schedule,
-    is_delicate,
     is_outdated,
     mark_of,
 )
@@ -156,7 +154,7 @@ class _Computers(Struct, frozen=True):
         for folder in (one for one in record.folders if one.key not in continued):
             made = [one for one in snapshots if one.prefix == folder.key]
             last, place = made[0].record if made else None, places.get(folder.key, folder.folder)
-            target = users_home() / place[1:].lstrip("/") if place.startswith("~") else Path(place)
+            target = local(place)
             next_name = self.name_of(successor) if successor in living else ""
             shown = Backup(
                 key=folder.key,
@@ -184,16 +182,6 @@ class _Computers(Struct, frozen=True):
 
 def _refusal(key: str, target: Path, root: Path) -> str:
     """Say why a path that a record names is used only if the user names it, too; nothing if it may be used."""
-    path, home = without_links(target), without_links(users_home())
-    if is_delicate(str(path), str(home), str(without_links(root))):
-        why = f"{target} may hold programs or secrets, so capsa does not choose it by itself"
-    elif not path.is_relative_to(home) and not os.path.isdir(path.parent):  # noqa: PTH112 - it never raises
-        why = f"There is no folder {target.parent} here; its disk may not be mounted"
-    else:
+    if not (why := doubt_about(target, root)):
         return ""
     return f"{why}. Name the place: capsa resume {quote(key)} --restore --folder PATH"
-
-
-def without_links(path: Path) -> Path:
-    """Return where a path leads; unlike `Path.resolve`, this does not raise if links go round."""
-    return Path(os.path.realpath(path))

@@ -4,20 +4,19 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace as with_fields
-from itertools import pairwise
 from pathlib import Path
 from shlex import quote
 from typing import Final
 
-from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.api.backup.choice import NAMED_MAX, Later, find_later, last_whole
 from capsa.api.files.get import get_folder
 from capsa.api.home.connection import HomeConnection
-from capsa.api.home.node_status import ask_status
+from capsa.api.home.places import without_links
 from capsa.api.home.schedule_settings import forget_table
 from capsa.api.home.settings import add_folder
 from capsa.api.results import FailedFile, Restoration, Resumption, moment_if
@@ -27,36 +26,30 @@ from capsa.api.schedule.backups import (
     find_backups,
     list_backups,
     store_settings,
-    without_links,
 )
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.notes import snapshots_turn
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
-from capsa.client.catalog.versions import version_id
-from capsa.client.copies.verification import CopyVerifier
 from capsa.client.files.disk_paths import name_of
 from capsa.client.gets.restore import selected
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
 from capsa.core.backups import describe_schedule, mark_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import Gap, incomplete
-from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR, spellings
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import UNFINISHED, Selection
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.core.snapshots.differences import Differences
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.text.quantities import count_of
-from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, RefusedError, UnreachableError, UsageError
+from capsa.errors import NotFoundError, RefusedError, UsageError
 from capsa.runtime import Lane
 
 INTERRUPTED: Final = "interrupted"
 """The name of the snapshot that keeps what was stored after the last whole backup: no rule forgets it."""
-_NAMED_MAX: Final = 10
 _COARSE_NS: Final = 2 * 10**9
 """Some file systems keep times only to two seconds."""
 
@@ -93,9 +86,9 @@ async def restore_backup(
     async with aclosing(results):
         async for result in results:
             if isinstance(result, FailedFile):
-                named = (f"{result.key} is not restored: {result.error.message}",) if done.failed < _NAMED_MAX else ()
+                named = (f"{result.key} is not restored: {result.error.message}",) if done.failed < NAMED_MAX else ()
                 done = replace(done, failed=done.failed + 1, notes=(*done.notes, *named))
-            count(0, not isinstance(result, FailedFile))
+            count(0, not isinstance(result, FailedFile) and result.is_counted)
     return done
 
 
@@ -139,6 +132,10 @@ async def resume_backup(
             "hold here, too" if rules == used else "are not used, since this computer has rules or folders of its own"
         )
         notes.append(f"The [forget] rules of {backup.shown.computer} {fate}: {table}.")
+    if backup.folder.commands:
+        notes.append(
+            f"{backup.shown.computer} ran commands around it: give --before and --after to 'capsa backup' again."
+        )
     return Resumption(key, str(place), describe_schedule(backup.folder), tuple(notes))
 
 
@@ -183,33 +180,19 @@ async def _contents(connection: HomeConnection, snapshot: StoredSnapshot | None)
     return open_snapshot(connection.link, snapshot) if snapshot else await connection.contents()
 
 
-async def _choose(connection: HomeConnection, backup: FoundBackup) -> tuple[StoredSnapshot | None, _Later]:
+async def _choose(connection: HomeConnection, backup: FoundBackup) -> tuple[StoredSnapshot | None, Later]:
     """Return the snapshot to restore, None for what is stored now; and what came after the last whole one.
 
     Runs of a watched folder, and of capsa 0.2.0, finish without a snapshot: what they stored counts if none is lost.
     """
-    snapshot = await _last_whole(connection, backup.snapshots)
+    snapshot = await last_whole(connection, backup.snapshots)
     before = open_snapshot(connection.link, snapshot) if snapshot else None
-    later = await _find_later(connection, backup.shown.key, before, await connection.contents())
+    later = await find_later(connection, backup.shown.key, before, await connection.contents())
     is_finished = (backup.folder.watch or not backup.record.written) and not later.lost
     return None if is_finished and (later.readable or later.removed) else snapshot, later
 
 
-async def _last_whole(connection: HomeConnection, snapshots: Sequence[StoredSnapshot]) -> StoredSnapshot | None:
-    """Return the newest snapshot whose new files can be read: a run does not wait long for their copies."""
-    for snapshot, earlier in pairwise(snapshots):
-        before, after = (open_snapshot(connection.link, one) for one in (earlier, snapshot))
-        try:
-            if not snapshot.record.lacking or not (await _find_later(connection, snapshot.prefix, before, after)).lost:
-                return snapshot
-        except LostConnectionError:
-            raise
-        except (IntegrityError, NotFoundError, UnreachableError):  # its list of files has no copy, either
-            continue
-    return snapshots[-1] if snapshots else None
-
-
-def _choice_notes(backup: FoundBackup, snapshot: StoredSnapshot | None, later: _Later) -> Iterator[str]:
+def _choice_notes(backup: FoundBackup, snapshot: StoredSnapshot | None, later: Later) -> Iterator[str]:
     key, computer = backup.shown.key, backup.shown.computer
     if not backup.snapshots:
         yield f"{computer} never finished a backup of {key}: files may be missing."
@@ -230,49 +213,10 @@ def _choice_notes(backup: FoundBackup, snapshot: StoredSnapshot | None, later: _
 
 
 def _listed(keys: Sequence[str], count: int) -> str:
-    return ", ".join(keys[:_NAMED_MAX]) + (", …" if count > _NAMED_MAX else "")
+    return ", ".join(keys[:NAMED_MAX]) + (", …" if count > NAMED_MAX else "")
 
 
-class _Later(Struct):
-    """What followed some moment: how many files are `readable`, the `first` of them, and how many were `removed`.
-
-    `lost` has the ids of versions by their keys; these are lost for `certain` if all members answered.
-    """
-
-    readable: int
-    lost: dict[str, str]
-    first: list[str] = []
-    removed: int = 0
-    certain: bool = False
-
-
-async def _find_later(connection: HomeConnection, key: str, before: Contents | None, after: Contents) -> _Later:
-    roots = [*before.roots.values()] if before else []
-    differences = Differences(roots, [*after.roots.values()], KeyRange.under(key + SEPARATOR))
-    later, verifier, folders = _Later(0, {}), CopyVerifier(connection.link), set[str]()
-
-    async def versions() -> AsyncIterator[VersionEntry]:
-        while (found := await after.drive(differences.next_one())) is not None:
-            if found.after is None:
-                later.removed += 1
-            elif found.after.dot.device != connection.home.node:  # else its copies may be on their way
-                later.lost[found.key] = version_id(found.after)
-                if found.after.is_folder_metadata:
-                    folders.add(found.key)
-                yield found.after
-
-    async for verified in verifier.verify(versions()):
-        if not verified.lost and verified.copies.durable > verified.copies.offline:
-            if verified.key not in folders:
-                later.readable += 1
-                later.first = [*later.first, verified.key][:_NAMED_MAX]
-            del later.lost[verified.key]
-    if later.lost and not verifier.away:
-        later.certain = (await ask_status(connection.link)).alive >= len((await connection.roster()).nodes) - 1
-    return later
-
-
-async def _drop_lost(connection: HomeConnection, later: _Later) -> list[str]:
+async def _drop_lost(connection: HomeConnection, later: Later) -> list[str]:
     """Remove versions that never reached another computer, since no snapshot would be whole with them; tell of them."""
     if not later.lost:
         return []

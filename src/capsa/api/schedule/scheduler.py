@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 import time
 from asyncio.subprocess import Process
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
@@ -18,11 +17,12 @@ from msgspec.structs import replace
 
 from capsa.api.home.folder import Home
 from capsa.api.home.running_node import link_to_node
-from capsa.api.keystore.unlock import VARIABLE, ask_how_long
+from capsa.api.keystore.unlock import ask_how_long
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.changes import notice_changes
 from capsa.api.schedule.processes import end_process, read_result, start_python
 from capsa.api.schedule.status import KeptRecords, read_records, write_records
+from capsa.api.snapshots.notes import is_taken, lock_of
 from capsa.core.schedule import (
     LOOK_THROUGH_S,
     FolderHistory,
@@ -92,8 +92,6 @@ class Scheduler:
 
     async def run(self) -> None:
         """Keep the folders until cancelled. A failure ends neither the node nor the runs of any folder."""
-        if self._records.has_passphrase != (has_passphrase := bool(os.environ.get(VARIABLE))):
-            await self._write(replace(self._records, has_passphrase=has_passphrase))
         first_look = asyncio.get_running_loop().time() + LOOK_THROUGH_S
         self._paces = {key: Pace(look_at=first_look) for key in self._rules}
         async with asyncio.TaskGroup() as group:
@@ -107,10 +105,12 @@ class Scheduler:
         loop, key = asyncio.get_running_loop(), rule.key
         while True:
             time.tzset()  # a process stays in the time zone in which it started, but a laptop travels
+            self._adopt(rule)
             history = history_of(rule, self._records.folders, self._clock.now())
             try:
                 await self._remember(key, history)
-                if await self._is_wanted(rule, history):
+                is_busy = is_taken(self._root, lock_of(key))  # by a command that backs it up, or restores it
+                if not is_busy and await self._is_wanted(rule, history):
                     async with self._in_turn():
                         await self._keep_one(rule, history)
             except Exception:  # noqa: BLE001 - it is told, and tried again
@@ -118,11 +118,18 @@ class Scheduler:
                 self._paces[key] = self._paces[key].failed(loop.time())
                 await self._remember(key, replace(history, problem=_FAILED, locked=False, changed=True))
                 await asyncio.sleep(LOOK_S)
-            soon = self._next_run(rule)
+            soon = None if is_taken(self._root, lock_of(key)) else self._next_run(rule)
             self._changed[key].clear()
             with suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_S if soon is None else max(0.0, min(LOOK_S, soon - loop.time()))):
                     await self._changed[key].wait()
+
+    def _adopt(self, rule: FolderRule) -> None:
+        """Take over what `capsa backup` has recorded of a later run."""
+        folders, known = self._records.folders, self._records.folders.get(rule.key)
+        noted = read_records(self._root).folders.get(rule.key)
+        if noted and noted.folder == rule.folder and (known.kept if known else 0) < noted.kept <= self._clock.now():
+            self._records = replace(self._records, folders={**folders, rule.key: noted})
 
     def _next_run(self, rule: FolderRule) -> float | None:
         """Return when a folder is to be read whatever its schedule says, on the loop's clock."""

@@ -21,6 +21,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import astuple
 
+from capsa.api.home.places import portable
 from capsa.api.results import Backup, KeptFolder, WatchedFolder, moment_if
 from capsa.core.backups import VERSION, FolderRecord, SettingsRecord
 from capsa.core.health.alarms import Problem, Trouble
@@ -45,14 +46,10 @@ _log = logging.getLogger(__name__)
 
 
 class KeptRecords(Struct, frozen=True):
-    """By the key of each folder: its history, and why its changes are stored `slower` than at once.
-
-    A node that `has_passphrase` in its environment needs no `capsa unlock`.
-    """
+    """By the key of each folder: its history, and why its changes are stored `slower` than at once."""
 
     folders: Mapping[str, FolderHistory] = {}
     slower: Mapping[str, str] = {}
-    has_passphrase: bool = False
 
 
 class KnownBackups(Struct, frozen=True):
@@ -108,7 +105,7 @@ def kept_histories(root: Path, now: float) -> list[tuple[FolderRule, FolderHisto
     )
 
     try:
-        rules = read_settings(root).keep or ()
+        rules = read_settings(root).scheduled
         written = (root / SETTINGS_FILE).stat().st_mtime
     except (CapsaError, OSError):  # `up` and `doctor` report it
         return []
@@ -205,33 +202,13 @@ def watched_folders(root: Path) -> list[WatchedFolder]:
 
 def settings_record(root: Path, node: NodeId, settings: HomeSettings, now: float) -> SettingsRecord:
     """Return the record of what this computer backs up, and of its last runs."""
-    histories, home, folders = read_records(root).folders if settings.keep else {}, users_home(), []
-    for rule in settings.keep or ():
-        history, path, limit = history_of(rule, histories, now), Path(rule.folder), rule.mirror
-        folders.append(
-            FolderRecord(
-                str("~" / path.relative_to(home) if path.is_relative_to(home) else path),
-                rule.key,
-                rule.every,
-                rule.at,
-                rule.watch,
-                rule.exclude,
-                rule.one_file_system,
-                "" if limit is None else f"{limit.percent}%" if limit.count is None else str(limit.count),
-                int(history.kept),
-                bool(history.problem or history.failed),
-            )
-        )
+    histories = read_records(root).folders if settings.scheduled else {}
+    folders = [
+        FolderRecord.of(rule, os.fsdecode(portable(rule.folder)), history_of(rule, histories, now))
+        for rule in settings.scheduled
+    ]
     forget = astuple(settings.forget or KeepRules())
     return SettingsRecord(VERSION, node, int(now), tuple(folders), forget, settings.on_problem or ())
-
-
-def users_home() -> Path:
-    """Return the user's home directory; the root for a user who has none, as in many containers."""
-    try:
-        return Path.home()
-    except RuntimeError:
-        return Path("/")
 
 
 def noted_settings(root: Path, node: NodeId) -> SettingsRecord:

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import HomeSettings, read_settings
+from capsa.api.keystore.unattended import note_given
 from capsa.api.schedule.status import noted_settings, settings_record
 from capsa.core.backups import is_outdated
 from capsa.core.schedule import Pace, Run
@@ -40,6 +41,7 @@ class Supervisor:
 
     async def run(self) -> None:
         """Follow the settings until cancelled. While the file is invalid, the last valid ones hold."""
+        note_given(self._home.root)
         async with flat_task_group() as group:
             group.create_task(self._store_settings())
             while True:
@@ -53,10 +55,10 @@ class Supervisor:
                 await asyncio.wait([keeping])
 
     async def _keep(self, settings: HomeSettings) -> None:
-        if settings.keep:
+        if settings.scheduled:
             from capsa.api.schedule.scheduler import Scheduler
 
-            scheduler = Scheduler(self._home.root, settings.keep, self._workers, forget=settings.forget)
+            scheduler = Scheduler(self._home.root, settings.scheduled, self._workers, forget=settings.forget)
             self._running = scheduler.running
             await scheduler.run()
 

@@ -14,6 +14,7 @@ from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
 from capsa.core.members.statements import check_name
 from capsa.core.snapshots.record import SHARED
+from capsa.core.snapshots.runs import PINNED
 from capsa.core.snapshots.selector import check_snapshot_name, means_now, select_snapshots, shows
 
 
@@ -40,6 +41,14 @@ async def make_snapshot(
     check_snapshot_name(name)
     async with snapshot_service(connection) as service:
         return Snapshot.of(await service.make(key, name))
+
+
+async def unpin(connection: HomeConnection, key: str) -> None:
+    """Let the rules forget this computer's pinned snapshots of a folder and of those in it; of all, without a key."""
+    own = (one for one in await find_snapshots(connection) if (one.name, one.device) == (PINNED, connection.home.node))
+    if pinned := [one for one in own if not key or f"{one.prefix}/".startswith(f"{key}/")]:
+        async with snapshot_service(connection) as service:
+            await service.rename(pinned, "")
 
 
 async def share_folder(connection: HomeConnection, key: str, when: str | None = None) -> str:

@@ -80,7 +80,7 @@ async def forget_snapshots(
 def _choose(choice: SnapshotChoice, found: list[StoredSnapshot], now: float) -> list[StoredSnapshot]:
     if choice.folder:  # two folders may differ only in their normal form: the first spelling with snapshots is meant
         found = next((some for key in choice.folder if (some := [one for one in found if one.prefix == key])), [])
-    by_id = {one.record.batch.hex(): one for one in found}
+    by_id = {one.id: one for one in found}
     if unknown := [one for one in choice.ids if one not in by_id]:
         raise NotFoundError(f"There is no snapshot {unknown[0]!r}.", "It may be forgotten already.")
     named = [by_id[one] for one in choice.ids] + [find_exactly(text, found, now) for text in choice.names]

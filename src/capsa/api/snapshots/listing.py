@@ -10,6 +10,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.client.snapshots.lookup import StoredSnapshot, read_snapshots, recount
 from capsa.core.files.names import Spellings
 from capsa.core.ids import format_id
+from capsa.core.snapshots.runs import PINNED
 from capsa.core.snapshots.selector import shows
 from capsa.core.text.times import moment
 
@@ -19,6 +20,8 @@ class Snapshot(Struct, frozen=True):
 
     `files` and `size` (bytes) are those that it shows. `lacking` files and folders have too few copies, or had when
     another computer made it. `device` is the id of the computer that made it; `id` names the snapshot for good.
+    One that a run made has the path of its `folder`. It is `partial` if the run could not store everything; the first
+    keys of what it did not read are in `unread`, and these are shown as they were before.
     """
 
     name: str
@@ -29,11 +32,19 @@ class Snapshot(Struct, frozen=True):
     device: str
     lacking: int = 0
     id: str = ""
+    folder: str = ""
+    partial: bool = False
+    unread: tuple[str, ...] = ()
 
     @property
     def complete(self) -> bool:
-        """Whether all that it shows had its copies."""
-        return not self.lacking
+        """Whether it is not partial, and all that it shows had its copies."""
+        return not self.lacking and not self.partial
+
+    @property
+    def pinned(self) -> bool:
+        """Whether no rule forgets it, since much went or changed after it."""
+        return self.name == PINNED
 
     @classmethod
     def of(cls, found: StoredSnapshot) -> Snapshot:
@@ -46,7 +57,10 @@ class Snapshot(Struct, frozen=True):
             record.size,
             format_id(found.maker),
             record.lacking,
-            record.batch.hex(),
+            found.id,
+            found.run.folder.decode(errors="backslashreplace") if found.run else "",
+            found.partial,
+            found.run.unread if found.run else (),
         )
 
 

@@ -10,6 +10,8 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from blake3 import blake3
+
 from capsa.api.home.running_node import RETRY_SECONDS
 from capsa.errors import DiskError
 
@@ -56,3 +58,18 @@ async def snapshots_turn(root: Path, name: str = "lock") -> AsyncIterator[None]:
         yield
     finally:
         os.close(lock)
+
+
+def is_taken(root: Path, name: str) -> bool:
+    """Whether a command has the lock of this name just now."""
+    try:
+        with (root / _FOLDER / name).open("rb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False
+
+
+def lock_of(key: str) -> str:
+    """Return the name of the lock that is held while a folder is backed up or restored."""
+    return f"{blake3(key.encode()).hexdigest()[:16]}.lock"

@@ -17,11 +17,13 @@ from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.contents import Contents
 from capsa.client.snapshots.lookup import open_snapshots
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.notes import attributes_of
 from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.attributes import look_alike
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, prefix_spellings, usual
 from capsa.core.files.restore_paths import Selection
-from capsa.core.snapshots.differences import Difference, Differences
+from capsa.core.snapshots.differences import Difference, Differences, content_of
 from capsa.core.snapshots.selector import means_now, select_snapshots, shows
 from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, UsageError
@@ -40,12 +42,16 @@ class FileThen(Struct, frozen=True):
 
 
 class Change(Struct, frozen=True):
-    """A file that was added, removed or changed between two times; a file that moved is removed and added."""
+    """A file that was added, removed or changed between two times; a file that moved is removed and added.
+
+    `metadata_only`: it has the same content, but another time, owner, permissions or attributes.
+    """
 
     key: str
     what: _What
     before: FileThen | None
     after: FileThen | None
+    metadata_only: bool = False
 
 
 async def look_back(
@@ -62,12 +68,11 @@ async def look_back(
         return connection
     when = at.id if isinstance(at, Snapshot) else at.astimezone().isoformat() if isinstance(at, datetime) else at
     key = usual(prefix_spellings(key) if isinstance(key, str) else key)
-    snapshots = await find_snapshots(connection)
-    found = [one for one in snapshots if one.record.batch.hex() == when and shows(one, key)]
-    found = found or select_snapshots(when, snapshots, key, connection.clock.now())
+    found = select_snapshots(when, await find_snapshots(connection), key, connection.clock.now())
     contents = await open_snapshots(connection.link, found)
     on_found([Snapshot.of(one) for one in found])
-    return replace(connection, view=contents)
+    covered = () if any(shows(one, key) for one in found) else tuple(sorted(one.prefix for one in found))
+    return replace(connection, view=contents, covered=covered)
 
 
 def check_alone(at: When | None, what: str, version: object) -> None:
@@ -79,12 +84,32 @@ def check_alone(at: When | None, what: str, version: object) -> None:
 async def list_changes(
     before: HomeConnection, after: HomeConnection, prefix: str, start_after: str = ""
 ) -> AsyncIterator[Change]:
-    """Yield the files below a prefix, behind `start_after`, that differ between what two connections show."""
+    """Yield the files below a prefix, behind `start_after`, that differ between what two connections show.
+
+    What the snapshots of either do not cover is not compared.
+    """
     old, new = await before.shown(), await after.shown()
     keys = KeyRange.under(await new.spelling(prefix_spellings(prefix), prefix=True))
-    async for found in _compare(old, new, keys.after(start_after) if start_after else keys):
+    async for found in _compare(old, new, keys.after(start_after) if start_after else keys, _looks):
+        if not (_covers(before, found.key) and _covers(after, found.key)):
+            continue
+        is_same = bool(found.before and found.after and content_of(found.before) == content_of(found.after))
+        if is_same and found.before and found.after and _look_alike(found.before, found.after):
+            continue
         what: _What = "added" if found.before is None else "removed" if found.after is None else "changed"
-        yield Change(found.key, what, _then(found.before), _then(found.after))
+        yield Change(found.key, what, _then(found.before), _then(found.after), is_same)
+
+
+def _covers(connection: HomeConnection, key: str) -> bool:
+    return not connection.covered or f"{key}/".startswith(tuple(f"{prefix}/" for prefix in connection.covered))
+
+
+def _looks(version: VersionEntry) -> object:
+    return content_of(version), version.mtime_ns, attributes_of(version)
+
+
+def _look_alike(one: VersionEntry, other: VersionEntry) -> bool:
+    return one.mtime_ns == other.mtime_ns and look_alike(attributes_of(one), attributes_of(other))
 
 
 async def bring_back(connection: HomeConnection, key: str, at: When) -> list[StoredFile]:
@@ -107,9 +132,11 @@ async def bring_back(connection: HomeConnection, key: str, at: When) -> list[Sto
     return [stored_file_of(one) for one in stored]
 
 
-async def _compare(before: Contents, after: Contents, keys: KeyRange) -> AsyncIterator[Difference]:
+async def _compare(
+    before: Contents, after: Contents, keys: KeyRange, look: Callable[[VersionEntry], object] = content_of
+) -> AsyncIterator[Difference]:
     """Yield the keys in a range that differ, in order; pages that both sides share are not read."""
-    differences = Differences([*before.roots.values()], [*after.roots.values()], keys)
+    differences = Differences([*before.roots.values()], [*after.roots.values()], keys, look=look)
     while (found := await after.drive(differences.next_one())) is not None:
         yield found
 

@@ -18,6 +18,7 @@ from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import SEPARATOR
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.search.selection import Hit
+from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.times import rfc3339
 
 
@@ -89,7 +90,7 @@ class Resolver:
         return found
 
     async def _snapshots_of(self, versions: Iterable[VersionEntry]) -> dict[Dot, str]:
-        """Return the name, or else the time, of the newest snapshot that shows each of these versions, if any does."""
+        """Return what names the newest snapshot that shows each of these versions, if any does."""
         wanted, shown = {version.dot: version for version in versions}, dict[Dot, str]()
         if wanted and self._snapshots is None:
             self._snapshots = (await read_snapshots(self._link, self._contents, without_lost=True))[::-1]
@@ -105,7 +106,7 @@ class Resolver:
             for view in views.values():
                 for version in view.versions:
                     if wanted.pop(version.dot, None) is not None:
-                        shown[version.dot] = snapshot.name or rfc3339(snapshot.created)
+                        shown[version.dot] = _name_of(snapshot, self._snapshots or ())
         return shown
 
     def _removed(self, hit: Hit, version: VersionEntry | None, root: BlockCounts | None) -> FoundLine:
@@ -119,3 +120,9 @@ class Resolver:
 def _version_of(hit: Hit, view: KeyView | None) -> VersionEntry | None:
     versions = () if view is None else (*view.versions, *view.removed)
     return versions[hit.rank] if hit.rank < len(versions) else None
+
+
+def _name_of(snapshot: StoredSnapshot, snapshots: Sequence[StoredSnapshot]) -> str:
+    """Return a snapshot's name, or else its time; its id if that would mean others, too."""
+    alike = (one.name == snapshot.name if snapshot.name else one.created == snapshot.created for one in snapshots)
+    return snapshot.id[:ID_SHOWN] if sum(alike) > 1 else snapshot.name or rfc3339(snapshot.created)

@@ -25,7 +25,14 @@ from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
 from capsa.core.search.leaves import UnreadLeaves
 from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, layers, pages_of, spans_of, versions_on
-from capsa.core.snapshots.record import InheritedRecord, SnapshotRecord, SnapshotState, was_forgotten
+from capsa.core.snapshots.record import (
+    FolderSnapshotRecord,
+    InheritedRecord,
+    SnapshotRecord,
+    SnapshotState,
+    was_forgotten,
+)
+from capsa.core.snapshots.runs import RunRecord
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 FOLDER: Final = ".capsa-snapshots"
@@ -75,6 +82,24 @@ class StoredSnapshot(Struct, frozen=True):
     @property
     def number(self) -> int:
         return self.record.number
+
+    @property
+    def id(self) -> str:
+        return self.record.batch.hex()
+
+    @property
+    def run(self) -> RunRecord | None:
+        """Return the run over a folder that made it; None if it shows the catalog."""
+        return self.record.run if isinstance(self.record, FolderSnapshotRecord) else None
+
+    @property
+    def partial(self) -> bool:
+        """Whether its run could not store all that it found."""
+        return bool(self.run and self.run.failed)
+
+    @property
+    def displaces(self) -> bool:
+        return self.run is not None and not self.partial
 
     def is_before(self, other: StoredSnapshot) -> bool:
         """Whether it was made before another one by the same device, and of the same folder."""

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from typing import Final
 
 from msgspec import Struct
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
@@ -31,6 +31,7 @@ from capsa.client.snapshots.listings import (
 from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapshot, read_snapshots, recount
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.catalog.pages import Child, PageRef, Place
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
@@ -41,6 +42,7 @@ from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, ends_leaf, pages_of, spans_of, versions_on
 from capsa.core.snapshots.record import BATCH_SIZE, SHARED, InheritedRecord, SnapshotRecord, SnapshotState
+from capsa.core.snapshots.runs import RunRecord
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 _CLAIMED_TOGETHER: Final = 1024
@@ -69,10 +71,26 @@ class SnapshotService:
         """Forget snapshots, and release what only they show."""
         await self._forgetter.forget(snapshots)
 
-    async def make(self, prefix: str = "", name: str = "", earlier: StoredSnapshot | None = None) -> StoredSnapshot:
+    async def rename(self, snapshots: Sequence[StoredSnapshot], name: str) -> list[StoredSnapshot]:
+        """Give snapshots of this device another name, or none; return those that were not forgotten meanwhile."""
+        keys = {one.entry.key for one in snapshots}
+        found = [one for one in await self._find_own(await self._recorder.contents()) if one.entry.key in keys]
+        renamed = [(replace(one.record, name=name), one) for one in found if one.record.state is SnapshotState.WHOLE]
+        return (await self._files.write_all(renamed))[0] if renamed else []
+
+    async def make(
+        self,
+        prefix: str = "",
+        name: str = "",
+        earlier: StoredSnapshot | None = None,
+        *,
+        run: RunRecord | None = None,
+        shows: Callable[[VersionEntry], bool] | None = None,
+    ) -> StoredSnapshot:
         """Make a snapshot of all that lies under a key, of everything if that is empty.
 
-        It shows what is stored now or, if an `earlier` one is given, what that shows.
+        It shows what is stored now or, if an `earlier` one is given, what that shows. That of a `run` over a folder has
+        only the versions for which `shows` is true. One that is shared has no attributes.
         """
         await self._forgetter.tidy()
         contents: Contents = await self._recorder.contents()
@@ -86,26 +104,28 @@ class SnapshotService:
             found = await self._find_own(contents)
         found = await self._recount(found)
         before = _last_of(found, prefix)
-        record = self._begin(prefix, name, found)
-        seen = b"" if earlier else self._seen(prefix, before.record if before else None)
+        run = earlier.run if earlier and name != SHARED else run
+        record = self._begin(prefix, name, found).made_by(self._recorder.owner.device, run)
+        is_catalog = earlier is None and shows is None and name != SHARED
+        seen = self._seen(prefix, before.record if before else None) if is_catalog else b""
         if earlier is not None:
             contents, record = open_snapshot(self._recorder.link, earlier), replace(record, created=earlier.created)
         changed, now_seen = await find_changed(contents, seen)
         begun = await self._files.write(record)
         try:
-            whole = await self._write(record, contents, before, changed)
+            whole = await self._write(record, contents, before, changed if seen else None, shows=shows)
         except (IntegrityError, NotFoundError):
             if before is None:
                 raise
             # Some of its pages are lost. What was claimed until now is released, and all is claimed anew.
             await self._forgetter.tidy()
-            begun = await self._files.write(record := replace(self._begin(prefix, name, found), created=record.created))
-            whole = await self._write(record, contents, None, changed)
+            begun = await self._files.write(record := replace(record, batch=self._begin(prefix, name, found).batch))
+            whole = await self._write(record, contents, None, None, shows=shows)
         if before and before.record.lacking:  # this one may show the same
             [counted] = await recount(self._recorder.link, [StoredSnapshot(begun.entry, whole)], record.device)
             whole = counted.record
         made = await self._files.write(whole, begun)
-        if earlier is None:
+        if is_catalog:
             self._notes.write(note_name(self._recorder, prefix), record.batch + now_seen)
         return made
 
@@ -130,7 +150,7 @@ class SnapshotService:
         new = self._begin(old.prefix, old.name, await self._find_own(await self._recorder.contents()))
         record = replace(old.record, state=new.state, device=new.device, number=new.number, batch=new.batch)
         if old.maker != new.device and not isinstance(record, InheritedRecord):
-            record = InheritedRecord(**asdict(record), maker=old.maker)
+            record = record.made_by(old.maker, None)
         begun = await self._files.write(replace(record, listing=None))
         whole = await self._write(record, open_snapshot(self._recorder.link, old), before, None)
         return await self._files.write(whole, begun)
@@ -142,11 +162,12 @@ class SnapshotService:
         before: StoredSnapshot | None,
         changed: ChangedKeys | None,
         without: Sequence[KeyRange] = (),
+        shows: Callable[[VersionEntry], bool] | None = None,
     ) -> SnapshotRecord:
         """Write and claim a listing; `changed` keys may differ from the snapshot `before`, by default all."""
         base = before.record if before else None
         leaves, known = await contents.drive(pages_of(base.listing if base else None))
-        draft = _Draft(self._recorder, self._claimer, contents, record, known, base, without)
+        draft = _Draft(self._recorder, self._claimer, contents, record, known, base, without, shows)
         for span, leaf in spans_of(leaves):
             if leaf is None or changed is None or changed.within(span) or await draft.has_unclaimed(leaf):
                 await draft.write(span, leaf)
@@ -169,9 +190,7 @@ class SnapshotService:
             if old.record.state is not SnapshotState.WHOLE:
                 continue
             prefix = old.prefix
-            record = replace(self._begin(prefix, old.name, numbered), created=old.created)
-            if old.maker != here:
-                record = InheritedRecord(**asdict(record), maker=old.maker)
+            record = replace(self._begin(prefix, old.name, numbered), created=old.created).made_by(old.maker, old.run)
             begun = await self._files.write(record)
             numbered.append(begun)
             try:
@@ -225,8 +244,9 @@ class _Draft:
         known: dict[bytes, PageRef],
         base: SnapshotRecord | None,
         without: Sequence[KeyRange],
+        shows: Callable[[VersionEntry], bool] | None,
     ) -> None:
-        """Begin with the `known` pages of the snapshot before it; leave out the keys in `without`."""
+        """Begin with the `known` pages of the snapshot before it; leave out `without`, and all but what it `shows`."""
         self._recorder = recorder
         self._claimer = claimer
         self._contents = contents
@@ -234,6 +254,7 @@ class _Draft:
         self._writer = ListingWriter(recorder.owner.keys.convergence, self._new_claim, known)
         self._base = base
         self._without = without
+        self._shows = shows
         self._waiting: list[VersionEntry | Child] = []
         """What is written once the requests are claimed."""
         self._requests: list[ClaimRequest] = []
@@ -264,10 +285,15 @@ class _Draft:
         for entry in before:
             self._count(entry, -1)
         async for found in current_in(self._contents, self._record.prefix, span):
-            entries = [entry for entry in found if not any(entry.key in keys for keys in self._without)]
+            entries = [
+                describe(entry, b"") if self._record.name == SHARED else entry
+                for entry in filter(self._shows, found)
+                if not any(entry.key in keys for keys in self._without)
+            ]
             for entry in entries:
                 self._count(entry)
             is_same = len(claims) == len(before) and [entry.dot for entry in entries] == list(claims)
+            is_same = is_same and [*map(attributes_of, entries)] == [*map(attributes_of, before)]
             if leaf is not None and self._at_cut and is_same:
                 await self._wait(leaf.child)  # a leaf has few, so these are all
                 return
@@ -324,7 +350,7 @@ class _Draft:
         requests = [one for one in requests if one.version.claim != UNCLAIMED]
         if any(one.claim in failed for one in requests):
             return True
-        if not isinstance(self._record, InheritedRecord):
+        if not isinstance(self._record, InheritedRecord) or self._record.maker == home:
             return False
         search = await link.ask(Unfinished(), UnfinishedReply)
         all_counted = not search.inheriting and not search.unasked

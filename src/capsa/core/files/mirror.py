@@ -26,6 +26,9 @@ class MirrorLimit(Struct, frozen=True):
         return max(FEW, files * self.percent // 100) if self.percent else 0
 
 
+ALL_MAY_GO: Final = MirrorLimit(100)
+
+
 def parse_mirror_limit(text: str) -> MirrorLimit:
     """Parse `30%` or a number; `UsageError` on anything else."""
     try:

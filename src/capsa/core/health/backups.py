@@ -39,7 +39,7 @@ def check_backup(
         )
     if open_until <= max(now, next_run_by(rule, history)):
         level, when = (Level.ERROR, "are locked") if open_until <= now else (Level.WARNING, "will be locked by then")
-        remedy = "Run 'capsa unlock --for 30d', or 'capsa unlock --keychain'."
+        remedy = "Run 'capsa unlock --for 30d'; 'capsa help unlock' has ways that last."
         return Finding("backup", level, f"{bound}: the keys {when}.", remedy)
     if not history.kept:
         return Finding("schedule", Level.NOTE, f"{rule.key} is not backed up yet.")

@@ -19,10 +19,13 @@ from msgspec import Struct
 
 from capsa.core.ids import OwnerId, from_base32, to_base32
 from capsa.core.keys import ENTROPY_SIZE, Label, OwnerKeys, length_prefixed
+from capsa.core.text.charsets import decode_text
 from capsa.errors import CapsaError, HomeError, LockedError, UsageError
 
 KEYSTORE_SIZE_MAX: Final = 4096
 """Bytes of a keystore."""
+PASSPHRASE_FILE_SIZE_MAX: Final = 2 * 4096 + 64
+"""Bytes of a file: a passphrase in UTF-16, a mark before it and blank lines around."""
 PASSPHRASE_SIZE_MAX: Final = 4096
 """Bytes of a passphrase in UTF-8."""
 SALT_SIZE: Final = 16
@@ -289,3 +292,17 @@ def check_new_passphrase(text: str) -> str:
             "Choose one line of letters, digits, signs and spaces.",
         )
     return text
+
+
+def passphrases_in_file(data: bytes, where: str) -> tuple[str, ...]:
+    """Return what may be the passphrase in a file; `UsageError`, which begins with `where`, if it can hold none."""
+    if len(data) > PASSPHRASE_FILE_SIZE_MAX:
+        raise UsageError(f"{where} is too long for a passphrase.", f"At most {PASSPHRASE_SIZE_MAX} bytes are allowed.")
+    text = decode_text(data, where)
+    if not text.strip():
+        raise UsageError(f"{where} is empty, but should hold a passphrase.", "Check that it is the right file.")
+    try:
+        exact = data.removesuffix(b"\n").removesuffix(b"\r").decode()
+    except UnicodeDecodeError:  # UTF-16, which was refused before
+        exact = text
+    return passphrases_in(text, exact)

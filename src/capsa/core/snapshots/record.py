@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Container, Sequence
+from contextlib import suppress
 from enum import IntEnum
 from typing import Annotated, Final
 
@@ -14,8 +15,9 @@ from capsa.core.catalog.pages import PageRef
 from capsa.core.encoding import decode, encode
 from capsa.core.files.names import KEY_SIZE_MAX
 from capsa.core.files.pages import INLINE_SIZE_MAX
-from capsa.core.ids import Buffer
+from capsa.core.ids import Buffer, NodeId
 from capsa.core.members.statements import NAME_LENGTH_MAX
+from capsa.core.snapshots.runs import RunRecord
 from capsa.errors import FormatError
 
 VERSION: Final = 1
@@ -60,10 +62,16 @@ class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
     @classmethod
     def parse(cls, content: Buffer) -> SnapshotRecord:
         """Read the content of such a file; raises `FormatError`."""
-        try:
-            return decode(InheritedRecord, content, size_max=INLINE_SIZE_MAX, grows=True)
-        except FormatError:
-            return decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
+        for kind in (FolderSnapshotRecord, InheritedRecord):
+            with suppress(FormatError):
+                return decode(kind, content, size_max=INLINE_SIZE_MAX, grows=True)
+        return decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
+
+    def made_by(self, maker: NodeId, run: RunRecord | None) -> SnapshotRecord:
+        """Return a record that has none of the later fields with those that it needs."""
+        if run is not None:
+            return FolderSnapshotRecord(**msgspec.structs.asdict(self), maker=maker, run=run)
+        return self if maker == self.device else InheritedRecord(**msgspec.structs.asdict(self), maker=maker)
 
     def encode(self) -> bytes:
         return encode(self)
@@ -73,6 +81,12 @@ class InheritedRecord(SnapshotRecord, frozen=True, array_like=True, kw_only=True
     """A snapshot of a revoked computer, its `maker`, that `device` has written anew, and whose claims that one has."""
 
     maker: Device
+
+
+class FolderSnapshotRecord(InheritedRecord, frozen=True, array_like=True, kw_only=True):
+    """A snapshot that shows what a `run` over a folder found. Its `maker` may be `device` itself."""
+
+    run: RunRecord
 
 
 def was_forgotten(maker: bytes, removals: Sequence[RemovalEntry], devices: Container[bytes]) -> bool:

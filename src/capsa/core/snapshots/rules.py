@@ -7,6 +7,8 @@ Unlike restic:
 - Snapshots that are dated in the future, by a clock that was ahead, are all kept until that time, and no rule counts
   them. restic counts them, so that a week of a wrong clock costs a week of true days.
 - Snapshots that have a name are all kept, and no rule counts them: a person made them, or others have caps of them.
+- Complete backups are kept as if there were no other snapshots: none that is partial, or shows only what was stored,
+  takes their place.
 - A pause that is longer than the time of `keep-within` does not count for it: maybe the clock jumped ahead, and restic
   would forget all that was before.
 - Days are those of the computer that applies the rule. restic takes those of the one that made a snapshot.
@@ -24,8 +26,9 @@ from msgspec import Struct
 from msgspec.structs import asdict
 
 from capsa.core.snapshots.record import SHARED
+from capsa.core.snapshots.runs import PINNED
 from capsa.core.snapshots.selector import Dated
-from capsa.core.text.quantities import means_minutes, parse_count, parse_duration, show_seconds
+from capsa.core.text.quantities import join, means_minutes, parse_count, parse_duration, show_seconds
 from capsa.errors import UsageError
 
 KEEP_ALL: Final = 1_000_000
@@ -48,6 +51,17 @@ class KeepRules(Struct, frozen=True):
     def __bool__(self) -> bool:
         """Whether there is a rule."""
         return any(asdict(self).values())
+
+
+def describe_rules(rules: KeepRules) -> str:
+    """Say which snapshots are kept: `30 daily and all yearly snapshots`."""
+    numbers = {name: number for name, number in asdict(rules).items() if number and name != "within"}
+    counted = [
+        f"{'all' if number == KEEP_ALL else number} {name.replace('last', 'latest')}"
+        for name, number in numbers.items()
+    ]
+    within = [f"all snapshots within {show_seconds(rules.within)}"] if rules.within else []
+    return join([f"{join(counted)} snapshots"] * bool(counted) + within)
 
 
 class KeptSnapshot(Struct, Generic[S], frozen=True):
@@ -111,16 +125,18 @@ def apply_rules(
             reasons[index] += _spared(snapshots[index], now)
         past = [index for index in group if not reasons[index]]
         past.sort(key=lambda index: (snapshots[index].created, snapshots[index].number), reverse=True)
-        newest_first = [snapshots[index] for index in past]
-        for place, reason in [*_kept_by_count(rules, newest_first, zone), *_kept_within(rules.within, newest_first)]:
-            reasons[past[place]].append(reason)
+        for counted, displaces in ((past, False), ([index for index in past if snapshots[index].displaces], True)):
+            ordered = [snapshots[index] for index in counted]
+            for place, reason in [*_kept_by_count(rules, ordered, zone), *_kept_within(rules.within, ordered)]:
+                if ordered[place].displaces is displaces:
+                    reasons[counted[place]].append(reason)
     return tuple(KeptSnapshot(snapshot, tuple(reasons[index])) for index, snapshot in enumerate(snapshots))
 
 
 def _spared(snapshot: Dated, now: float) -> list[str]:
     """Return why no rule applies to a snapshot; nothing if rules do."""
     if snapshot.name:
-        return ["others can read it" if snapshot.name == SHARED else "has a name"]
+        return [{SHARED: "others can read it", PINNED: "pinned"}.get(snapshot.name, "has a name")]
     return ["dated in the future"] if snapshot.created > now else []
 
 

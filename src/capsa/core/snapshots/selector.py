@@ -1,4 +1,4 @@
-"""Find the snapshot that a person means by its name, a day or a time."""
+"""Find the snapshot that a person means by its id, its name, a day or a time."""
 
 from __future__ import annotations
 
@@ -13,6 +13,8 @@ from capsa.core.text.times import rfc3339
 from capsa.errors import NotFoundError, UsageError
 
 _LATEST: Final = ("latest", "newest", "now")
+ID_SHOWN: Final = 8
+"""Characters of a snapshot's id that are shown, and that are enough to name it."""
 _DAY: Final = 86400
 _SHOWN: Final = 5
 _CLOCK: Final = re.compile("(?i):|[0-9]t[0-9]| ago$")
@@ -22,8 +24,15 @@ _SECOND: Final = re.compile("(?i):[0-9]{2}:[0-9]{2}|t[0-9]{6}")
 class Dated(Protocol):
     """What is known of a snapshot: when it was `created` (Unix seconds), and the `prefix` that it shows, maybe all.
 
-    A device counts its snapshots of a prefix by their `number`, whatever its clock does.
+    A device counts its snapshots of a prefix by their `number`, whatever its clock does. One that `displaces` others
+    under the rules of forgetting shows a whole folder as it was on the disk.
     """
+
+    @property
+    def id(self) -> str: ...
+
+    @property
+    def displaces(self) -> bool: ...
 
     @property
     def name(self) -> str: ...
@@ -63,7 +72,7 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
         raise NotFoundError("There are no snapshots yet.", "'capsa snapshot' makes one.")
     name = " ".join(text.split())
     latest = name.lower() in _LATEST  # whatever snapshots are called
-    named = [one for one in snapshots if not latest and one.name in (text, name)]
+    named = _with_id(name, snapshots) or [one for one in snapshots if not latest and one.name in (text, name)]
     until = None if named or latest else parse_moment(text, now, zone)
     if not named and until is None and not latest:
         named = [one for one in snapshots if one.name and " ".join(one.name.split()).lower() == name.lower()]
@@ -95,11 +104,12 @@ def _newest_of_each(snapshots: Sequence[S]) -> list[S]:
 
 
 def find_exactly(text: str, snapshots: Sequence[S], now: float, zone: tzinfo | None = None) -> S:
-    """Return the one snapshot of this name, or that was made in this minute or second: it is to be forgotten.
+    """Return the one snapshot of this id or name, or that was made in this minute or second: it is to be forgotten.
 
     Raises `NotFoundError` if there is none, `UsageError` if there are several.
     """
-    found = [one for one in snapshots if one.name and one.name in (text, " ".join(text.split()))]
+    names = text, " ".join(text.split())
+    found = _with_id(text, snapshots) or [one for one in snapshots if one.name and one.name in names]
     if not found and (until := parse_moment(text, now, zone)) is not None:
         if not _CLOCK.search(text):
             raise UsageError(
@@ -110,8 +120,8 @@ def find_exactly(text: str, snapshots: Sequence[S], now: float, zone: tzinfo | N
     if not found:
         raise NotFoundError(f"No snapshot is called {text!r}, or was made at that time.", _near(text, snapshots))
     if len(found) > 1:
-        times = ", ".join(sorted({rfc3339(one.created) for one in found})[:_SHOWN])
-        raise UsageError(f"{text!r} means {len(found)} snapshots.", f"Add --prefix, or write the time: {times}.")
+        ids = ", ".join(f"{one.id[:ID_SHOWN]} ({rfc3339(one.created)})" for one in found[:_SHOWN])
+        raise UsageError(f"{text!r} means {len(found)} snapshots.", f"Add --prefix, or write the id: {ids}.")
     return found[0]
 
 
@@ -119,6 +129,11 @@ def shows(snapshot: Dated, asked: str) -> bool:
     """Whether a snapshot shows all that may be below a key or prefix."""
     prefix = snapshot.prefix.rstrip("/")
     return not prefix or f"{asked.rstrip('/')}/".startswith(f"{prefix}/")
+
+
+def _with_id(text: str, snapshots: Sequence[S]) -> list[S]:
+    begin = text.strip().lower()
+    return [one for one in snapshots if one.id.startswith(begin)] if len(begin) >= ID_SHOWN else []
 
 
 def _newest(snapshots: Sequence[S]) -> S:

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Coroutine, Sequence
 
 from capsa.faces.cli.exits import Exit, as_capsa_error, exit_of
-from capsa.faces.cli.inputs import check_stdin, read_keys_as_utf8
+from capsa.faces.cli.inputs import check_stdin, read_keys_as_utf8, read_paths_as_keys
 from capsa.faces.cli.loader import load
 from capsa.faces.cli.options import VersionAsked
 from capsa.faces.cli.output import (
@@ -52,6 +52,7 @@ def _run(words: Sequence[str], screen: Screen) -> int:
     screen.json, screen.quiet = options.json, options.quiet
     check_stdin(options)
     read_keys_as_utf8(options)
+    read_paths_as_keys(options)
     code = load(options.command).main(options, screen)
     if isinstance(code, Coroutine):
         from capsa.faces.cli.gaps import heeding_gaps

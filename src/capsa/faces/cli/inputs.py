@@ -19,6 +19,8 @@ _READ_WHERE_STDIN: Final = (
 )
 """Options and arguments that read stdin where they are `-`."""
 _KEYS: Final = ("what", "key", "keys", "prefix", "exclude")
+_STORED: Final = ("what", "key", "keys", "prefix", "sources", "target")
+_NEW_KEYS: Final = ("put", "backup")
 """Options and arguments that are keys, or patterns for them."""
 _STDIN_WITHOUT: Final = (("invite", "invite_file"), ("card", "kit"))
 """Options of which one must be given: without any, stdin is read."""
@@ -46,6 +48,19 @@ def read_keys_as_utf8(options: Namespace) -> None:
                 setattr(options, name, [_as_utf8(text) for text in value])
             elif isinstance(value, str):
                 setattr(options, name, _as_utf8(value))
+
+
+def read_paths_as_keys(options: Namespace) -> None:
+    """Take the path of a stored folder, or of something in it, for its key."""
+    for name in _STORED:
+        value = getattr(options, name, None) if options.command not in _NEW_KEYS else None
+        typed = value if isinstance(value, list) else [value]
+        if any(isinstance(text, str) and text.startswith(("/", "../", "~/")) for text in typed):
+            from capsa.api.home.places import key_at  # here, since few type a path
+            from capsa.faces.cli.homes import home_root
+
+            keys = [key_at(home_root(options), str(text)) for text in typed]
+            setattr(options, name, keys if isinstance(value, list) else keys[0])
 
 
 def _as_utf8(text: str) -> str:

@@ -13,7 +13,7 @@ from typing import Final, NoReturn
 
 from capsa.errors import UsageError
 from capsa.faces.cli.argument_order import arranged, known_options
-from capsa.faces.cli.commands import SUMMARIES
+from capsa.faces.cli.commands import POINTERS, SUMMARIES
 from capsa.faces.cli.loader import load
 from capsa.faces.cli.options import add_common
 
@@ -28,7 +28,9 @@ class Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         if unknown := _UNKNOWN_COMMAND.match(message):  # argparse knows no command but the one that was typed
-            hint = f"{nearest(unknown[1][1:-1], SUMMARIES)}See '{self.prog} --help'."
+            word = unknown[1][1:-1]
+            near = f"Here, {POINTERS[word]}. " if word in POINTERS else nearest(word, SUMMARIES)
+            hint = f"{near}See '{self.prog} --help'."
             raise UsageError(f"There is no command {unknown[1]}.", hint)
         message = _EXPLICIT.sub("takes no value", message)  # which may be a secret
         raise UsageError(f"{message[:1].upper()}{message[1:]}.", f"See '{self.prog} --help'.")

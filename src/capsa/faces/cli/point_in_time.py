@@ -10,7 +10,7 @@ from capsa.api.catalog.lookup import view_now
 from capsa.api.home.connection import HomeConnection
 from capsa.core.files.names import Spellings, usual
 from capsa.errors import UsageError
-from capsa.faces.cli.output import Screen, one_line
+from capsa.faces.cli.output import Screen, and_more, one_line
 
 if TYPE_CHECKING:
     from capsa.api.snapshots.listing import Snapshot
@@ -18,7 +18,9 @@ if TYPE_CHECKING:
 
 def add_at(parser: ArgumentParser) -> None:
     """Add the time at which a command is to look."""
-    parser.add_argument("--at", metavar="WHEN", help="as it was then: a day, a time, 'yesterday', or a snapshot's name")
+    parser.add_argument(
+        "--at", metavar="WHEN", help="as it was then: a day, a time, 'yesterday', a snapshot's id or name"
+    )
 
 
 async def view_at(when: str | None, context: HomeConnection, asked: Spellings, screen: Screen) -> HomeConnection:
@@ -30,17 +32,41 @@ async def view_at(when: str | None, context: HomeConnection, asked: Spellings, s
         return await view_now(context, asked)
     from capsa.api.publications.folders import means_published  # here, since few look back
     from capsa.api.snapshots.point_in_time import look_back
-    from capsa.core.snapshots.moments import show_moment
     from capsa.core.snapshots.selector import means_now
 
     def name_them(snapshots: Sequence[Snapshot]) -> None:
         for snapshot in snapshots:
-            name = f" {one_line(snapshot.name)!r}" if snapshot.name else ""
             what = "As it was" if len(snapshots) == 1 else f"{one_line(snapshot.prefix) or 'All other files'}: as"
-            screen.note(f"{what} in the snapshot{name} of {show_moment(snapshot.created.timestamp())}.")
+            screen.note(f"{what} in the snapshot{name_snapshot(snapshot)}.")
+            note_unread(snapshot, screen)
 
     if means_now(when):
         return await view_now(context)
     if await means_published(context, usual(asked)):
         raise UsageError("Published folders have no snapshots.", "Leave out --at.")
-    return await look_back(context, when, asked, name_them)
+    then = await look_back(context, when, asked, name_them)
+    note_covered(usual(asked), then.covered, screen)
+    return then
+
+
+def note_covered(asked: str, covered: Sequence[str], screen: Screen) -> None:
+    """Say that snapshots show only some folders of what was asked for, if that is so."""
+    if covered:
+        rest = one_line(asked.rstrip("/")) or "your files"
+        screen.note(f"No snapshot of that time covers the rest of {rest}: only {', '.join(map(one_line, covered))}.")
+
+
+def name_snapshot(snapshot: Snapshot) -> str:
+    """Return what follows the word 'snapshot' in a sentence: its name, its time and its id."""
+    from capsa.core.snapshots.moments import show_moment
+    from capsa.core.snapshots.selector import ID_SHOWN
+
+    name = f" {one_line(snapshot.name)!r}" if snapshot.name else ""
+    return f"{name} of {show_moment(snapshot.created.timestamp())} ({snapshot.id[:ID_SHOWN]})"
+
+
+def note_unread(snapshot: Snapshot, screen: Screen) -> None:
+    """Name what the run of a snapshot did not read."""
+    if snapshot.unread:
+        named = f"{one_line(snapshot.unread[0])}{and_more(len(snapshot.unread) - 1)}"
+        screen.note(f"Not read then, so older or missing: {named}. 'capsa --json snapshots' lists them.")

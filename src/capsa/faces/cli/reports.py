@@ -28,6 +28,7 @@ _SKIPPED: Final[Mapping[str, str]] = {
     "part": "left by an unfinished get",
     "kernel": "virtual files of the kernel",
     "mount": "another file system",
+    "cache": "a cache, by its CACHEDIR.TAG",
 }
 """What is skipped, for people, where its name does not say it."""
 
@@ -211,10 +212,11 @@ class PutReport(Report):
             case _:
                 from capsa.faces.cli.commands.snapshots import snapshot_as_json  # here, since few puts make one
 
-                self._document({"snapshot": snapshot_as_json(result)})
+                self._document({"snapshot": (facts := snapshot_as_json(result))})
                 lacking = ", incomplete until all copies are made" if result.lacking else ""
                 where = f" of {one_line(result.prefix)}" if result.prefix else ""
-                self._say(f"snapshot{where}: {count_of(result.files, 'file')}, {show_size(result.size)}{lacking}")
+                size = f"{count_of(result.files, 'file')}, {show_size(result.size)}{', partial' * result.partial}"
+                self._say(f"snapshot{where}: {size}{lacking} ({facts['id']})")
 
     def sum_up(self) -> None:
         """Print many files in one line, a retention that had no effect, and what a mirror leaves."""

@@ -26,7 +26,8 @@ def test_what_is_gone_at_home_leaves_the_view_after_a_snapshot(capsa: Capsa, pho
     for number in range(2, 8):
         (photos / "sea" / str(number)).unlink()
     code, lines = capsa("put", "-r", "photos", "--mirror", "--snapshot")
-    assert (code, lines[-2]["snapshot"]["files"]) == (7, 21)
+    assert (code, lines[-2]["snapshot"]["files"]) == (7, 15)
+    assert len(capsa("ls")[1]) == 21
     assert "--mirror-max 6" in str(lines[-1]["error"])
     said = capsa.text("put", "-r", "photos", "--mirror", "--mirror-max", "6")[1]
     assert said[-1].endswith("6 moved to the bin; 1 copy")

@@ -107,7 +107,7 @@ def test_a_mass_removal_is_a_risk_until_it_is_undone_or_was_meant(alone, tmp_pat
     alone("rm", "-r", "docs")
     assert is_reported()
     with capsa.Client(alone.home) as client:
-        assert len(list(client.restore_folder("docs"))) == len(NAMES)
+        assert len(list(client.restore_removed("docs"))) == len(NAMES)
         assert client.read("docs/thesis", version=1) == b"old thesis"
         assert client.read("docs/thesis") == b"new thesis"
     assert not is_reported()

@@ -9,24 +9,30 @@ from __future__ import annotations
 from typing import Final
 
 PURPOSES: Final = {
+    "every day": {
+        "backup": "back up folders, now or every night",
+        "restore": "bring back a folder or a file as it was",
+        "snapshots": "list the snapshots, which show files as they were",
+        "ls": "list what is stored",
+        "find": "find files by name, type, date or size, removed ones too",
+        "diff": "show what changed between two snapshots, or since one",
+        "status": "show this node's health",
+        "web": "open this home's page in a browser",
+        "invite": "make an invite for one person",
+        "recover": "get your files back on a new computer",
+    },
     "getting started": {
         "init": "start a new network, as its first member",
         "join": "join a network with an invite",
-        "invite": "make an invite for one person",
-        "recover": "get your files back on a new computer",
         "resume": "restore the folders of a lost computer, and resume their backups",
         "demo": "show a whole network on this computer, in a minute",
     },
     "files": {
         "put": "store files and folders",
         "get": "fetch files and folders",
-        "ls": "list what is stored",
         "info": "show where one file is stored, in how many copies",
-        "find": "find files by name, type, date or size, removed ones too",
         "history": "list all versions of one file",
         "snapshot": "keep a folder, or everything, as it is now",
-        "snapshots": "list the snapshots, which show files as they were",
-        "diff": "show what changed between two snapshots, or since one",
         "forget": "forget snapshots, and free the space of what only they show",
         "du": "show how much is stored, and what it costs",
         "share": "print the cap of one file, which lets others read it",
@@ -47,12 +53,10 @@ PURPOSES: Final = {
         "stop": "end this home's node",
         "restart": "end this home's node and start it again",
         "service": "let the system start this home's node, and keep it running",
-        "web": "open this home's page in a browser",
         "members": "list who invited whom, and everybody's devices",
         "revoke": "end the membership of a person, or the access of a device",
         "succession": "say who may take over when the founder is gone",
         "peers": "list the network's nodes",
-        "status": "show this node's health",
         "top": "show the network and its transfers, live",
         "balance": "compare what you keep for others and they for you",
         "what-if": "show which files would be lost with some nodes",
@@ -79,3 +83,16 @@ PURPOSES: Final = {
 }
 """Commands by what people want, as the help lists them."""
 SUMMARIES: Final = {name: summary for commands in PURPOSES.values() for name, summary in commands.items()}
+
+POINTERS: Final = {
+    "check": "'capsa verify' checks all copies, and 'capsa drill' tries a recovery",
+    "prune": "'capsa forget' forgets snapshots, and their space returns by itself",
+    "compact": "space returns by itself; 'capsa bin empty' frees this disk now",
+    "list": "'capsa snapshots' lists backups, and 'capsa ls' files",
+    "extract": "'capsa restore' brings files back",
+    "create": "'capsa backup' backs up a folder",
+    "delete": "'capsa forget' forgets snapshots, and 'capsa rm' removes files",
+    "stats": "'capsa du' shows how much is stored",
+    "dump": "'capsa get KEY -o -' writes a file to stdout",
+}
+"""What users of restic and Borg type, and where that is here."""

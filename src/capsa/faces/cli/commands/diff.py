@@ -18,8 +18,9 @@ from capsa.faces.cli.start import at_home
 _SIGNS: Final = {"added": "+", "removed": "-", "changed": "~"}
 
 EXPLANATION: Final = (
-    "WHEN is a snapshot's name, a day or a time, as 'capsa snapshots' shows them; 'now' is what is stored now. + marks "
-    "files that were added, - removed and ~ changed ones. A file that moved is removed and added."
+    "WHEN is a snapshot's id or name, a day or a time, as 'capsa snapshots' shows them; 'now' is what is stored now. + "
+    "marks files that were added, - removed and ~ changed ones; 'metadata' means that only time, owner, permissions or "
+    "attributes changed. A file that moved is removed and added. What no snapshot covers is not compared."
 )
 EXAMPLES: Final = (
     ("capsa diff yesterday now photos/", "list what changed in a folder since yesterday"),
@@ -55,4 +56,5 @@ async def main(options: Namespace, screen: Screen) -> None:
 def _as_text(change: Change) -> str:
     sides = [side for side in (change.before, change.after) if side is not None]
     sizes = dict.fromkeys(show_size(side.size) if side.kind == "file" else side.kind for side in sides)
-    return f"{_SIGNS[change.what]} {' -> '.join(sizes):>20}  {one_line(change.key)}"
+    what = "metadata" if change.metadata_only else " -> ".join(sizes)
+    return f"{_SIGNS[change.what]} {what:>20}  {one_line(change.key)}"

@@ -18,7 +18,7 @@ from capsa.faces.cli.start import at_home
 _PERIODS: Final = {"hourly": "hours", "daily": "days", "weekly": "weeks", "monthly": "months", "yearly": "years"}
 
 EXPLANATION: Final = (
-    "Give names or times (to the minute) of snapshots, or rules that say which to keep. A rule keeps the last snapshot "
+    "Give ids, names or times (to the minute) of snapshots, or rules for which to keep. A rule keeps the last snapshot "
     "of each hour, day and so on, for the last N that have one; a snapshot stays if any rule keeps it. The rules apply "
     "to each folder and each computer by itself, together with those that it replaces, and spare snapshots that have a "
     "name. N may be 'unlimited'.\n\n"
@@ -33,14 +33,21 @@ EXAMPLES: Final = (
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("snapshots", nargs="*", metavar="WHEN", help="names or times, as 'capsa snapshots' shows them")
+    parser.add_argument(
+        "snapshots", nargs="*", metavar="WHEN", help="ids, names or times, as 'capsa snapshots' shows them"
+    )
+    add_rules(parser)
+    parser.add_argument("--prefix", metavar="PREFIX", help="only snapshots of this folder ('.': of everything)")
+    parser.add_argument("--dry-run", action="store_true", help="show what would be forgotten, and forget nothing")
+    add_keys(parser)
+
+
+def add_rules(parser: ArgumentParser) -> None:
+    """Add the rules that say which snapshots to keep."""
     parser.add_argument("--keep-last", metavar="N", help="keep the last N snapshots")
     for name, periods in _PERIODS.items():
         parser.add_argument(f"--keep-{name}", metavar="N", help=f"keep the last one of each of N {periods}")
     parser.add_argument("--keep-within", metavar="TIME", help="keep all within this time before the newest: 30d, 1y")
-    parser.add_argument("--prefix", metavar="PREFIX", help="only snapshots of this folder ('.': of everything)")
-    parser.add_argument("--dry-run", action="store_true", help="show what would be forgotten, and forget nothing")
-    add_keys(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
@@ -65,14 +72,19 @@ def _folder_of(prefix: str | None) -> Spellings:
     return () if prefix is None else ("",) if prefix == "." else spellings(prefix.rstrip("/"))
 
 
-def _rules_of(options: Namespace) -> KeepRules:
+def rules_of(options: Namespace) -> KeepRules:
+    """Return the rules that were given, maybe none."""
     counts = {
         name: parse_keep_count(number)
         for name in ("last", *_PERIODS)
         if (number := getattr(options, f"keep_{name}")) is not None
     }
     within = 0 if options.keep_within is None else parse_keep_within(options.keep_within)
-    rules = KeepRules(**counts, within=within)
+    return KeepRules(**counts, within=within)
+
+
+def _rules_of(options: Namespace) -> KeepRules:
+    rules = rules_of(options)
     if options.snapshots and rules:
         raise UsageError("Both snapshots and rules were given.", "Leave out one of them.")
     if not options.snapshots and not rules:

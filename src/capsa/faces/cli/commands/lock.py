@@ -7,6 +7,7 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.keystore.keychain import forget_keys
+from capsa.api.keystore.unattended import choose_passphrase_file
 from capsa.api.keystore.unlock import stop_keeping
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.faces.cli.keys.passphrases import NO_PASSPHRASE
@@ -21,6 +22,7 @@ EXAMPLES: Final = (
 
 def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--keychain", action="store_true", help="also remove the keys from this computer's keychain")
+    parser.add_argument("--unattended", action="store_true", help="also let the node read the passphrase file no more")
 
 
 async def main(options: Namespace, screen: Screen) -> None:
@@ -29,6 +31,8 @@ async def main(options: Namespace, screen: Screen) -> None:
         await stop_keeping(context.link)
         if options.keychain:
             await asyncio.to_thread(forget_keys, context.home)
+        if options.unattended:
+            await choose_passphrase_file(context.home, None)
         still_open = isinstance(context.home.keystore(), OpenKeystore)
     screen.document({"unlocked": still_open})
     screen.say(NO_PASSPHRASE if still_open else "The keys are locked.")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.health.mass_changes import confirm_changes
+from capsa.api.backup.mass_changes import confirm_changes
 from capsa.core.text.quantities import count_of
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen
@@ -14,7 +14,9 @@ from capsa.faces.cli.start import at_home
 EXPLANATION: Final = (
     "When half of your files or more, and over twenty, are removed or changed within a day or two, 'capsa status' "
     "reports a risk: ransomware does that. It ends when you restore them, or run this command. Each of your computers "
-    "has to be told, so that a thief at one of them cannot silence the others."
+    "has to be told, so that a thief at one of them cannot silence the others.\n\n"
+    "It also lets the rules forget the snapshots that this computer's backups have pinned. Those of other computers "
+    "stay until you run it there, or forget them by their ids."
 )
 EXAMPLES: Final = (
     ("capsa meant", "accept all removals and changes so far"),
@@ -23,14 +25,14 @@ EXAMPLES: Final = (
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("folder", nargs="?", default="", metavar="FOLDER", help="a stored folder (default: everything)")
+    parser.add_argument("prefix", nargs="?", default="", metavar="FOLDER", help="a stored folder (default: everything)")
     add_keys(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Accept the removals and changes so far."""
     async with at_home(options, keys=True, members=True) as connection:
-        left = await confirm_changes(connection, options.folder)
+        left = await confirm_changes(connection, options.prefix)
     screen.document({"left": left})
     screen.say("The removals and changes so far count as meant.")
     if left:

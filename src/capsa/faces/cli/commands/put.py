@@ -13,15 +13,16 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from capsa.api.backup.settled import SettledSources, check_folder
 from capsa.api.files.after_put import finish_put
 from capsa.api.files.put import PutOptions, put_sources
 from capsa.api.files.sources import InputStream, PutSources, is_folder, make_sources
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.places import find_place, note_place
 from capsa.api.keystore.unlock import are_lent, ask_how_long, unlock_with
 from capsa.api.results import FailedFile, StoredFile
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.changes import follow
-from capsa.api.schedule.settled import SettledSources, check_folder
 from capsa.api.schedule.status import announce_watch
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
@@ -62,7 +63,7 @@ EXPLANATION: Final = (
     "is not mounted. A snapshot is made first. If more than five files and over a tenth of a folder would go, "
     "nothing is removed, and the exit code is 7. It implies --new-version.\n\n"
     "--watch implies -r and --new-version, but removes nothing. A file is stored some seconds after its last change. "
-    "To have the node do this without a terminal, name the folder in capsa.toml.\n\n"
+    "'capsa backup --watch' has the node do this, without a terminal.\n\n"
     "Exit code 4 means that the file is stored, but in fewer copies than wanted. The node makes the others; 'capsa "
     "wait' waits for them. With --no-wait the command ends before any copy exists on another node: until then, "
     "losing this computer loses the file."
@@ -102,7 +103,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--new-version", action="store_true", help="add a version if the key has other content")
     parser.add_argument("--no-wait", action="store_true", help="end when it is stored here; the node makes the copies")
     parser.add_argument("--reread", action="store_true", help="also read files that seem unchanged")
-    parser.add_argument("--snapshot", action="store_true", help="make a snapshot of the folders when all is stored")
+    parser.add_argument("--snapshot", action="store_true", help="make a snapshot of what was found in the folders")
     parser.add_argument("--mirror", action="store_true", help="take out of the view what is no longer in the folders")
     parser.add_argument("--mirror-max", metavar="N", help="let --mirror remove so many files of a folder, or 30%%")
     parser.add_argument("--watch", action="store_true", help="go on storing what changes in folders, until Ctrl-C")
@@ -140,7 +141,7 @@ def main(options: Namespace, screen: Screen) -> Coroutine[None, None, Exit]:
 def _mirror_limit(options: Namespace) -> MirrorLimit | None:
     """Return how much may go with --mirror; None without it."""
     if options.watch and (options.mirror or options.snapshot):
-        raise UsageError("--watch only stores.", "Keep the folder with capsa.toml to have snapshots, or mirror = true.")
+        raise UsageError("--watch only stores.", "'capsa backup --watch' makes snapshots, and follows deletions.")
     if options.mirror_max is not None and not options.mirror:
         raise UsageError("--mirror-max is for --mirror.", "Add --mirror.")
     if not options.mirror:
@@ -174,6 +175,7 @@ def _sources(options: Namespace) -> PutSources:
         exclude=options.exclude or (),
         one_file_system=options.one_file_system,
         streams=[*streams, Stdin] if STDIN in paths else streams,
+        snapshot=options.snapshot,
     )
 
 
@@ -181,6 +183,7 @@ async def _put(
     options: Namespace, sources: PutSources, how: PutOptions, mirror: MirrorLimit | None, screen: Screen
 ) -> Exit:
     async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+        await _note_folders(connection, options, sources, screen)
         report = await _put_once(connection, options, sources, how, screen)
         try:
             async for result in finish_put(
@@ -192,6 +195,20 @@ async def _put(
         for pattern in sources.exclusions.idle:
             screen.note(f"--exclude {pattern!r} matched nothing: check how it is written.")
     return report.exit
+
+
+async def _note_folders(connection: HomeConnection, options: Namespace, sources: PutSources, screen: Screen) -> None:
+    """Let commands take the paths of the folders; warn if one may change the files of another folder."""
+    for path, key in zip(sources.paths, sources.keys, strict=True):
+        if not key or not is_folder(path):
+            continue
+        if options.new_version or options.mirror or options.snapshot:
+            from capsa.api.backup.ownership import find_clash  # here, since few puts need it
+
+            if clash := await find_clash(connection, path, key):
+                screen.note(one_line(f"{clash.message} This put mixes the two; --as KEY keeps them apart."))
+        if options.key is None and not options.dry_run and find_place(connection.home.root, path) is None:
+            note_place(connection.home.root, path, key)
 
 
 async def _put_once(

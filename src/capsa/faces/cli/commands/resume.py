@@ -9,7 +9,7 @@ from typing import Final
 
 from capsa.api.home.builds import this_build
 from capsa.api.home.connection import HomeConnection
-from capsa.api.results import Backups, Restoration
+from capsa.api.results import Backups, Restoration, Resumption
 from capsa.api.schedule.backups import list_backups
 from capsa.api.schedule.resume import dismiss_backup, restore_backup, resume_backup
 from capsa.core.snapshots.moments import show_moment
@@ -60,7 +60,8 @@ async def main(options: Namespace, screen: Screen) -> None:
         else:
             if options.restore:
                 await _restore(connection, options, screen)
-            await _resume(connection, options, screen)
+            done = await resume_backup(connection, options.key, options.folder, anyway=options.anyway)
+            show_resumption(connection, done, screen)
 
 
 def backup_lines(backups: Backups) -> list[str]:
@@ -88,12 +89,17 @@ async def _restore(connection: HomeConnection, options: Namespace, screen: Scree
         screen.note(safe_line(note))
 
 
-async def _resume(connection: HomeConnection, options: Namespace, screen: Screen) -> None:
-    screen.document(done := await resume_backup(connection, options.key, options.folder, anyway=options.anyway))
+def show_resumption(connection: HomeConnection, done: Resumption, screen: Screen) -> None:
+    """Say that a folder is backed up again."""
+    screen.document(done)
     screen.say(safe_line(f"{done.key} is backed up {done.schedule} from {done.folder}."))
-    for note in done.notes:
+    for note in (*done.notes, *node_notes(connection)):
         screen.note(safe_line(note))
+
+
+def node_notes(connection: HomeConnection) -> list[str]:
+    """Say what keeps the node from following a schedule."""
     if not connection.facts.serving:
-        screen.note("Backups need a running node: start it with 'capsa up'.")
-    elif connection.facts.version != str(this_build()):
-        screen.note("Another version of capsa runs the node: run 'capsa restart'.")
+        return ["Backups need a running node: start it with 'capsa up'."]
+    is_other = connection.facts.version != str(this_build())
+    return ["Another version of capsa runs the node: run 'capsa restart'."] if is_other else []

@@ -6,6 +6,7 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.snapshots.create import make_snapshot
+from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.commands.snapshots import snapshot_as_json
 from capsa.faces.cli.exits import Exit
@@ -34,7 +35,7 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
     async with at_home(options, keys=True, members=True) as context:
         made = await make_snapshot(context, options.prefix, options.name)
     screen.document(snapshot_as_json(made))
-    screen.say(f"{count_of(made.files, 'file')}, {show_size(made.size)}")
+    screen.say(f"{count_of(made.files, 'file')}, {show_size(made.size)} in the snapshot {made.id[:ID_SHOWN]}")
     if made.lacking:
         screen.note("Incomplete until all copies are made: the node does that, and 'capsa wait' waits for it.")
         return Exit.FEWER_COPIES

@@ -12,6 +12,7 @@ from capsa.api.home.node_status import ask_peers
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.core.files.names import spellings
 from capsa.core.ids import NodeId, format_id
+from capsa.core.snapshots import selector
 from capsa.core.snapshots.moments import show_moment
 from capsa.core.text.quantities import count_of, show_size
 from capsa.faces.cli.options import add_keys
@@ -20,8 +21,9 @@ from capsa.faces.cli.start import at_home
 from capsa.faces.cli.versions import ID_SHOWN
 
 EXPLANATION: Final = (
-    "Other commands find one by its time or its name: --at WHEN. In an incomplete one, some files had too few copies "
-    "when it was made."
+    "Other commands find one by its id, its time or its name: --at WHEN. In an incomplete one, some files had too few "
+    "copies when it was made. The backup that made a partial one could not read everything. One that is called "
+    "'before a large change' is pinned: no rule forgets it until you run 'capsa meant'."
 )
 EXAMPLES: Final = (
     ("capsa snapshots", "list all snapshots, the oldest first"),
@@ -68,6 +70,7 @@ def tell_apart(names: Mapping[str, str]) -> dict[str, str]:
 def snapshot_as_json(snapshot: Snapshot) -> Json:
     """Return what `--json` says of a snapshot."""
     return {
+        "id": snapshot.id[: selector.ID_SHOWN],
         "name": snapshot.name,
         "time": snapshot.created,
         "prefix": snapshot.prefix,
@@ -75,18 +78,24 @@ def snapshot_as_json(snapshot: Snapshot) -> Json:
         "bytes": snapshot.size,
         "device": snapshot.device,
         "complete": snapshot.complete,
+        "partial": snapshot.partial,
+        "pinned": snapshot.pinned,
+        "folder": snapshot.folder or None,
+        "unread": list(snapshot.unread),
     }
 
 
 def snapshot_as_text(snapshot: Snapshot, names: Mapping[str, str]) -> str:
     """Return a snapshot in one line; `names` are those of devices."""
     columns = (
+        snapshot.id[: selector.ID_SHOWN],
         f"{show_moment(snapshot.created.timestamp()):>24}",
         f"{count_of(snapshot.files, 'file'):>13}",
         f"{show_size(snapshot.size):>8}",
         one_line(names.get(snapshot.device) or snapshot.device[:ID_SHOWN]),
         one_line(snapshot.prefix or "everything"),
         *([repr(snapshot.name)] if snapshot.name else []),
-        *([] if snapshot.complete else ["incomplete"]),
+        *(["partial"] if snapshot.partial else []),
+        *(["incomplete"] if snapshot.lacking else []),
     )
     return "  ".join(columns)

@@ -6,6 +6,7 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.home.folder import Home
+from capsa.api.keystore.unattended import CREDENTIAL, MEANING, choose_passphrase_file
 from capsa.api.keystore.unlock import OPEN_SECONDS_MAX, unlock_home
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.core.text.quantities import parse_duration, show_seconds
@@ -21,11 +22,15 @@ EXPLANATION: Final = (
     f"is up, 'capsa lock', or its end.\n\n"
     "With --keychain they are also stored in the keychain of your desktop (Secret Service, or the Keychain of macOS), "
     "until 'capsa lock --keychain'. The node takes them from there to store the folders that capsa.toml names; "
-    f"commands still ask for the passphrase.\n\n{PASSPHRASE}"
+    "commands still ask for the passphrase.\n\n"
+    "Without a desktop, --unattended lets the node read the file of --passphrase-file for each backup, until 'capsa "
+    f"lock --unattended'. {MEANING} So keep it on an encrypted or removable disk, or give the node's service the "
+    f"systemd credential {CREDENTIAL} instead.\n\n{PASSPHRASE}"
 )
 EXAMPLES: Final = (
     ("capsa unlock", "keep the keys open for eight hours"),
     ("capsa unlock --keychain", "let the node store folders whenever you are logged in"),
+    ("capsa unlock --unattended --passphrase-file /media/key/pass", "let the node store folders at any time"),
     ("capsa unlock --for 30m --passphrase-file pass.txt", "for half an hour, with the passphrase in a file"),
 )
 
@@ -35,6 +40,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--keychain", action="store_true", help="also store the keys in this computer's keychain, for folders to keep"
     )
+    parser.add_argument("--unattended", action="store_true", help="let the node use --passphrase-file for backups")
     add_keys(parser)
 
 
@@ -47,6 +53,14 @@ async def main(options: Namespace, screen: Screen) -> None:
     if isinstance(Home.open(home_root(options)).keystore(), OpenKeystore):
         screen.document({"unlocked": True, "until": None})
         screen.say(f"{NO_PASSPHRASE} There is nothing to unlock.")
+        return
+    if options.unattended:
+        if options.passphrase_file in (None, "-"):
+            raise UsageError("--unattended needs a file with the passphrase.", "Add --passphrase-file FILE.")
+        await choose_passphrase_file(Home.open(home_root(options)), options.passphrase_file)
+        screen.document({"unlocked": False, "until": None, "unattended": True})
+        screen.say("The node reads the passphrase from that file for each backup, until 'capsa lock --unattended'.")
+        screen.note(MEANING)
         return
     async with at_home(options) as context:
         keys = await unlock_home(context, unlocker, options.time, keychain=options.keychain)

@@ -9,15 +9,15 @@ import stat
 import sys
 from typing import Final
 
-from capsa.core.keystore.key_file import PASSPHRASE_SIZE_MAX, passphrases_in
-from capsa.core.text.charsets import decode_text
+from capsa.core.keystore.key_file import (
+    PASSPHRASE_FILE_SIZE_MAX,
+    passphrases_in_file,
+)
 from capsa.errors import NotFoundError, UsageError, from_os_error
 from capsa.faces.cli.inputs import STDIN, Wakeable
 from capsa.faces.cli.output import Screen
 from capsa.runtime import Lane, Workers
 
-_SIZE_MAX: Final = 2 * PASSPHRASE_SIZE_MAX + 64
-"""Bytes of a file: a passphrase in UTF-16, a mark before it and blank lines around."""
 _NOT_THERE: Final = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ENAMETOOLONG})
 _READABLE_BY_OTHERS: Final = stat.S_IRGRP | stat.S_IROTH
 
@@ -48,7 +48,7 @@ async def read_passphrases(path: str, screen: Screen, workers: Workers) -> tuple
             ) from None
         where = "Stdin" if path == STDIN else path
         raise from_os_error(error, f"{where} cannot be read", "Check the path.") from None
-    return _passphrases(data, path)
+    return passphrases_in_file(data, "The input on stdin" if path == STDIN else path)
 
 
 async def _read_all(descriptor: int, workers: Workers) -> bytes:
@@ -64,7 +64,9 @@ def _read(source: Wakeable, descriptor: int) -> bytes:
     """Read to the end, or one byte more than is allowed, and close the descriptor."""
     data = b""
     try:
-        while len(data) <= _SIZE_MAX and (piece := source.read(_SIZE_MAX + 1 - len(data))):
+        while len(data) <= PASSPHRASE_FILE_SIZE_MAX and (
+            piece := source.read(PASSPHRASE_FILE_SIZE_MAX + 1 - len(data))
+        ):
             data += piece
     finally:
         os.close(descriptor)
@@ -74,17 +76,3 @@ def _read(source: Wakeable, descriptor: int) -> bytes:
 def _is_open_to_others(descriptor: int) -> bool:
     facts = os.fstat(descriptor)
     return stat.S_ISREG(facts.st_mode) and bool(facts.st_mode & _READABLE_BY_OTHERS)
-
-
-def _passphrases(data: bytes, path: str) -> tuple[str, ...]:
-    where = "The input on stdin" if path == STDIN else path
-    if len(data) > _SIZE_MAX:
-        raise UsageError(f"{where} is too long for a passphrase.", f"At most {PASSPHRASE_SIZE_MAX} bytes are allowed.")
-    text = decode_text(data, where)
-    if not text.strip():
-        raise UsageError(f"{where} is empty, but should hold a passphrase.", "Check that it is the right file.")
-    try:
-        exact = data.removesuffix(b"\n").removesuffix(b"\r").decode()
-    except UnicodeDecodeError:  # UTF-16, which was refused before
-        exact = text
-    return passphrases_in(text, exact)

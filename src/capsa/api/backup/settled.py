@@ -30,17 +30,20 @@ def check_folder(folder: str, files: int = 0) -> None:
 class SettledSources(PutSources, frozen=True, kw_only=True):
     """Sources without the files that changed within the last `quiet_s` seconds, whose keys are added to `busy`.
 
-    Their sizes and times go into `unstored`.
+    Their sizes and times go into `unstored`. Only if it `replaces` does a file make way for a folder, or the reverse.
     """
 
     clock: Clock
     quiet_s: float
     busy: set[str]
+    replaces: bool = False
 
     @classmethod
-    def of(cls, sources: PutSources, *, clock: Clock, quiet_s: float) -> Self:
+    def of(cls, sources: PutSources, *, clock: Clock, quiet_s: float, replaces: bool = False) -> Self:
         """Return the same sources without what changed lately."""
-        return cls(**asdict(replace(sources, unstored=set())), clock=clock, quiet_s=quiet_s, busy=set())
+        return cls(
+            **asdict(replace(sources, unstored=set())), clock=clock, quiet_s=quiet_s, busy=set(), replaces=replaces
+        )
 
     def find(self) -> Iterator[Found]:
         """Yield all files to put that have settled."""
@@ -53,8 +56,7 @@ class SettledSources(PutSources, frozen=True, kw_only=True):
                 yield found
 
     def lies_in_folder(self, key: str) -> bool:
-        """Return False: no person sees it, so that no file makes way for another, and all that was stored stays."""
-        return False
+        return self.replaces
 
     def _is_busy(self, job: Job) -> bool:
         if job.folder_metadata or job.fingerprint is None:

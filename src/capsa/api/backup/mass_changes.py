@@ -14,6 +14,7 @@ import msgspec
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import folder_locked, read_note
+from capsa.api.snapshots.create import unpin
 from capsa.client.catalog.current import CurrentContents
 from capsa.core.catalog.heads import Head
 from capsa.core.control.catalog import FindOldHeads
@@ -44,8 +45,8 @@ async def look_for_changes(connection: HomeConnection, contents: CurrentContents
             await connection.workers.run(Lane.DISK, _replace, connection.home.root, stored, watch)
 
 
-async def confirm_changes(connection: HomeConnection, folder: str = "") -> int:
-    """Take all removals and changes so far as meant, in a folder or in everything.
+async def confirm_changes(connection: HomeConnection, folder: str = "", *, pins: bool = True) -> int:
+    """Take all removals and changes so far as meant, in a folder or in everything; and end this computer's `pins`.
 
     Returns how many other files still count as removed or changed en masse; `NotFoundError` for an unknown folder.
     """
@@ -53,6 +54,8 @@ async def confirm_changes(connection: HomeConnection, folder: str = "") -> int:
     key = await contents.spelling(Selection.spellings(folder or "."))
     if key and await anext(contents.scan_folder(key), None) is None:
         raise nothing_under(key)
+    if pins:
+        await unpin(connection, key)
     watch = read_watch(root) or await _first_watch(connection, contents)
     watch = await _compare(connection, contents, watch.accepting(key, contents.lamport))
     try:

@@ -1,0 +1,76 @@
+"""A key belongs to one folder of one computer: find out whether a folder may be backed up under it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from pathlib import Path
+from shlex import quote
+from typing import Final
+
+from capsa.api.files.sources import is_folder
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.places import absolute, find_place, local, without_links
+from capsa.api.snapshots.listing import find_snapshots
+from capsa.client.catalog.contents import Contents
+from capsa.client.files.disk_paths import name_of, part_of
+from capsa.client.puts.walk import shown
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
+from capsa.client.snapshots.series import newest_first
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.files.names import SEPARATOR
+from capsa.core.ids import NodeId, format_id
+from capsa.errors import RefusedError
+
+_SAMPLE: Final = 100
+
+
+def last_backup(snapshots: Iterable[StoredSnapshot]) -> StoredSnapshot | None:
+    """Return the snapshot whose folder has the key now, whatever the clocks say: that of a backup, else of a put."""
+    runs = newest_first(one for one in snapshots if one.run)
+    return next((one for one in runs if one.run and one.run.owns), next(iter(runs), None))
+
+
+async def find_clash(connection: HomeConnection, folder: str, key: str) -> RefusedError | None:
+    """Return the refusal if a key has the files of another folder; None if it is new, or this folder's.
+
+    A folder that was moved, or restored to a successor, is recognised by the names in it.
+    """
+    roster, here, path = await connection.roster(), connection.home.node, absolute(folder)
+    own = roster.predecessors(here) | {here}
+    last = last_backup(one for one in await find_snapshots(connection) if one.prefix == key)
+    other: NodeId | None
+    if last and last.run:
+        other, before = None if last.maker in own else last.maker, local(last.run.folder)
+        if other is None and without_links(before) == without_links(path):
+            return None
+        may_have_moved = other is None and (last.maker != here or not is_folder(str(before)))
+        if may_have_moved and _resembles(path, key, await _sample(open_snapshot(connection.link, last), key)):
+            return None
+        what = f"the backup of {shown(str(before))}" if other is None else "a backup"
+    else:
+        sample, what = await _sample(await connection.contents(), key), "a folder with other files"
+        other = next((one.dot.device for one in sample if one.dot.device not in own), None)
+        if other is None and (find_place(connection.home.root, path) == (path, key) or _resembles(path, key, sample)):
+            return None
+    apart = roster.device_name(here) if other else path.parent.name
+    if other is not None:
+        what = f"a folder of another computer, {roster.device_name(other) or format_id(other)[:12]}"
+    return taken(key, what, apart)
+
+
+def taken(key: str, what: str, apart: str) -> RefusedError:
+    """Return the refusal of a key that is `what`; `apart` is a word that tells this folder from that one."""
+    free = f"{part_of(apart.replace(SEPARATOR, '-')) if apart.strip('.') else 'other'}-{key}"
+    return RefusedError(f"{key} is {what}.", f"Add --as {quote(free)}; or --adopt, if this folder takes its place.")
+
+
+async def _sample(contents: Contents, key: str) -> list[VersionEntry]:
+    return [view.versions[0] for view in await contents.views(KeyRange.under(key + SEPARATOR), _SAMPLE)]
+
+
+def _resembles(folder: Path, key: str, sample: list[VersionEntry]) -> bool:
+    """Whether a folder has at least half of some stored files."""
+    paths = (folder.joinpath(*map(name_of, one.key[len(key) + 1 :].split(SEPARATOR))) for one in sample)
+    return 2 * sum(map(os.path.lexists, paths)) >= len(sample)

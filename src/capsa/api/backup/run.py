@@ -1,0 +1,305 @@
+"""One backup of one folder: store it, let the view follow it, make its snapshot, and forget old ones.
+
+Each step leaves what the next run needs, if the process dies: a snapshot is pinned before the one that replaces it is
+made, and no version leaves the view before a snapshot with all its copies shows it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.api.backup.hooks import run_hook
+from capsa.api.backup.settled import SettledSources, check_folder
+from capsa.api.copies.local_copy import wants_local_copy
+from capsa.api.copies.wait import wait_for_copies
+from capsa.api.files.after_put import Mirror
+from capsa.api.files.put import make_put_options, put_sources
+from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
+from capsa.api.files.run_snapshot import RunSnapshot
+from capsa.api.files.sources import make_sources
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_status
+from capsa.api.home.places import note_place
+from capsa.api.results import Copies, FailedFile, RemovedFile
+from capsa.api.snapshots.create import make_snapshot
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.listing import Snapshot
+from capsa.api.snapshots.notes import lock_of, snapshots_turn
+from capsa.client.batches import abatched
+from capsa.client.copies.counts import ask_copies
+from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.client.snapshots.lookup import versions_shown
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.mirror import ALL_MAY_GO
+from capsa.core.messages import LIST_MAX
+from capsa.core.schedule import FolderRule
+from capsa.core.snapshots.listing import UNCLAIMED
+from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.errors import CapsaError, ChangedError, IncompleteError, NoSpaceError, NotFoundError
+
+_COPIES_S: Final = 120.0
+"""How long a scheduled run waits for the copies of what it has stored: its snapshot is made in any case."""
+_WAITING_SHARE: Final = 10
+"""At most one part in so many of the time between two runs is spent on that."""
+_WITHOUT_COPIES: Final = "Not all files have their copies."
+
+
+class BackupSummary(Struct):
+    """What became of a `folder` that was backed up under `key`, or would in a dry run.
+
+    `new`, `changed` and `gone` count files since the snapshot before. Of its `files`, `stored` ones got a version; so
+    many bytes were `sent`, and so many `remote` bytes are on other computers alone. `failed` files could not be stored,
+    the first by this `failure`; `busy` ones were being written. `copies` are those of the worst file, on this computer
+    and the `holders`. Disks in the folder that are `away` keep their files. The snapshot before may be `pinned`, and
+    older ones `forgotten`. `left_undone` says why deleted files stay in the view, or what else failed at the end.
+    """
+
+    key: str
+    folder: str
+    new: int = 0
+    changed: int = 0
+    gone: int = 0
+    files: int = 0
+    stored: int = 0
+    sent: int = 0
+    remote: int = 0
+    failed: int = 0
+    failure: str = ""
+    busy: int = 0
+    copies: Copies | None = None
+    holders: tuple[str, ...] = ()
+    away: tuple[str, ...] = ()
+    unmatched: tuple[str, ...] = ()
+    """The patterns to exclude that matched nothing."""
+    pinned: Snapshot | None = None
+    forgotten: int = 0
+    left_undone: str = ""
+    schedule: str = ""
+    """When the node backs it up from now on, if that was asked for."""
+    snapshot: Snapshot | None = None
+
+    @property
+    def exit_code(self) -> int:
+        """Return 0 if all is stored with all copies, 4 if copies are still to come, else 1."""
+        is_short = (self.copies and not self.copies.complete) or (self.snapshot and self.snapshot.lacking)
+        return 1 if self.failed else 4 if is_short else 0
+
+
+class BackupOrder(Struct, frozen=True):
+    """How a folder is backed up this time.
+
+    A run `by_hand` waits for its copies, and always makes a snapshot. Others leave out files that changed within the
+    last `quiet_s` seconds, and make one only if they `may_snapshot` and something differs. What is `meant` is neither
+    refused nor pins a snapshot. An unattended run refuses an empty folder that `had` files, also without a snapshot.
+    `report` is called for each file, `begin` with the key of each that is read, and `on_wait` as by `run_hook`.
+    """
+
+    rule: FolderRule
+    by_hand: bool = True
+    may_snapshot: bool = True
+    quiet_s: float = 0.0
+    had: int = 0
+    meant: bool = False
+    dry_run: bool = False
+    report: Callable[[PutResult], None] = lambda result: None
+    progress: Progress = ignore_progress
+    begin: Callable[[str], None] = lambda key: None
+    on_wait: Callable[[float], None] = lambda seconds: None
+
+
+async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
+    """Back up a folder, once no other command works on it; a file that fails does not stop the others.
+
+    Raises `CapsaError` if nothing can be stored, or `before` fails. `after` runs in any case.
+    """
+    rule = order.rule
+    if order.dry_run:
+        return await _Run(connection, order).run()
+    async with snapshots_turn(connection.home.root, lock_of(rule.key)):
+        before, after = (rule.before, rule.after) if order.may_snapshot else ("", "")
+        facts, done = (
+            {"CAPSA_FOLDER": rule.folder, "CAPSA_KEY": rule.key},
+            BackupSummary(rule.key, rule.folder, failed=1),
+        )
+        try:
+            await run_hook(before, "before", facts, order.on_wait)
+            done = await _Run(connection, order).run()
+        finally:
+            made = done.snapshot.id[:ID_SHOWN] if done.snapshot else ""
+            try:
+                await run_hook(
+                    after, "after", facts | {"CAPSA_EXIT": str(done.exit_code), "CAPSA_SNAPSHOT": made}, order.on_wait
+                )
+            except CapsaError as error:
+                done.left_undone = done.left_undone or error.message
+        return done
+
+
+class _Run:
+    def __init__(self, connection: HomeConnection, order: BackupOrder) -> None:
+        rule = order.rule
+        check_folder(rule.folder, order.had)
+        self._connection = connection
+        self._order = order
+        self._rule = rule
+        self._done = BackupSummary(rule.key, rule.folder)
+        found = make_sources(
+            [rule.folder],
+            rule.key,
+            homes=[connection.home.root],
+            exclude=rule.exclude,
+            one_file_system=rule.one_file_system,
+            snapshot=order.may_snapshot,
+        )
+        found = replace(found, borders=replace(found.borders, caches=rule.caches, specials=True))
+        self._all = replace(found, findings=None)
+        replaces = order.by_hand or rule.mirror is not None
+        # What a command has just written is complete; and a second run for busy files would repeat the commands.
+        quiet_s = 0.0 if order.may_snapshot and (rule.before or rule.after) else order.quiet_s
+        self._sources = SettledSources.of(found, clock=connection.clock, quiet_s=quiet_s, replaces=replaces)
+        self._is_unshown = self._is_short = self._has_shown = False
+        """Whether something that is to go is in no snapshot, or lacks copies there; whether one was made for it."""
+
+    async def run(self) -> BackupSummary:
+        order, rule, done = self._order, self._rule, self._done
+        if not order.may_snapshot:
+            await self._store()
+            return done
+        snapshot = await RunSnapshot.open(self._connection, self._sources, rule.folder)
+        if order.meant:
+            snapshot.away = []
+        elif order.by_hand or rule.mirror:
+            await snapshot.check_not_emptied()
+        await self._store()
+        try:
+            await self._finish(snapshot)
+        except CapsaError as error:
+            if order.by_hand:
+                raise
+            done.left_undone = error.message  # all files are stored: the rest is left to a later run
+        return done
+
+    async def _store(self) -> None:
+        connection, rule, order, done = self._connection, self._rule, self._order, self._done
+        options = make_put_options(connection.clock.now(), {"retain": rule.retain or None, "new_version": True})
+        local_copy = order.dry_run or await wants_local_copy(connection, self._all, rule.local_copy)
+        options = replace(options, copies=rule.copies, wait=order.by_hand, local_copy=local_copy)
+        errors: list[CapsaError] = []
+        async for result in put_sources(
+            connection,
+            self._sources,
+            options,
+            dry_run=order.dry_run,
+            progress=order.progress,
+            begin=order.begin,
+            before_removal=self._make_way,
+        ):
+            if isinstance(result, FailedFile) and not self._has_failed(result):
+                continue
+            if isinstance(result, FailedFile):
+                done.failed += 1
+                errors = [result.error] if isinstance(result.error, NoSpaceError) else errors or [result.error]
+            else:
+                self._count(result)
+            order.report(result)
+        done.busy, done.failure = len(self._sources.busy), errors[0].message if errors else ""
+        done.unmatched = tuple(self._sources.exclusions.idle)
+        if errors and (isinstance(errors[0], NoSpaceError) or not (order.by_hand or done.files or done.busy)):
+            raise errors[0]
+        if not order.dry_run:
+            note_place(connection.home.root, rule.folder, rule.key)
+
+    def _has_failed(self, file: FailedFile) -> bool:
+        """Whether the owner is to know of a file: not if it vanished, or is being written and can be waited for."""
+        if isinstance(file.error, ChangedError) and not self._order.by_hand:
+            self._sources.busy.add(file.key)
+            if self._sources.quiet_s and self._sources.findings:
+                self._sources.findings.failed.discard(file.key)
+            return not self._sources.quiet_s
+        return not isinstance(file.error, NotFoundError)
+
+    def _count(self, result: PutResult) -> None:
+        done = self._done
+        if isinstance(result, StoredDetails):
+            done.files, done.stored = done.files + 1, done.stored + (not result.unchanged)
+            done.sent += result.new_bytes
+            done.remote += 0 if result.local else result.size
+            worst, copies = done.copies or result.copies, result.copies
+            done.copies = min(worst, copies, key=lambda one: (one.complete, one.durable - one.offline))
+        elif isinstance(result, PlannedFile):
+            done.files += 1
+            done.sent += result.size * (result.what != "unchanged")
+            done.new, done.changed = done.new + (result.what == "new"), done.changed + (result.what == "changed")
+        elif isinstance(result, RemovedFile):
+            done.stored += 1
+
+    async def _finish(self, snapshot: RunSnapshot) -> None:
+        connection, rule, order, done = self._connection, self._rule, self._order, self._done
+        assert self._sources.findings is not None
+        self._sources.findings.passed |= self._sources.busy
+        tally = await snapshot.compare()
+        done.new, done.changed = done.new + tally.new, done.changed + tally.changed  # a dry run has counted, too
+        done.gone, done.away = tally.gone, tuple(snapshot.away)
+        done.failed = max(done.failed, failed := snapshot.record(owns=True).failed)
+        done.failure = done.failure or ("A disk in it came or went meanwhile." if failed else "")
+        if order.dry_run:
+            return
+        if not order.meant and (order.by_hand or rule.mirror):
+            await snapshot.check_not_emptied()  # it may have been deleted while it was read
+        if not order.by_hand and (tally.differs or done.stored):
+            await wait_for_copies(connection, (), min(_COPIES_S, rule.every / _WAITING_SHARE))
+        if tally.is_upheaval and not order.meant:
+            done.pinned = await snapshot.pin_before()
+        if rule.mirror:
+            await self._follow_deletions()
+        if order.by_hand or self._has_shown or not snapshot.is_as_before(tally, partial=bool(failed)):
+            done.snapshot = await snapshot.make(owns=True)
+        if rule.forget and done.snapshot:
+            with suppress(CapsaError):  # the next snapshot is another chance
+                forgotten = await forget_snapshots(
+                    connection, SnapshotChoice(folder=(rule.key,), own=True), rule.forget
+                )
+                done.forgotten = len(forgotten.forgotten)
+        if order.by_hand:
+            done.holders = tuple(one.name for one in (await ask_status(connection.link)).keepers)
+
+    async def _follow_deletions(self) -> None:
+        """Take what is gone out of the view; if that cannot be, the snapshot is right all the same."""
+        connection, limit = self._connection, self._rule.mirror
+        limit = None if self._order.by_hand or limit == ALL_MAY_GO else limit
+        predecessors = (await connection.roster()).predecessors(connection.home.node)
+        try:
+            mirror = Mirror(connection.files(), self._sources, limit, predecessors, self._look_for)
+            async for _ in mirror.carry_out(self._show_all):
+                pass
+        except CapsaError as error:
+            self._done.left_undone = error.message
+
+    async def _make_way(self, key: str) -> None:
+        """See to it that a snapshot shows a file that has become a folder, or a folder that has become a file."""
+        async for views in abatched((await self._connection.contents()).scan_folder(key), LIST_MAX):
+            await self._look_for([view for view in views if view.versions])
+        await self._show_all()
+
+    async def _look_for(self, views: Sequence[KeyView]) -> None:
+        """Note whether snapshots show the current versions of some keys, with all their copies."""
+        connection, dots = self._connection, {view.versions[0].dot for view in views}
+        found = versions_shown(connection.link, await connection.contents(), [view.key for view in views])
+        shown = {one.dot: one async for one in found if one.dot in dots and one.claim != UNCLAIMED}
+        copies = await ask_copies(connection.link, [*shown.values()], home=connection.home.node, prove=False)
+        self._is_unshown |= len(shown) < len(dots)
+        self._is_short |= any(one.under_replicated for one in copies)
+
+    async def _show_all(self) -> None:
+        """Make a snapshot of all that is stored if that is necessary; raise if what is to go would lack copies."""
+        is_unshown, is_short, self._is_unshown, self._is_short = self._is_unshown, self._is_short, False, False
+        if is_unshown:
+            self._has_shown = True
+            is_short = bool((await make_snapshot(self._connection, self._rule.key)).lacking)
+        if is_short:
+            raise IncompleteError(_WITHOUT_COPIES, "Run 'capsa wait', and then this command again.")

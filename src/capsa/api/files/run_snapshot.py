@@ -1,0 +1,149 @@
+"""The snapshot that a run over a folder makes: it shows what the run found, and records how it went."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from itertools import islice
+from shlex import quote
+
+from capsa.api.files.sources import PutSources, is_folder
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.places import portable
+from capsa.api.snapshots.create import snapshot_service
+from capsa.api.snapshots.listing import Snapshot, find_snapshots
+from capsa.client.catalog.contents import Contents
+from capsa.client.puts.jobs import Job
+from capsa.client.puts.mounts import Mounts
+from capsa.client.puts.walk import Skipped, shown, walk
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot
+from capsa.client.snapshots.series import count_changes, newest_first
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.names import SEPARATOR
+from capsa.core.snapshots.runs import PINNED, RunRecord, Tally, fewest_files, first_few
+from capsa.core.text.quantities import count_of
+from capsa.errors import ChangedError, IntegrityError, NotFoundError, RefusedError, UnreachableError
+from capsa.runtime import Lane
+
+
+class RunSnapshot:
+    """The next snapshot of one folder of some sources, which note their findings. Begin with `open`."""
+
+    def __init__(
+        self, connection: HomeConnection, sources: PutSources, path: str, before: StoredSnapshot | None
+    ) -> None:
+        assert sources.findings is not None
+        self._connection = connection
+        self._sources = sources
+        self._findings = sources.findings
+        self._path = path
+        self.key = sources.key_of(path)
+        self.before = before
+        """The last snapshot of the folder by this computer, or by one that it replaces."""
+        self._lamport = 0
+        self.away: list[str] = []
+        """The keys of the disks in the folder that are not mounted, and keep their files."""
+
+    @classmethod
+    async def open(cls, connection: HomeConnection, sources: PutSources, path: str) -> RunSnapshot:
+        """Find the snapshot before, and the disks that it had and that are away now."""
+        key, here = sources.key_of(path), connection.home.node
+        own = (await connection.roster()).predecessors(here) | {here}
+        series = [one for one in await find_snapshots(connection) if one.prefix == key and one.maker in own]
+        earlier = newest_first(one for one in series if one.run or not one.name)
+        run = cls(connection, sources, path, next(iter(earlier), None))
+        mounts = run._findings.mounts.setdefault(path, Mounts(path))
+        if (before := run.before) and before.run and (before.maker, before.run.folder) == (here, portable(path)):
+            run.away = sorted(set(before.run.disks) - run._disks(mounts).keys())
+        return run
+
+    async def check_not_emptied(self, *, nearly: bool = True) -> None:
+        """Raise `RefusedError` if the folder has lost all its files, or `nearly`, as when its disk is not mounted."""
+        files = self.before.record.files if self.before else 0
+        fewest = min(files, 1) if self.away or not (nearly and self.before and self.before.run) else fewest_files(files)
+        if not fewest or (found := await self._connection.workers.run(Lane.SEAL, self._count, fewest)) == fewest:
+            return
+        if files == 1 and self.before and (await self._listing().look_up(self.key)).current:  # it was empty then, too
+            return
+        raise RefusedError(
+            f"{shown(self._path)} {f'has only {found}' if found else 'is empty'}, but had {count_of(files, 'file')}.",
+            f"Is its disk mounted? If that is meant, run: capsa backup --meant {quote(shown(self._path))}",
+        )
+
+    def _count(self, most: int) -> int:
+        """Return how many files the folder has, up to some number; a folder that cannot be read may have so many."""
+        found = walk(self._path, self.key, self._sources.exclusions.of(self._path), borders=self._sources.borders)
+        files = (one for one in found if not isinstance(one, Skipped) and not getattr(one, "folder_metadata", False))
+        return sum(1 for _ in islice((one for one in files if not isinstance(one, Job) or one.key != self.key), most))
+
+    async def compare(self) -> Tally:
+        """Count what the put has found to be different; `ChangedError` if the folder itself went meanwhile."""
+        began, now = self._findings.mounts[self._path], Mounts(self._path)
+        if began.top != now.top or not is_folder(self._path):
+            raise ChangedError(f"{shown(self._path)} vanished while it was read.", "Is its disk mounted?")
+        disks, known = self._disks(now), self.before.run.disks if self.before and self.before.run else ()
+        changed = (key for key, name in self._disks(began).items() if disks.get(key) != name)
+        self._findings.failed |= {key for key in changed if key in known or self._findings.has(key)}
+        contents = await self._connection.contents()
+        self._lamport = contents.lamport
+        self.away = [key for key in self.away if await contents.is_folder(key)]
+        self._findings.passed.update(self.away)
+        with suppress(IntegrityError, NotFoundError, UnreachableError):  # else the list of the last one is not there
+            return await count_changes(self._listing(), contents, self.key, self._shows)
+        return await count_changes(Contents(self._connection.link, {}), contents, self.key, self._shows)
+
+    async def pin_before(self) -> Snapshot | None:
+        """Keep the snapshot before from all rules; one of another computer as a copy, since only that may change it."""
+        if (before := self.before) is None:
+            return None
+        async with snapshot_service(self._connection) as service:
+            if before.device == self._connection.home.node:
+                return next(map(Snapshot.of, await service.rename([before], PINNED)), None)
+            return Snapshot.of(await service.make(self.key, PINNED, before))
+
+    async def make(self, *, owns: bool = False) -> Snapshot:
+        """Make the snapshot, after `compare`."""
+        async with snapshot_service(self._connection) as service:
+            return Snapshot.of(await service.make(self.key, run=self.record(owns=owns), shows=self._shows))
+
+    def record(self, *, owns: bool) -> RunRecord:
+        """Return what the snapshot is to say of its run."""
+        findings, prefix = self._findings, self.key + SEPARATOR
+
+        def within(keys: set[str]) -> list[str]:
+            return sorted(key for key in keys if f"{key}{SEPARATOR}".startswith(prefix))
+
+        patterns = self._sources.exclusions.patterns_of(self._path)
+        unread = within(findings.failed | findings.passed)
+        # A folder that is skipped for what is in it, such as a cache, is known by that again.
+        skipped = sorted(within(set(findings.skipped)), key=lambda key: findings.skipped[key] != "mount")
+        entered = (key for key in self._disks(findings.mounts[self._path]) if findings.has(key) or key in unread)
+        return RunRecord(
+            portable(self._path),
+            self._lamport,
+            owns,
+            failed=len(within(findings.failed)),
+            unread=first_few(unread),
+            exclude=tuple(map(os.fsencode, first_few(patterns))),
+            skipped=first_few(skipped),
+            disks=first_few(sorted({*self.away, *entered})),
+            whole=all(len(first_few(some)) == len(some) for some in (unread, patterns)),
+        )
+
+    def _shows(self, version: VersionEntry) -> bool:
+        """Whether a version was found; or is like a file that was not stored, which may be itself under a new name."""
+        findings, is_alike = self._findings, (version.size, version.mtime_ns) in self._sources.unstored
+        return findings.shows(version) or (is_alike and bool(findings.failed or findings.passed))
+
+    def is_as_before(self, tally: Tally, *, partial: bool) -> bool:
+        """Whether this computer's last run has made the same snapshot already."""
+        if (before := self.before) is None or before.run is None or tally.differs:
+            return False
+        return (before.device, before.partial) == (self._connection.home.node, partial)
+
+    def _disks(self, mounts: Mounts) -> dict[str, str]:
+        return {f"{self.key}{SEPARATOR}{key}": name for key, name in mounts.disks.items()}
+
+    def _listing(self) -> Contents:
+        link = self._connection.link
+        return open_snapshot(link, self.before) if self.before else Contents(link, {})

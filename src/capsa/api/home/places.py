@@ -1,0 +1,90 @@
+"""Where the folders of this computer are: their paths as other computers can use them, and their keys.
+
+The home notes each stored folder under a hash of its path, so that commands take the path where they take its key.
+"""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from blake3 import blake3
+
+from capsa.client.files.disk_paths import part_of
+
+_NOTES: Final = "folders"
+
+
+def users_home() -> Path:
+    """Return the user's home directory; the root for a user who has none, as in many containers."""
+    try:
+        return Path.home()
+    except RuntimeError:
+        return Path("/")
+
+
+def absolute(path: str | os.PathLike[str]) -> Path:
+    """Return a path from the root, without `..`; links stay."""
+    return Path(os.path.abspath(path))  # noqa: PTH100
+
+
+def without_links(path: Path) -> Path:
+    """Return where a path leads; unlike `Path.resolve`, this does not raise if links go round."""
+    return Path(os.path.realpath(path))
+
+
+def portable(path: str) -> bytes:
+    """Return an absolute path, with `~` for the user's home directory."""
+    whole, home = absolute(path), users_home()
+    return os.fsencode("~" / whole.relative_to(home) if whole.is_relative_to(home) else whole)
+
+
+def local(path: str | bytes) -> Path:
+    """Return what a `portable` path means on this computer."""
+    text = os.fsdecode(path)
+    return users_home() / text[1:].lstrip("/") if text.startswith("~") else Path(text)
+
+
+def doubt_about(target: Path, root: Path) -> str:
+    """Say why a path from the network is used only if the user names it, too; nothing if it may be used."""
+    from capsa.core.backups import is_delicate  # here, since each put of a folder loads this module
+
+    path, home = without_links(target), without_links(users_home())
+    if is_delicate(str(path), str(home), str(without_links(root))):
+        return f"{target} may hold programs or secrets, so capsa does not choose it by itself"
+    if not path.is_relative_to(home) and not os.path.isdir(path.parent):  # noqa: PTH112 - it never raises
+        return f"There is no folder {target.parent} here; its disk may not be mounted"
+    return ""
+
+
+def note_place(root: Path, folder: str, key: str) -> None:
+    """Note in a home that a folder is stored under a key. The note names neither, unless the key is not its name."""
+    path = absolute(folder)
+    with suppress(OSError):
+        (root / _NOTES).mkdir(mode=0o700, exist_ok=True)
+        _note_of(root, path).write_bytes(b"" if key == part_of(path.name) else key.encode())
+
+
+def find_place(root: Path, path: str | os.PathLike[str]) -> tuple[Path, str] | None:
+    """Return the noted folder that a path lies in, the innermost, and its key; None if there is none."""
+    whole = absolute(path)
+    for folder in (whole, *whole.parents):
+        with suppress(OSError, UnicodeError):
+            return folder, _note_of(root, folder).read_text(encoding="utf-8") or part_of(folder.name)
+    return None
+
+
+def key_at(root: Path, text: str) -> str:
+    """Return the key that an absolute path stands for, if it lies in a noted folder; else the text as it is."""
+    if not text.startswith(("/", "../", "~/")) or not text.strip("/"):
+        return text
+    path = absolute(local(text))
+    if (found := find_place(root, path)) is None:
+        return text
+    return "/".join([found[1], *map(part_of, path.relative_to(found[0]).parts)]) + "/" * text.endswith("/")
+
+
+def _note_of(root: Path, folder: Path) -> Path:
+    return root / _NOTES / blake3(os.fsencode(folder)).hexdigest()[:32]

@@ -1,0 +1,129 @@
+"""The ways in which a node opens the owner's keys while no person is there, each only if the owner chose it."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import stat
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.folder import Home
+from capsa.api.home.places import absolute
+from capsa.api.home.settings import HomeSettings, settings_or_defaults, write_settings
+from capsa.api.keystore.keychain import recall_keys
+from capsa.api.keystore.unlock import VARIABLE, Unlocker, look_at_keys, only_unlocked, unlock_with
+from capsa.core.keys import OwnerKeys
+from capsa.core.keystore.key_file import PASSPHRASE_FILE_SIZE_MAX, SealedKeystore, passphrases_in_file
+from capsa.errors import CapsaError, LockedError, RefusedError, UsageError, from_os_error
+from capsa.runtime import Lane, Workers
+
+CREDENTIAL: Final = "capsa-passphrase"
+"""The name of the credential that systemd may give the node (systemd.exec(5), `LoadCredentialEncrypted=`)."""
+MEANING: Final = "Whoever can read that file and this home can read and remove all your files."
+WAYS: Final = (
+    "Run 'capsa unlock --unattended --passphrase-file FILE' or, on a desktop, 'capsa unlock --keychain'; or give the "
+    f"node's service the systemd credential {CREDENTIAL}."
+)
+_LONG_ENOUGH_S: Final = 7 * 86400
+"""An owner who unlocked the keys for longer has chosen to do that again and again."""
+_GIVEN_FILE: Final = "unattended"
+
+
+class _FileUnlocker(Unlocker):
+    """Takes the passphrase from a file."""
+
+    def __init__(self, path: Path) -> None:
+        super().__init__(only_unlocked)
+        self._path = path
+
+    async def given(self, workers: Workers) -> tuple[str, ...]:
+        return await workers.run(Lane.READ, self._read)
+
+    def _read(self) -> tuple[str, ...]:
+        try:  # without O_NONBLOCK, opening a FIFO would wait for a writer
+            with os.fdopen(os.open(self._path, os.O_RDONLY | os.O_NONBLOCK), "rb", buffering=0) as file:
+                return passphrases_in_file(file.read(PASSPHRASE_FILE_SIZE_MAX + 1) or b"", "The passphrase file")
+        except OSError as error:
+            raise from_os_error(error, "The passphrase file cannot be read") from None
+
+
+async def open_unattended(connection: HomeConnection) -> OwnerKeys:
+    """Return the owner's keys as a program gets them, else by a file or a credential, else from the keychain.
+
+    Raises `LockedError` if nothing opens them; its message says why a file did not.
+    """
+    home = connection.home
+    try:
+        return await unlock_with(None)(home, connection.link)
+    except LockedError as error:
+        locked = error
+    for path in filter(None, (_credential(), passphrase_file(home))):
+        try:
+            return await _FileUnlocker(path)(home, connection.link)
+        except CapsaError as error:
+            locked = StaleFileError(f"{path} does not open the keys: {error.message}")
+    if (entropy := await asyncio.to_thread(recall_keys, home)) is None:
+        raise locked
+    return OwnerKeys.from_entropy(entropy)
+
+
+class StaleFileError(LockedError):
+    """The file or credential that is to open the keys is missing, or has another passphrase."""
+
+
+def passphrase_file(home: Home) -> Path | None:
+    """Return the file that the owner chose to open the keys, if any."""
+    named = settings_or_defaults(home.root).passphrase_file
+    return Path(named) if named else None
+
+
+def _credential() -> Path | None:
+    folder = os.environ.get("CREDENTIALS_DIRECTORY")
+    return Path(folder, CREDENTIAL) if folder and os.path.exists(Path(folder, CREDENTIAL)) else None  # noqa: PTH110
+
+
+def note_given(root: Path) -> None:
+    """Note in the home whether this process, its node, was given the passphrase by its environment or a credential."""
+    with suppress(OSError):
+        if os.environ.get(VARIABLE) or _credential():
+            (root / _GIVEN_FILE).touch(0o600)
+        else:
+            (root / _GIVEN_FILE).unlink(missing_ok=True)
+
+
+def has_own_way(home: Home) -> bool:
+    """Whether the node opens the keys without `capsa unlock` and the keychain."""
+    return any(path and os.path.exists(path) for path in (home.root / _GIVEN_FILE, passphrase_file(home)))  # noqa: PTH110
+
+
+async def check_unattended(connection: HomeConnection) -> None:
+    """Raise `LockedError`, with the ways to change that, if scheduled backups would soon find the keys locked."""
+    keys, home = await look_at_keys(connection), connection.home
+    is_open = keys.until is not None and keys.until.timestamp() > connection.clock.now() + _LONG_ENOUGH_S
+    if keys.passphrase and not is_open and not has_own_way(home) and not await asyncio.to_thread(recall_keys, home):
+        raise NoWayError("The node would find the keys locked, so nothing is scheduled.", WAYS)
+
+
+class NoWayError(LockedError):
+    """The node has no lasting way to open the keys."""
+
+
+async def choose_passphrase_file(home: Home, file: str | os.PathLike[str] | None) -> None:
+    """Let the node open the keys with the passphrase in a file from now on; with None, no longer.
+
+    Raises `LockedError` if it does not open them, `RefusedError` if other users can read it.
+    """
+    if file is not None:
+        path = absolute(file)
+        if not isinstance(home.keystore(), SealedKeystore) or not path.is_file():
+            raise UsageError("This needs keys with a passphrase, and a regular file that holds it.")
+        if path.stat().st_mode & (stat.S_IRGRP | stat.S_IROTH):
+            raise RefusedError(f"Other users can read {path}.", "Run chmod 600 on it.")
+        await _FileUnlocker(path).reveal(home)
+    if file is not None or passphrase_file(home):
+        write_settings(home.root, replace(HomeSettings(), passphrase_file="" if file is None else str(absolute(file))))

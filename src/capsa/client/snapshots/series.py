@@ -1,0 +1,57 @@
+"""The snapshots of one folder as a series: which is the last, and what a run has found to be different since."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Iterable
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.snapshots.listings import current_in
+from capsa.client.snapshots.lookup import StoredSnapshot
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.notes import attributes_of
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.snapshots.differences import content_of
+from capsa.core.snapshots.runs import Tally
+
+
+def newest_first(snapshots: Iterable[StoredSnapshot]) -> list[StoredSnapshot]:
+    """Sort snapshots: those of runs in the order of these, whatever the clocks did; then the others."""
+    return sorted(snapshots, key=lambda one: (one.run.lamport if one.run else -1, one.created, one.number))[::-1]
+
+
+async def count_changes(before: Contents, now: Contents, folder: str, shows: Callable[[VersionEntry], bool]) -> Tally:
+    """Compare what a snapshot showed of a folder with those current versions that the next one `shows`."""
+    tally, olds = Tally(), _in_order(before, folder)
+    old = await anext(olds, None)
+
+    async def pass_old(*, is_gone: bool) -> None:
+        nonlocal old
+        assert old is not None
+        tally.files += not old.is_folder_metadata
+        tally.gone += is_gone and not old.is_folder_metadata
+        old = await anext(olds, None)
+
+    async for new in (one async for one in _in_order(now, folder) if shows(one)):
+        while old is not None and _place(old) < _place(new):
+            await pass_old(is_gone=True)
+        if old is None or _place(old) != _place(new):
+            tally.new += not new.is_folder_metadata
+            continue
+        if content_of(old) != content_of(new):
+            tally.changed += 1
+        elif attributes_of(old) != attributes_of(new) or (old.root != new.root and not new.is_folder_metadata):
+            tally.touched += 1
+        await pass_old(is_gone=False)
+    while old is not None:
+        await pass_old(is_gone=True)
+    return tally
+
+
+def _place(version: VersionEntry) -> tuple[str, bool]:
+    return version.key, version.is_folder_metadata
+
+
+async def _in_order(contents: Contents, folder: str) -> AsyncIterator[VersionEntry]:
+    async for some in current_in(contents, folder, KeyRange()):
+        for version in sorted(some, key=_place):
+            yield version

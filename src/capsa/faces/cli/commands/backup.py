@@ -1,0 +1,251 @@
+"""`backup`: store folders as they are, now and on a schedule."""
+
+from __future__ import annotations
+
+import time
+from argparse import ArgumentParser, Namespace
+from contextlib import nullcontext
+from shlex import quote
+from typing import Any, Final, cast
+
+from msgspec.structs import asdict
+
+from capsa.api.backup.run import BackupSummary
+from capsa.api.files.put_run import PlannedFile, PutResult
+from capsa.api.home.connection import HomeConnection
+from capsa.api.keystore.unattended import MEANING, NoWayError, check_unattended, choose_passphrase_file
+from capsa.api.results import FailedFile, StoredFile
+from capsa.api.schedule.backups import list_backups
+from capsa.api.schedule.folders import BackupArguments, backup, continue_backup, kept_rules, stop_backup
+from capsa.api.schedule.status import kept_folders
+from capsa.core.backups import FolderRecord, describe_schedule
+from capsa.core.schedule import LOCAL_COPY
+from capsa.core.snapshots.moments import show_moment
+from capsa.core.snapshots.rules import describe_rules
+from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.text.quantities import count_of, join, show_size
+from capsa.errors import CapsaError, UsageError
+from capsa.faces.cli.commands.forget import add_rules, rules_of
+from capsa.faces.cli.commands.resume import node_notes, show_resumption
+from capsa.faces.cli.commands.snapshots import snapshot_as_json
+from capsa.faces.cli.drawing.progress import Progress
+from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.inputs import whole_number
+from capsa.faces.cli.keys.prompts import ask_shown, somebody_is_there
+from capsa.faces.cli.losses import paragraphs
+from capsa.faces.cli.options import add_keys, expanded
+from capsa.faces.cli.output import Screen, describe, path_as_text, safe_line
+from capsa.faces.cli.point_in_time import name_snapshot
+from capsa.faces.cli.reports import PutReport
+from capsa.faces.cli.start import at_home
+from capsa.faces.cli.versions import show_copies
+
+EXPLANATION: Final = (
+    "Stores what is new or changed, with owners, permissions and attributes, and makes one snapshot that shows the "
+    "folder as it is. Without FOLDER, backs up all that have a schedule. The exit code is 0 if all is stored with all "
+    "copies, 4 if copies are still to come, and 1 if a file could not be read: then the snapshot is partial.\n\n"
+    "A folder that has become empty, or nearly, is refused: its disk may not be mounted. If over a tenth of the files, "
+    "and more than twenty, went or changed, the snapshot before is pinned until you run 'capsa meant'. With --meant "
+    "neither happens.\n\n"
+    "--daily, --every and --watch also have the node back it up from now on, with the same options. A new schedule "
+    "keeps 30 daily, 12 monthly and all yearly snapshots, unless --keep options are given.\n\n"
+    "--before and --after are run by the shell, for each folder. If --before fails, nothing is stored. --after runs "
+    "in any case, with CAPSA_EXIT (0, 4 or 1) and CAPSA_SNAPSHOT in its environment."
+)
+EXAMPLES: Final = (
+    ("capsa backup ~/Documents", "back up a folder now"),
+    ("capsa backup ~/Documents --daily 03:00 --exclude '*.tmp'", "now, and every night"),
+    ("capsa backup /srv/shop --every 6h --before 'pg_dump shop -f /srv/shop/db.sql'", "dump a database first"),
+    ("capsa backup --list", "show the schedules"),
+    ("capsa backup --stop Documents", "end one; its snapshots stay"),
+)
+_FLAGS: Final = ("one_file_system", "caches", "watch", "meant", "adopt", "dry_run")
+_VALUES: Final = ("exclude", "retain", "local_copy", "before", "after", "daily", "every")
+
+
+def add_options(parser: ArgumentParser) -> None:
+    add = parser.add_argument
+    add("paths", nargs="*", metavar="FOLDER", help="folders (default: all that have a schedule)")
+    add("--as", dest="key", metavar="KEY", help="store one folder under this name")
+    add("--exclude", action="append", metavar="G", help="leave out matching files, as in .capsaignore")
+    add("--one-file-system", action="store_true", help="leave out other file systems below a folder")
+    add("--caches", action="store_true", help="also store folders that have a CACHEDIR.TAG")
+    add("--copies", metavar="N", help="copies on other nodes (default: the network's)")
+    add("--retain", metavar="TIME", help="nothing of it can be removed for this long")
+    add("--local-copy", choices=LOCAL_COPY, help="keep a copy here? auto: unless it takes half of the free space")
+    add("--dry-run", action="store_true", help="show what would be stored, and store nothing")
+    add("--meant", action="store_true", help="it is empty, or has changed much, on purpose")
+    add("--adopt", action="store_true", help="it takes the place of the folder that has its name")
+    add("--daily", metavar="HH:MM", help="have the node back it up each day at this time")
+    add("--every", metavar="TIME", help="have the node back it up this often, such as 12h")
+    add("--watch", action="store_true", help="have the node back it up after every change")
+    add("--before", metavar="CMD", help="run this first, such as the dump of a database")
+    add("--after", metavar="CMD", help="run this afterwards, such as a ping")
+    add_rules(parser)
+    instead = parser.add_mutually_exclusive_group().add_argument
+    instead("--list", action="store_true", help="show the schedules, and back up nothing")
+    instead("--stop", action="store_true", help="end the schedule of a folder")
+    instead("--resume", action="store_true", help="go on with a schedule that was stopped, or is paused")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> Exit | None:
+    """Back up folders, or list, stop or resume their schedules."""
+    how = _arguments(options)
+    async with at_home(options, keys=True, members=True) as connection:
+        if options.list:
+            await _list(connection, screen)
+            return None
+        if options.stop or options.resume:
+            await _switch(connection, options, screen)
+            return None
+        rules = kept_rules(connection.home.root)
+        folders = [(path, options.key) for path in options.paths]
+        if not (folders := folders or [(rule.folder, rule.key) for rule in rules if not rule.stopped]):
+            raise UsageError("No folder was given, and none has a schedule.", "Run 'capsa backup FOLDER'.")
+        if (options.daily or options.every or options.watch) and not options.dry_run:
+            await _provide_keys(connection, screen)
+        codes = []
+        for path, key in folders:
+            try:
+                codes.append(await _back_up(connection, path, key, how, screen))
+            except CapsaError as error:
+                if len(folders) == 1:
+                    raise
+                screen.complain(error)
+                screen.document({"folder": path_as_text(path), "error": describe(error)})
+                codes.append(Exit.FAILED)
+    return Exit.FAILED if Exit.FAILED in codes else max(codes)
+
+
+def _arguments(options: Namespace) -> BackupArguments:
+    """Return the options that were given; `UsageError` if they make no sense together."""
+    how: dict[str, Any] = {name: value for name in _VALUES if (value := getattr(options, name)) is not None}
+    how |= {name: True for name in _FLAGS if getattr(options, name)}
+    if options.copies is not None:
+        how["copies"] = whole_number(options.copies, "--copies")
+    if keep := rules_of(options):
+        how["keep"] = keep
+    if (options.list or options.stop or options.resume) and (how or options.key or options.list == bool(options.paths)):
+        raise UsageError("--stop and --resume take folders, --list takes none, and neither takes other options.")
+    if options.key is not None and len(options.paths) != 1:
+        raise UsageError("--as is for one folder.", "Back them up one at a time.")
+    if not options.paths and how.keys() - {"dry_run"}:
+        raise UsageError("These options need a folder.", "Name one, or leave them out to back up all as scheduled.")
+    return cast(BackupArguments, how)
+
+
+async def _provide_keys(connection: HomeConnection, screen: Screen) -> None:
+    """Ask a person at the terminal for a passphrase file, if the node has no way to open the keys."""
+    try:
+        await check_unattended(connection)
+    except NoWayError as error:
+        why = "The keys have a passphrase, which the node needs at night. It can read it from a file."
+        question = f"{paragraphs([why, MEANING])}\nPath of that file (Enter shows other ways): "
+        if not somebody_is_there() or not (path := await ask_shown(question, connection.workers, instead=error.hint)):
+            raise
+        await choose_passphrase_file(connection.home, expanded(path))
+        screen.note("The node reads the passphrase there, until 'capsa lock --unattended'.")
+
+
+async def _back_up(
+    connection: HomeConnection, path: str, key: str | None, how: BackupArguments, screen: Screen
+) -> Exit:
+    began, dry_run = time.monotonic(), how.get("dry_run", False)
+    with Progress(screen, "backup", None, time.monotonic) as progress:
+        files = PutReport(screen, progress.clear, many=True, serving=connection.facts.serving)
+
+        def report(result: PutResult) -> None:
+            if isinstance(result, StoredFile | FailedFile):
+                progress.end()
+            if not isinstance(result, StoredFile) and not (
+                isinstance(result, PlannedFile) and result.what == "unchanged"
+            ):
+                files.add(result)
+
+        def wait(name: str) -> None:
+            screen.note(safe_line(f"Waiting for the backup or restore of {name} that is running."))
+
+        async with nullcontext() if dry_run else progress.watching(connection, wanted=connection.facts.copies + 1):
+            done = await backup(
+                connection, path, key, how, report=report, progress=progress, begin=progress.begin, on_busy=wait
+            )
+    for note in _notes(connection, done):
+        screen.note(safe_line(note))
+    for line in _summary(connection, done, time.monotonic() - began, dry_run=dry_run):
+        screen.say(safe_line(line))
+    made, pinned = (one and snapshot_as_json(one) for one in (done.snapshot, done.pinned))
+    facts = {name: value for name, value in asdict(done).items() if name != "snapshot"}
+    screen.document({"backup": facts | {"folder": path_as_text(done.folder), "pinned": pinned}})
+    if made:
+        screen.document({"snapshot": made})
+    return Exit(done.exit_code)
+
+
+def _summary(connection: HomeConnection, done: BackupSummary, seconds: float, *, dry_run: bool) -> list[str]:
+    counts = f"{done.new:,} new, {done.changed:,} changed, {done.gone:,} gone" + f", {done.failed:,} failed" * bool(
+        done.failed
+    )
+    if dry_run or done.snapshot is None:
+        return [f"{done.key}: {counts}; up to {show_size(done.sent)} would be sent"]
+    made = done.snapshot
+    lines = [
+        f"{done.key}: {counts}; {show_size(done.sent)} sent in {seconds:.1f} s",
+        f"{'Partial snapshot' if made.partial else 'Snapshot'} {made.id[:ID_SHOWN]}: "
+        f"{count_of(made.files, 'file')}, {show_size(made.size)}"
+        + (f"; {count_of(done.forgotten, 'older one')} forgotten" if done.forgotten else ""),
+    ]
+    if copies := done.copies:
+        later = "the node makes" if connection.facts.serving else "'capsa up' makes"
+        where = join(["this computer"] * (not done.remote) + [*done.holders]) or "other computers"
+        rest = f"; {later} the others" if done.exit_code == Exit.FEWER_COPIES else ""
+        lines.append(f"{show_copies(copies.durable, copies.wanted, copies.offline, ())}, on {where}{rest}")
+    if done.remote:
+        lines.append(f"No local copy: {show_size(done.remote)} are only in the folder and on other computers.")
+    if done.schedule:
+        [rule] = [rule for rule in kept_rules(connection.home.root) if rule.key == done.key]
+        keeps = f", and keeps {describe_rules(rule.forget)}" if rule.forget else ""
+        lines.append(f"The node backs it up {done.schedule}{keeps}.")
+    return lines
+
+
+def _notes(connection: HomeConnection, done: BackupSummary) -> list[str]:
+    notes = [f"--exclude {pattern!r} matched nothing: check how it is written." for pattern in done.unmatched]
+    notes += [
+        f"No disk is mounted at {key}, so its files are kept. If it is gone for good, add --meant." for key in done.away
+    ]
+    if done.pinned:
+        changed, pinned = count_of(done.changed + done.gone, "file"), name_snapshot(done.pinned)
+        remedy = f"If that was meant, run: capsa meant {quote(done.key)}"
+        notes.append(f"{changed} went or changed, so the snapshot{pinned} is pinned. {remedy}")
+    notes += [done.left_undone] if done.left_undone else []
+    return notes + (node_notes(connection) if done.schedule else [])
+
+
+async def _list(connection: HomeConnection, screen: Screen) -> None:
+    states = {one.key: one for one in kept_folders(connection.home.root, connection.clock.now())}
+    rules = kept_rules(connection.home.root)
+    for rule in rules:
+        state, when = states.get(rule.key), describe_schedule(FolderRecord.of(rule))
+        last = state and state.last
+        facts = {"key": rule.key, "folder": path_as_text(rule.folder), "schedule": when, "stopped": rule.stopped}
+        screen.document(facts | (asdict(state) if state else {}) | {"keep": rule.forget})
+        more = "stopped" if state is None else f"last {show_moment(last.timestamp())}" if last else "not yet backed up"
+        problem = f": {state.problem}" if state and state.problem else ""
+        screen.result(safe_line(f"{rule.key}  {path_as_text(rule.folder)}  {when}; {more}{problem}"))
+    others = [one for one in (await list_backups(connection)).folders if one.state != "here"]
+    for other in others:
+        screen.document(other)
+        screen.result(safe_line(other.sentence))
+    if not rules and not others:
+        screen.note("No folder has a schedule. 'capsa backup FOLDER --daily 03:00' makes one.")
+
+
+async def _switch(connection: HomeConnection, options: Namespace, screen: Screen) -> None:
+    for path in options.paths:
+        if options.stop:
+            screen.document({"key": (key := await stop_backup(connection, path)), "stopped": True})
+            screen.say(safe_line(f"{key} is no longer backed up by the node. Its snapshots stay."))
+        else:
+            await _provide_keys(connection, screen)
+            show_resumption(connection, await continue_backup(connection, path), screen)

@@ -1,0 +1,163 @@
+"""`restore`: bring a folder or a file back as it was."""
+
+from __future__ import annotations
+
+import time
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import asdict
+
+from capsa.api.backup.restore import SAVED, RestoreArguments, RestoreSummary, restore_folder
+from capsa.api.files.get import FetchedDetails
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import FailedFile
+from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.text.quantities import count_of, show_size
+from capsa.errors import RefusedError, UsageError
+from capsa.faces.cli.commands.get import FolderReport, add_attribute_options
+from capsa.faces.cli.commands.snapshots import snapshot_as_json
+from capsa.faces.cli.drawing.progress import Progress
+from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
+from capsa.faces.cli.options import add_keys, expanded
+from capsa.faces.cli.output import Screen, and_more, path_as_text, safe_line
+from capsa.faces.cli.point_in_time import add_at, name_snapshot, note_covered, note_unread
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "Brings back the newest complete snapshot, or the one of --at, with links, times, permissions, owners and "
+    "attributes. With -o DIR it lands in DIR/NAME. In a folder that exists, only what differs is fetched; run an "
+    "interrupted restore again to continue.\n\n"
+    "Files that differ are replaced only with --overwrite. Extra files are named, and deleted only with --delete, "
+    "which spares what the backup excluded or could not read. Before either, capsa shows the counts, asks, and "
+    f"stores the old files under {SAVED}/.\n\n"
+    "What cannot be restored, such as an owner if you are not root, is counted and named, and the file is then never "
+    "more open than it was."
+)
+EXAMPLES: Final = (
+    ("capsa restore Documents -o back", "restore a folder, to back/Documents"),
+    ("capsa restore Documents/tax.pdf --in-place --at yesterday", "bring one file back to where it was"),
+    ("capsa restore ~/Documents --in-place --overwrite --delete", "make the folder what it was"),
+    ("capsa restore etc -o /mnt --privileged --numeric-ids", "restore system files for another system, as root"),
+)
+_NAMED_MAX: Final = 10
+
+
+def add_options(parser: ArgumentParser) -> None:
+    add = parser.add_argument
+    add("stored", metavar="KEY", help="a folder or file that was backed up, by its name or its path")
+    add("--output", "-o", type=expanded, metavar="DIR", help="restore it into this folder")
+    add("--in-place", action="store_true", help="restore it to where it came from")
+    add_at(parser)
+    add("--overwrite", action="store_true", help="replace files that differ")
+    add("--delete", action="store_true", help="delete files in the folder that it did not have")
+    add("--dry-run", action="store_true", help="show what would be done, and do nothing")
+    add("--yes", action="store_true", help="do not ask before overwriting or deleting")
+    add("--no-backup", action="store_true", help="do not store what is overwritten or deleted")
+    add_attribute_options(parser)
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> Exit:
+    """Restore a folder or a file."""
+    if options.in_place == bool(options.output):
+        raise UsageError("Say where to restore it.", "Give either -o DIR or --in-place.")
+    how = RestoreArguments(
+        at=options.at,
+        overwrite=options.overwrite,
+        delete=options.delete,
+        backup=not options.no_backup,
+        dry_run=options.dry_run,
+        numeric_ids=options.numeric_ids,
+        privileged=options.privileged,
+    )
+    began = time.monotonic()
+    async with at_home(options, keys=True, members=True) as connection:
+        with Progress(screen, "restore", None, time.monotonic) as progress:
+            files = FolderReport(screen, progress.clear, each=False)
+
+            async def confirm(plan: RestoreSummary) -> None:
+                _show(plan, options, screen)
+                await _ask(connection, plan, options)
+                progress.begin(plan.key)
+                progress.set(0, plan.size, 0)
+
+            def report(file: FetchedDetails | FailedFile) -> None:
+                progress.end()
+                files.add(file)
+
+            done = await restore_folder(
+                connection,
+                options.stored,
+                options.output or None,
+                how,
+                confirm=confirm,
+                report=report,
+                progress=progress,
+            )
+    snapshots: dict[str, object] = {"pinned": [*map(snapshot_as_json, done.pinned)]}
+    snapshots |= {name: (one := getattr(done, name)) and snapshot_as_json(one) for name in ("snapshot", "newer")}
+    paths = {"path": path_as_text(done.path), "extra": [*map(path_as_text, done.extra)]}
+    screen.document({"restore": asdict(done) | snapshots | paths})
+    if not options.dry_run:
+        files.name_lacking()
+        counts = {
+            "restored": done.restored,
+            "unchanged": done.unchanged,
+            "deleted": done.deleted,
+            "failed": done.failed,
+        }
+        listed = ", ".join(f"{number:,} {what}" for what, number in counts.items() if number or what == "restored")
+        screen.say(safe_line(f"{path_as_text(done.path)}: {listed} in {time.monotonic() - began:.1f} s"))
+    if done.saved:
+        screen.note(safe_line(f"The old files are stored as {done.saved}, until you remove them with 'capsa rm -r'."))
+    return Exit.FAILED if done.failed else Exit.DONE
+
+
+def _show(plan: RestoreSummary, options: Namespace, screen: Screen) -> None:
+    """Say what is restored, and what is in its place."""
+    source = (
+        f"the snapshot{name_snapshot(plan.snapshot)}"
+        if plan.snapshot
+        else "then"
+        if options.at
+        else "what is stored now"
+    )
+    notes = [f"{plan.key}: {count_of(plan.files, 'file')}, {show_size(plan.size)}, as of {source}."]
+    if plan.newer:
+        why = "is partial" if plan.newer.partial else "lacks it, or has files that cannot be read now"
+        notes.append(f"The newer snapshot{name_snapshot(plan.newer)} {why}.")
+    for one in plan.pinned[-_NAMED_MAX:]:
+        pinned = f"The snapshot{name_snapshot(one)} is pinned: many files went or changed after it."
+        notes.append(f"{pinned} To restore that one, add --at {one.id[:ID_SHOWN]}")
+    for note in notes:
+        screen.note(safe_line(note))
+    note_covered(plan.key, plan.covered, screen)
+    if plan.snapshot:
+        note_unread(plan.snapshot, screen)
+    most = None if options.dry_run else _NAMED_MAX
+    if options.overwrite or options.dry_run:  # else each is reported when it fails
+        _name(plan.different, "to overwrite" if options.overwrite else "different (--overwrite replaces)", most, screen)
+    _name([*map(path_as_text, plan.extra)], "to delete" if options.delete else "extra (--delete removes)", most, screen)
+    if options.dry_run:
+        missing = plan.files - plan.unchanged - len(plan.different)
+        screen.say(safe_line(f"{path_as_text(plan.path)}: {missing:,} would be restored, {plan.unchanged:,} unchanged"))
+
+
+def _name(names: Sequence[str], what: str, most: int | None, screen: Screen) -> None:
+    if names:
+        screen.note(f"{count_of(len(names), 'file')} {what}:")
+        for place, name in enumerate(named := names[:most], start=1):
+            screen.note(f"  {safe_line(name)}{and_more(len(names) - place) if place == len(named) else ''}")
+
+
+async def _ask(connection: HomeConnection, plan: RestoreSummary, options: Namespace) -> None:
+    replaced, deleted = len(plan.different) * options.overwrite, len(plan.extra) * options.delete
+    if options.yes or options.dry_run or not (replaced or deleted):
+        return
+    fate = "They are lost then" if options.no_backup else "They are backed up first"
+    question = f"Overwrite {count_of(replaced, 'file')} and delete {deleted:,}? {fate}. [y/N] "
+    if not somebody_is_there() or not await ask_whether(question, connection.workers, instead="Give --yes."):
+        raise RefusedError("Nothing was restored, overwritten or deleted.", "Answer y at a terminal, or give --yes.")
