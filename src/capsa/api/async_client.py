@@ -175,7 +175,7 @@ class AsyncClient(OpenHome):
         return await restore_folder(await self._unlocked(), os.fspath(key), target, options, progress=progress)
 
     async def stop_backup(self, folder: str | os.PathLike[str]) -> None:
-        """Have the node back up a folder, given by its path or key, no longer."""
+        """Stop the schedule of a folder, given by its path or key."""
         await stop_backup(await self._unlocked(), folder)
 
     async def continue_backup(self, folder: str | os.PathLike[str]) -> Resumption:

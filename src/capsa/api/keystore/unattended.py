@@ -24,7 +24,7 @@ from capsa.runtime import Lane, Workers
 
 CREDENTIAL: Final = "capsa-passphrase"
 """The name of the credential that systemd may give the node (systemd.exec(5), `LoadCredentialEncrypted=`)."""
-MEANING: Final = "Whoever can read that file and this home can read and remove all your files."
+MEANING: Final = "Anyone who can read that file and this home can read and remove all your files."
 WAYS: Final = (
     "Run 'capsa unlock --unattended --passphrase-file FILE' or, on a desktop, 'capsa unlock --keychain'; or give the "
     f"node's service the systemd credential {CREDENTIAL}."

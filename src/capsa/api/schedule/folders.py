@@ -136,7 +136,7 @@ def kept_rules(root: Path) -> tuple[FolderRule, ...]:
 
 
 async def stop_backup(connection: HomeConnection, folder: str | os.PathLike[str]) -> str:
-    """Have the node back up a folder, given by its path or key, no longer; return its key. Its snapshots stay."""
+    """Stop the schedule of a folder, given by its path or key; return its key. Its snapshots stay."""
     _, key, kept = _find(connection.home.root, os.fspath(folder), None)
     if kept is None:
         raise NotFoundError(f"{folder} has no schedule on this computer.", "'capsa backup --list' shows them.")

@@ -29,7 +29,7 @@ def _named(tag: Tag, number: int) -> Account:
 def _number_of(tag: Tag, account: Account) -> int | None:
     """Return the number that a stored account has here; None if it has none.
 
-    Where the name is unknown the stored number counts, unless that is somebody else's than the user's who asks.
+    Where the name is unknown the stored number counts, unless it is that of another account than this one.
     """
     if not account.name:
         return account.number

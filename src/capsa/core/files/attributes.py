@@ -140,7 +140,7 @@ def renumbered(acl: bytes, number_of: Callable[[Tag, int], int | None]) -> bytes
 
 
 def without_acl(mode: int, acl: bytes) -> int:
-    """Return a mode that allows nobody more than this one did together with its ACL.
+    """Return a mode that gives no user more than this one did together with its ACL.
 
     With an ACL, the group's bits are only a limit; and those whom it names would count as the group, or as others.
     """
@@ -155,6 +155,6 @@ def without_acl(mode: int, acl: bytes) -> int:
 
 
 def without_group(mode: int) -> int:
-    """Return a mode that allows nobody more if the file belongs to another group."""
+    """Return a mode that gives no user more if the file belongs to another group."""
     both = mode >> 3 & mode & 0o7
     return mode & ~(stat.S_ISGID | 0o077) | both << 3 | both
