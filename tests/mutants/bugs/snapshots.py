@@ -83,10 +83,10 @@ SNAPSHOTS: Final[tuple[Mutant, ...]] = (
             """
             async for claims in claims_in(self._recorder, snapshot.record.batch):
                 await self._recorder.release(claims)
-            return True
+            return knows_all
 """,
             """
-            return True
+            return knows_all
 """,
         ),
         needs=_kills_makers,

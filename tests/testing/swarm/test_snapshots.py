@@ -26,7 +26,8 @@ def test_plan_shrinks_to_acts_that_fail() -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", [4, 7, 14, 30, 195])  # a full disk, a device taken for gone, a store lost while apart
+# A full disk, a device taken for gone, a store lost while apart, a maker that died and was taken for gone.
+@pytest.mark.parametrize("seed", [4, 7, 14, 30, 195, 539])
 def test_every_invariant_holds(seed: int) -> None:
     account = WORKLOADS[SNAPSHOTS].live(draw_snapshots(seed))
     assert not account.invariant, account.found

@@ -29,6 +29,7 @@ from capsa.core.catalog.entries import Dot, Entry, VersionEntry
 from capsa.core.catalog.pages import Page, PageRef, Place
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
+from capsa.core.control.status import Unfinished, UnfinishedReply
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.differences import Differences
@@ -127,11 +128,19 @@ class Forgetter:
     async def _end(self, snapshot: StoredSnapshot, left: list[StoredSnapshot]) -> bool:
         """Release what nothing else shows; whether that could be found out."""
         if snapshot.record.state is SnapshotState.BEGUN:
+            knows_all = await self._knows_all_claims_of(snapshot.device)
             async for claims in claims_in(self._recorder, snapshot.record.batch):
                 await self._recorder.release(claims)
-            return True
+            return knows_all
         left.remove(snapshot)
         return await self._release_unshared(snapshot, left)
+
+    async def _knows_all_claims_of(self, device: NodeId) -> bool:
+        """Whether this home has a device's claims: its own, or those of a revoked one that all members have shown."""
+        if device == self._recorder.owner.device:
+            return True
+        search = await self._recorder.link.ask(Unfinished(), UnfinishedReply)
+        return not search.inheriting and not search.unasked and device in await self._recorder.transact(_revoked)
 
     async def _release_unshared(self, snapshot: StoredSnapshot, left: Sequence[StoredSnapshot]) -> bool:
         """Release the claims of a snapshot that its neighbours do not have; return whether these could be read.
