@@ -5,7 +5,6 @@ POSIX ACLs are extended attributes in the layout of Linux (`posix_acl_xattr.h`);
 
 from __future__ import annotations
 
-import stat
 from collections.abc import Callable
 from enum import IntEnum
 from struct import Struct as Layout
@@ -21,8 +20,11 @@ ATTRIBUTES_SIZE_MAX: Final = 7900
 """Encoded bytes; ext4 has room for about half as many."""
 ACCESS_ACL: Final = b"system.posix_acl_access"
 DEFAULT_ACL: Final = b"system.posix_acl_default"
-SPECIAL_KINDS: Final = {stat.S_IFIFO: "fifo", stat.S_IFSOCK: "socket", stat.S_IFBLK: "device", stat.S_IFCHR: "device"}
+SPECIAL_KINDS: Final = {0o010000: "fifo", 0o140000: "socket", 0o060000: "device", 0o020000: "device"}
+"""By the type bits of stat(2)."""
 
+_TYPE: Final = 0o170000
+_SETGID: Final = 0o2000
 _ACL_HEADER_SIZE: Final = 4
 _ACL_ENTRY: Final = Layout("<HHI")
 _NAMED_MAX: Final = 8
@@ -100,7 +102,7 @@ class Attributes(Struct, frozen=True, array_like=True, gc=False):
     @property
     def special(self) -> str | None:
         """Return what it is, if it is a fifo, a socket or a device."""
-        return SPECIAL_KINDS.get(stat.S_IFMT(self.mode))
+        return SPECIAL_KINDS.get(self.mode & _TYPE)
 
     @property
     def visible(self) -> Attributes:
@@ -157,4 +159,4 @@ def without_acl(mode: int, acl: bytes) -> int:
 def without_group(mode: int) -> int:
     """Return a mode that gives no user more if the file belongs to another group."""
     both = mode >> 3 & mode & 0o7
-    return mode & ~(stat.S_ISGID | 0o077) | both << 3 | both
+    return mode & ~(_SETGID | 0o077) | both << 3 | both

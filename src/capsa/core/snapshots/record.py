@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Container, Sequence
-from contextlib import suppress
 from enum import IntEnum
 from typing import Annotated, Final
 
@@ -63,8 +62,10 @@ class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
     def parse(cls, content: Buffer) -> SnapshotRecord:
         """Read the content of such a file; raises `FormatError`."""
         for kind in (FolderSnapshotRecord, InheritedRecord):
-            with suppress(FormatError):
+            try:
                 return decode(kind, content, size_max=INLINE_SIZE_MAX, grows=True)
+            except FormatError:
+                continue
         return decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
 
     def made_by(self, maker: NodeId, run: RunRecord | None) -> SnapshotRecord:
