@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import random
+from collections import Counter
 from collections.abc import Awaitable, Callable, Collection
 from itertools import count
 from typing import Final, TypeAlias
@@ -36,6 +38,7 @@ class Acts:
         self._cast = cast
         self._book = book
         self._numbers = count(1)
+        self._being_gone = Counter[str]()
         self.failure: object = None
         """What ended the last command that made or forgot snapshots, if it failed."""
         self._do: dict[Does, _Do] = {
@@ -116,12 +119,15 @@ class Acts:
             begun = asyncio.get_running_loop().time()
             book.begun.add(name)
             marks = await read_snapshots(client.link, await client.files.catalog.contents(), SnapshotState.RELEASED)
-            if any(mark.device == client.files.recorder.owner.device for mark in marks):
+            knows = any(mark.device == client.files.recorder.owner.device for mark in marks)
+            if knows:
                 book.released.add(home)  # it claims anew what its snapshots show, and releases what kept that
             made = await cast.snapshots(home, client).make(prefix, name)
             await book.renew(home, client)
-            book.released.discard(home)
             await book.note(home, client, made, begun, sure=home not in cast.restored and not cast.was_apart)
+            # A device that has not heard that it was taken for gone cannot have claimed anything anew.
+            if book.gone_until.get(home, 0.0) < begun and (knows or not book.released_claims(cast, home)):
+                book.released.discard(home)
 
         async with cast.turns[home]:
             self.failure = await cast.run(home, work, steps=steps)
@@ -183,6 +189,8 @@ class Acts:
             return False
         device = cast.circle.members[act.home].device.node
         self._book.released.add(act.home)
+        self._book.gone_until[act.home] = math.inf
+        self._being_gone[act.home] += 1
         cast.fall_apart([act.home])
         made = await self.make(act.home)
         self._book.released.add(act.home)
@@ -191,6 +199,9 @@ class Acts:
             lambda found: [one for one in found if one.device == device and chance.random() < 0.8],
             gone=[act.home],
         )
+        self._being_gone[act.home] -= 1
+        if not self._being_gone[act.home]:
+            self._book.gone_until[act.home] = asyncio.get_running_loop().time()
         await asyncio.sleep(chance.uniform(0, 20))
         cast.world.network.heal()
         return made

@@ -48,6 +48,8 @@ class Book(Struct):
     surely_forgotten: set[str] = field(default_factory=set)
     released: set[str] = field(default_factory=set)
     """Homes that others took for gone since they made a snapshot."""
+    gone_until: dict[str, float] = field(default_factory=dict)
+    """Until when another device took each for gone, on the loop's clock."""
     batches: set[bytes] = field(default_factory=set)
 
     def know(self, data: bytes) -> bytes:
@@ -87,6 +89,11 @@ class Book(Struct):
                 known.whole = one.record.lacking == 0
                 if _roots(entries) != known.files:
                     violated(Invariant.RIGHT_BYTES, f"{one.name} of {home} shows something else than when it was made")
+
+    def released_claims(self, cast: Cast, home: str) -> int:
+        """Return how many claims of a device's snapshots were released."""
+        own = (one for one in self.kept.values() if one.home == home and one.whole)
+        return sum(cast.promises.is_released(claim) for one in own for claim in one.claims)
 
     def check_claims(self, cast: Cast) -> None:
         """Check that nobody released what keeps a snapshot."""

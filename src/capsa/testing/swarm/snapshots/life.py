@@ -85,6 +85,7 @@ class SnapshotsLife:
             else:
                 violated(Invariant.ALIVE, f"{home} cannot make a snapshot: {self._acts.failure!r}")
             await asyncio.sleep(_LOOK_SECONDS * 10)
+        self._book.released.clear()  # all have heard of it
         self._book.check_claims(self._cast)
         names = None
         for home in self._plan.devices:
