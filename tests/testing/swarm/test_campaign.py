@@ -41,6 +41,12 @@ def test_every_invariant_holds_when_a_write_is_lost_and_another_holder_is_gone(s
 
 
 @pytest.mark.full
+def test_every_invariant_holds_when_a_block_of_a_killed_put_rots() -> None:
+    account = live(draw(1943))
+    assert not account.invariant, account.found
+
+
+@pytest.mark.full
 def test_a_campaign_that_is_killed_leaves_nothing_behind() -> None:
     command = [sys.executable, "-m", "capsa.testing.world", "--seeds", "0-99", "--jobs", "2"]
     campaign = subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True)

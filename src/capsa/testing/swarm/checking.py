@@ -194,12 +194,15 @@ class InvariantChecker:
         """Return an unfinished task of some node, if any.
 
         `at_last`, a home that lost its store may still miss copies of an interrupted put, which is released days later.
-        And a home whose record of a release was damaged may miss copies that others dropped rightly.
+        And a home whose record of a release was damaged may miss copies that others dropped rightly. Nobody can
+        replace a damaged block of a put that was killed before it sent any.
         """
         for name in self._cluster.homes:
             status, maintenance = await self._cluster.circle.run(name, _asked)
             short = 0 if at_last and name in self._cluster.robbed else status.underreplicated
             damaged = 0 if at_last and name in self._cluster.deafened else status.damaged
+            if at_last and name in self._cluster.sick and damaged <= len(self._cluster.promises.unpromised(name)):
+                damaged = 0
             if short or damaged or status.full or status.failure:
                 return (
                     f"{name} has {status.underreplicated} claims short and {status.damaged} blocks damaged"

@@ -7,6 +7,7 @@ whichever is later.
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -23,6 +24,7 @@ from capsa.core.control.commands import (
     HeadPublished,
     Heads,
     HeadsReply,
+    Keep,
     PublishHead,
 )
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
@@ -82,6 +84,7 @@ class Promises:
         """What the claims of snapshots begin with."""
         self.ended_at = 0.0
         """When a home last received a release, in the loop's time."""
+        self._given = defaultdict[str, set[BlockId]](set)
         self._sequences: dict[str, int] = {}
         self._heads: dict[tuple[NodeId, int], bytes] = {}
         self._newest: dict[tuple[str, NodeId], int] = {}
@@ -119,11 +122,17 @@ class Promises:
         """Return all blocks that were ever promised."""
         return {block for promise in self._promises.values() for block in promise.blocks}
 
+    def unpromised(self, home: str) -> set[BlockId]:
+        """Return the blocks that commands gave to a home, and were killed before they had a promise for them."""
+        return self._given[home] - self.blocks
+
     # What `capsa.testing.world.members.CommandObserver` asks for.
 
     def asked(self, home: str, message: Message) -> None:
         """Take a command's request: its signed releases and heads count from now on."""
-        if isinstance(message, EndClaims):
+        if isinstance(message, Keep):
+            self._given[home].update(map(BlockId, message.ids))
+        elif isinstance(message, EndClaims):
             self._release(message.release)
         elif isinstance(message, PublishHead):
             if message.complete:
