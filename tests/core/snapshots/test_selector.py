@@ -123,3 +123,9 @@ def test_now_is_the_catalog() -> None:
 
 def assert_says(error: CapsaError, said: str) -> None:
     assert re.search(said, f"{error.message} {error.hint}"), f"{error.message} {error.hint}"
+
+
+@pytest.mark.parametrize("text", ["", " "])
+def test_an_empty_text_does_not_mean_the_snapshots_without_a_name(text: str) -> None:
+    with pytest.raises(NotFoundError):
+        select_snapshots(text, [Snapshot(NOW - 60, "", "photos")], "photos", NOW, BERLIN)

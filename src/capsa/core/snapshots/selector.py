@@ -72,7 +72,7 @@ def select_snapshots(text: str, snapshots: Sequence[S], asked: str, now: float, 
         raise NotFoundError("There are no snapshots yet.", "'capsa snapshot' makes one.")
     name = " ".join(text.split())
     latest = name.lower() in _LATEST  # whatever snapshots are called
-    named = _with_id(name, snapshots) or [one for one in snapshots if not latest and one.name in (text, name)]
+    named = _with_id(name, snapshots) or [one for one in snapshots if name and not latest and one.name in (text, name)]
     until = None if named or latest else parse_moment(text, now, zone)
     if not named and until is None and not latest:
         named = [one for one in snapshots if one.name and " ".join(one.name.split()).lower() == name.lower()]
