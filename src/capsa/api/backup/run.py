@@ -36,6 +36,7 @@ from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.client.snapshots.lookup import versions_shown
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.mirror import ALL_MAY_GO
+from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.core.schedule import FolderRule
 from capsa.core.snapshots.listing import UNCLAIMED
@@ -55,7 +56,7 @@ class BackupSummary(Struct):
     `new`, `changed` and `gone` count files since the snapshot before. Of its `files`, `stored` ones got a version; so
     many bytes were `sent`, and so many `remote` bytes are on other computers alone. `failed` files could not be stored,
     the first by this `failure`; `busy` ones were being written. `copies` are those of the worst file, on this computer
-    and the `holders`. Disks in the folder that are `away` keep their files. The snapshot before may be `pinned`, and
+    and some `holders`. Disks in the folder that are `away` keep their files. The snapshot before may be `pinned`, and
     older ones `forgotten`. `left_undone` says why deleted files stay in the view, or what else failed at the end.
     """
 
@@ -230,7 +231,7 @@ class _Run:
             done.sent += result.new_bytes
             done.remote += 0 if result.local else result.size
             worst, copies = done.copies or result.copies, result.copies
-            done.copies = min(worst, copies, key=lambda one: (one.complete, one.durable - one.offline))
+            done.copies = min(worst, copies, key=lambda one: (one.complete, one.durable, -one.offline))
         elif isinstance(result, PlannedFile):
             done.files += 1
             done.sent += result.size * (result.what != "unchanged")
@@ -266,7 +267,11 @@ class _Run:
                 )
                 done.forgotten = len(forgotten.forgotten)
         if order.by_hand:
-            done.holders = tuple(one.name for one in (await ask_status(connection.link)).keepers)
+            roster, keepers = await connection.roster(), (await ask_status(connection.link)).keepers
+            done.holders = tuple(
+                roster.device_name(NodeId(one.node)) if one.owner == connection.home.owner else one.name
+                for one in keepers
+            )
 
     async def _follow_deletions(self) -> None:
         """Take what is gone out of the view; if that cannot be, the snapshot is right all the same."""

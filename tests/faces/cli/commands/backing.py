@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import errno
+import io
 import os
+from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
+from capsa.faces.cli import main
 from tests.faces.cli.inprocess import run, run_well
 
 
@@ -21,6 +25,16 @@ class User:
         outcome = run(self.home, *map(str, words), environment={"HOME": str(self.folder)})
         assert outcome.code == code, outcome
         return outcome
+
+    def text(self, *words):
+        """Run a command that must succeed, without --json; return all that it prints."""
+        with (
+            mock.patch.dict(os.environ, HOME=str(self.folder)),
+            redirect_stdout(printed := io.StringIO()),
+            redirect_stderr(printed),
+        ):
+            assert main(["--home", str(self.home), *map(str, words)]) == 0, printed.getvalue()
+        return printed.getvalue()
 
     def backup(self, *words, code=0):
         """Back up `docs`; return the summary, with the snapshot in it."""

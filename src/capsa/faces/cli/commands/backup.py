@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
 from contextlib import nullcontext
 from shlex import quote
 from typing import Any, Final, cast
@@ -197,7 +198,7 @@ def _summary(connection: HomeConnection, done: BackupSummary, seconds: float, *,
     ]
     if copies := done.copies:
         later = "the node makes" if connection.facts.serving else "'capsa up' makes"
-        where = join(["this computer"] * (not done.remote) + [*done.holders]) or "other computers"
+        where = _show_places(copies.durable, done.holders, here=not done.remote)
         rest = f"; {later} the others" if done.exit_code == Exit.FEWER_COPIES else ""
         lines.append(f"{show_copies(copies.durable, copies.wanted, copies.offline, ())}, on {where}{rest}")
     if done.remote:
@@ -207,6 +208,14 @@ def _summary(connection: HomeConnection, done: BackupSummary, seconds: float, *,
         keeps = f", and keeps {describe_rules(rule.forget)}" if rule.forget else ""
         lines.append(f"The node backs it up {done.schedule}{keeps}.")
     return lines
+
+
+def _show_places(copies: int, holders: Sequence[str], *, here: bool) -> str:
+    """Say where a file's `copies` are; the `holders` are those of all the owner's files."""
+    local, others = ["this computer"] * here, copies - here
+    if others >= len(holders):
+        return join([*local, *holders]) or "other computers"
+    return " and ".join(local + [f"{others} of {join(holders)}"] * (others > 0)) or "no computer"
 
 
 def _notes(connection: HomeConnection, done: BackupSummary) -> list[str]:

@@ -1,0 +1,47 @@
+"""What `backup`, `restore` and `meant` say where an owner has two computers; with real processes."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.faces.cli.commands.backing import User, ann, write
+from tests.faces.cli.inprocess import run_well
+from tests.faces.cli.networks import start, until, until_alive
+from tests.homes import stop_all
+
+__all__ = ["ann"]
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture
+def nodes():
+    running = []
+    yield running
+    stop_all(running)
+
+
+@pytest.fixture
+def desk(ann, nodes, tmp_path):
+    """A second computer of Ann's; both nodes run."""
+    nodes.append(start(ann.home))
+    ann("kit", "-o", tmp_path / "kit")
+    run_well(tmp_path / "desk-home", "recover", "--kit", str(tmp_path / "kit"), "--name", "desk")
+    nodes.append(start(tmp_path / "desk-home"))
+    for home in (ann.home, tmp_path / "desk-home"):
+        until_alive(home, 2)
+    return User(tmp_path / "desk", tmp_path / "desk-home")
+
+
+def test_a_backup_names_only_computers_that_have_its_copies(ann, desk):
+    assert "2 copies, on this computer and desk\n" in ann.text("backup", "docs", "--copies", "1")
+    write(ann.folder, {"private/a": "only here"})
+    assert "1 copy, on this computer\n" in ann.text("backup", "private", "--copies", "0")
+
+
+def test_a_backup_counts_the_copies_of_the_file_that_has_fewest(ann, desk, nodes):
+    write(ann.docs, {"a": "old" * 1000})
+    ann.backup("--copies", "1")
+    stop_all([nodes.pop()])
+    until(lambda: ann("info", "docs/a").last["copies"]["offline"])
+    write(ann.docs, {"z": "new" * 1000})
+    assert ann.backup("--copies", "1", code=4)["copies"]["durable"] == 1
