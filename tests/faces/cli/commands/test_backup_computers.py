@@ -45,3 +45,12 @@ def test_a_backup_counts_the_copies_of_the_file_that_has_fewest(ann, desk, nodes
     until(lambda: ann("info", "docs/a").last["copies"]["offline"])
     write(ann.docs, {"z": "new" * 1000})
     assert ann.backup("--copies", "1", code=4)["copies"]["durable"] == 1
+
+
+def test_a_restore_says_that_the_backup_is_another_computers(ann, desk):
+    ann.backup("--copies", "1")
+    until(desk.snapshots)
+    write(desk.docs, {"mine": "of the desk"})
+    words = ("--in-place", "--overwrite", "--delete", "--dry-run")
+    assert "made on another computer, Ann." in desk.text("restore", desk.docs, *words)
+    assert "another computer" not in ann.text("restore", ann.docs, *words)

@@ -13,11 +13,12 @@ from capsa.api.backup.restore import SAVED, RestoreArguments, RestoreSummary, re
 from capsa.api.files.get import FetchedDetails
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile
+from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.commands.get import FolderReport, add_attribute_options
-from capsa.faces.cli.commands.snapshots import snapshot_as_json
+from capsa.faces.cli.commands.snapshots import names_of_devices, snapshot_as_json
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
@@ -79,7 +80,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             files = FolderReport(screen, progress.clear, each=False)
 
             async def confirm(plan: RestoreSummary) -> None:
-                _show(plan, options, screen)
+                _show(plan, await _name_maker(connection, plan), options, screen)
                 await _ask(connection, plan, options)
                 progress.begin(plan.key)
                 progress.set(0, plan.size, 0)
@@ -116,10 +117,17 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     return Exit.FAILED if done.failed else Exit.DONE
 
 
-def _show(plan: RestoreSummary, options: Namespace, screen: Screen) -> None:
+async def _name_maker(connection: HomeConnection, plan: RestoreSummary) -> str:
+    """Name the computer that made the snapshot, unless it is this one: both may have a folder at that path."""
+    if plan.snapshot is None or (device := plan.snapshot.device) == format_id(connection.home.node):
+        return ""
+    return f", made on another computer, {(await names_of_devices(connection)).get(device) or device[:ID_SHOWN]}"
+
+
+def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) -> None:
     """Say what is restored, and what is in its place."""
     source = (
-        f"the snapshot{name_snapshot(plan.snapshot)}"
+        f"the snapshot{name_snapshot(plan.snapshot)}{maker}"
         if plan.snapshot
         else "then"
         if options.at
