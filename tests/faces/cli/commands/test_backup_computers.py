@@ -54,3 +54,14 @@ def test_a_restore_says_that_the_backup_is_another_computers(ann, desk):
     words = ("--in-place", "--overwrite", "--delete", "--dry-run")
     assert "made on another computer, Ann." in desk.text("restore", desk.docs, *words)
     assert "another computer" not in ann.text("restore", ann.docs, *words)
+
+
+def test_meant_names_the_pin_of_another_computer_which_stays(ann, desk):
+    many = [f"many/{number}" for number in range(25)]
+    write(ann.docs, dict.fromkeys(many, "good"))
+    good = ann.backup("--copies", "1")["snapshot"]["id"]
+    write(ann.docs, dict.fromkeys(many, "garbled"))
+    ann.backup("--copies", "1")
+    until(lambda: any(one["pinned"] for one in desk.snapshots()))
+    assert f"'capsa forget {good[:8]}'" in desk.text("meant")
+    assert "pinned" not in ann.text("meant")

@@ -6,9 +6,12 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.backup.mass_changes import confirm_changes
+from capsa.api.snapshots.listing import list_snapshots
+from capsa.core.ids import format_id
+from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Screen
+from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -33,7 +36,12 @@ async def main(options: Namespace, screen: Screen) -> None:
     """Accept the removals and changes so far."""
     async with at_home(options, keys=True, members=True) as connection:
         left = await confirm_changes(connection, options.prefix)
+        pinned = [one for one in await list_snapshots(connection) if one.pinned]
+    theirs = [one for one in pinned if one.device != format_id(connection.home.node)]
     screen.document({"left": left})
     screen.say("The removals and changes so far count as meant.")
+    for one in theirs:
+        stays = f"Another computer has pinned the snapshot {one.id[:ID_SHOWN]} of {one_line(one.prefix)}."
+        screen.note(f"{stays} Run 'capsa meant' there or, if it is lost, 'capsa forget {one.id[:ID_SHOWN]}'.")
     if left:
         screen.note(f"{count_of(left, 'file')} in other folders went or changed, too: see 'capsa status'.")
