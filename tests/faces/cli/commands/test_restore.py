@@ -387,3 +387,20 @@ def test_another_user_cannot_set_owners_and_gets_nothing_more_open(open_folder):
     assert "Not restored: owner 4321, of tree/f." in said
     assert "Not restored: group 4322, of tree/f." in said
     assert mode(open_folder / "mine" / "tree" / "f") == 0o600
+
+
+@pytest.mark.full
+def test_a_dry_run_counts_as_the_restore_will(ann):
+    ann.backup()
+    write(ann.docs, {"a": "changed", "extra": "extra"})
+    assert "0 would be restored, 2 unchanged\n" in ann.text("restore", "docs", "--in-place", "--dry-run")
+    assert "1 would be restored, 2 unchanged, 1 deleted" in ann.text("restore", *FORCED, "--dry-run")
+    assert "1 restored, 2 unchanged, 1 deleted" in ann.text("restore", *FORCED)
+
+
+@pytest.mark.full
+def test_a_deleted_file_casts_no_doubt_on_the_newer_snapshot(ann):
+    ann.backup()
+    (ann.docs / "a").unlink()
+    ann.backup()
+    assert "does not have it." in ann.text("restore", "docs/a", "--in-place")

@@ -135,7 +135,8 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
     )
     notes = [f"{plan.key}: {count_of(plan.files, 'file')}, {show_size(plan.size)}, as of {source}."]
     if plan.newer:
-        why = "is partial" if plan.newer.partial else "lacks it, or has files that cannot be read now"
+        lacks = "lacks it, or has files that cannot be read now" if plan.newer.lacking else "does not have it"
+        why = "is partial" if plan.newer.partial else lacks
         notes.append(f"The newer snapshot{name_snapshot(plan.newer)} {why}.")
     for one in plan.pinned[-_NAMED_MAX:]:
         pinned = f"The snapshot{name_snapshot(one)} is pinned: many files went or changed after it."
@@ -150,8 +151,10 @@ def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) 
         _name(plan.different, "to overwrite" if options.overwrite else "different (--overwrite replaces)", most, screen)
     _name([*map(path_as_text, plan.extra)], "to delete" if options.delete else "extra (--delete removes)", most, screen)
     if options.dry_run:
-        missing = plan.files - plan.unchanged - len(plan.different)
-        screen.say(safe_line(f"{path_as_text(plan.path)}: {missing:,} would be restored, {plan.unchanged:,} unchanged"))
+        restored = plan.files - plan.unchanged - (0 if options.overwrite else len(plan.different))
+        counts = f"{restored:,} would be restored, {plan.unchanged:,} unchanged"
+        deleted = f", {len(plan.extra):,} deleted" if options.delete and plan.extra else ""
+        screen.say(safe_line(f"{path_as_text(plan.path)}: {counts}{deleted}"))
 
 
 def _name(names: Sequence[str], what: str, most: int | None, screen: Screen) -> None:
