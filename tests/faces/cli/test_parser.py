@@ -128,3 +128,18 @@ def test_help_for_an_action_leads_to_that_of_its_command() -> None:
     with pytest.raises(UsageError) as caught:
         parse(["help", "bin", "--restore"])
     assert "help --help" in caught.value.hint
+
+
+@pytest.mark.parametrize(
+    ("words", "hint"),
+    [
+        (["restore", "latest", "--target", "out"], "-o DIR"),
+        (["restore", "docs", "--outptu", "out"], "'--output'"),
+        (["backup", "docs", "--exclude-file", "list"], ".capsaignore"),
+        (["mount", "here"], "'capsa web'"),
+    ],
+)
+def test_an_option_with_a_value_or_a_word_of_restic_gets_a_hint(words: list[str], hint: str) -> None:
+    with pytest.raises(UsageError) as caught:
+        parse(words)
+    assert hint in caught.value.hint

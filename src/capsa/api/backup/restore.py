@@ -39,9 +39,9 @@ from capsa.core.catalog.notes import read_attributes
 from capsa.core.files.names import SEPARATOR, folders_of, last_part, nothing_under
 from capsa.core.files.restore_paths import RestorePath, Selection
 from capsa.core.snapshots.runs import PINNED
-from capsa.core.snapshots.selector import shows
+from capsa.core.snapshots.selector import means_snapshot, shows
 from capsa.core.text.times import rfc3339
-from capsa.errors import CapsaError, RefusedError, UsageError
+from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
 from capsa.runtime import Lane
 
 SAVED: Final = "before-restore"
@@ -114,6 +114,8 @@ async def restore_folder(
     rest. No backup of that place runs meanwhile.
     """
     check_keywords(options, RestoreArguments.__annotations__)
+    if target is not None and await connection.workers.run(Lane.DISK, os.path.isfile, target):
+        raise CapsaError(f"{shown(os.fspath(target))} is a file.", "Name the folder to restore into.")
     snapshots, root = await find_snapshots(connection), connection.home.root
     key, typed = await _find_key(connection, what, snapshots)
     showing = [one for one in snapshots if shows(one, key)]
@@ -134,6 +136,10 @@ async def restore_folder(
             await locks.enter_async_context(snapshots_turn(root, lock_of(folder)))
         began_ns = int(connection.clock.now() * 1e9) - _TICK_NS
         await (found := DiskComparison(connection, await then.shown(), order, snapshot)).run()
+        if not found.files and means_snapshot(what, snapshots):
+            raise NotFoundError(
+                f"{what} means a snapshot, not a folder.", f"Name the folder: capsa restore FOLDER --at {what} -o DIR"
+            )
         if not found.files:
             raise nothing_under(key)
         done.files, done.size, done.unchanged, done.different = found.files, found.size, found.same, (*found.different,)

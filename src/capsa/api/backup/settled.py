@@ -22,7 +22,8 @@ def check_folder(folder: str, files: int = 0) -> None:
         with os.scandir(folder) as found:
             is_empty = next(found, None) is None
     except OSError as error:
-        raise from_os_error(error, f"{folder} cannot be read") from None
+        hint = "Name a folder; 'capsa put' stores single files." if isinstance(error, NotADirectoryError) else ""
+        raise from_os_error(error, f"{folder} cannot be read", hint) from None
     if is_empty and files:
         raise UsageError(f"{folder} is empty, but had {count_of(files, 'file')}.", "Is its disk mounted?")
 

@@ -54,6 +54,11 @@ def means_now(text: str) -> bool:
     return text.strip().lower() == "now"
 
 
+def means_snapshot(text: str, snapshots: Sequence[Dated]) -> bool:
+    """Whether a text is the id of a snapshot, or a word for the newest."""
+    return text in _LATEST or bool(_with_id(text, snapshots))
+
+
 def check_snapshot_name(name: str) -> None:
     """Refuse a name with `UsageError` if it means another snapshot each day, and so would hide that."""
     if " ".join(name.split()).lower() in (*_LATEST, "today", "yesterday"):

@@ -13,7 +13,7 @@ from typing import Final, NoReturn
 
 from capsa.errors import UsageError
 from capsa.faces.cli.argument_order import arranged, known_options
-from capsa.faces.cli.commands import POINTERS, SUMMARIES
+from capsa.faces.cli.commands import OPTION_POINTERS, POINTERS, SUMMARIES
 from capsa.faces.cli.loader import load
 from capsa.faces.cli.options import add_common
 
@@ -73,7 +73,9 @@ def parse(argv: Sequence[str]) -> argparse.Namespace:
             raise UsageError("One command is explained at a time.", f"See 'capsa help {options.topic}'.")
         if rest[0].startswith("-") and rest[0] in argv[argv.index("--") if "--" in argv else len(argv) :]:
             raise UsageError(f"{rest[0]!r} comes after '--', where every word is a name.", "Put options before '--'.")
-        raise _not_understood(rest[0], options.command)
+        # The value of an unknown option is left over, too, and comes first.
+        unknown = options.command and not rest[0].startswith("-") and _unknown_option(options.command, argv)
+        raise _not_understood(unknown if unknown in rest else rest[0], options.command)
     if options.command is None:
         raise UsageError("No command was given.", "See 'capsa --help'.")
     return options
@@ -109,6 +111,8 @@ def _not_understood(word: str, command: str | None) -> UsageError:
     if command is not None and word.startswith("-"):
         shown = [action for action in command_parser(command)._actions if action.help != argparse.SUPPRESS]
         hint = nearest(word, (option for action in shown for option in action.option_strings))
+        if ours := OPTION_POINTERS.get((command, word)):
+            hint = f"Here, {ours}. "
         if not word.startswith("--"):
             hint = hint or "A name that begins with a dash goes after '--'. "
     return UsageError(

@@ -333,3 +333,8 @@ def test_diff_shows_metadata_and_leaves_out_what_no_snapshot_covers(ann):
 )
 def test_the_words_of_other_tools_get_a_pointer(tmp_path, word, ours):
     assert f"'capsa {ours}'" in run(tmp_path, word).stderr
+
+
+@pytest.mark.gate
+def test_a_single_file_gets_a_pointer_to_put(ann):
+    assert "'capsa put'" in ann("backup", "docs/a", code=3).stderr

@@ -404,3 +404,17 @@ def test_a_deleted_file_casts_no_doubt_on_the_newer_snapshot(ann):
     (ann.docs / "a").unlink()
     ann.backup()
     assert "does not have it." in ann.text("restore", "docs/a", "--in-place")
+
+
+@pytest.mark.full
+def test_a_snapshot_in_place_of_the_folder_gets_the_right_command(ann):
+    for word in ("latest", ann.backup()["snapshot"]["id"][:8]):
+        assert f"capsa restore FOLDER --at {word}" in ann("restore", word, "-o", "out", code=3).stderr
+
+
+@pytest.mark.full
+def test_the_target_is_neither_stdout_nor_a_file(ann):
+    ann.backup()
+    assert "capsa get" in ann("restore", "docs/a", "-o", "-", code=2).stderr
+    assert not (ann.folder / "-").exists()
+    assert "docs/b is a file" in ann("restore", "docs/a", "-o", "docs/b", code=1).stderr

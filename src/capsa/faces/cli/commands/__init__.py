@@ -94,5 +94,14 @@ POINTERS: Final = {
     "delete": "'capsa forget' forgets snapshots, and 'capsa rm' removes files",
     "stats": "'capsa du' shows how much is stored",
     "dump": "'capsa get KEY -o -' writes a file to stdout",
+    "mount": "'capsa web' and 'capsa ls --at WHEN' show files as they were",
 }
 """What users of restic and Borg type, and where that is here."""
+OPTION_POINTERS: Final = {
+    ("backup", "--exclude-file"): "a file named .capsaignore in the folder has the patterns",
+    ("backup", "--host"): "--as gives the folder a name of its own",
+    ("backup", "--tag"): "'capsa snapshot FOLDER --name NAME' makes a snapshot with a name",
+    ("restore", "--target"): "it is 'capsa restore FOLDER -o DIR'",
+    ("restore", "--include"): "name the file or folder itself: 'capsa restore FOLDER/FILE -o DIR'",
+}
+"""The same for options, by command."""

@@ -65,6 +65,8 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     """Restore a folder or a file."""
     if options.in_place == bool(options.output):
         raise UsageError("Say where to restore it.", "Give either -o DIR or --in-place.")
+    if options.output == "-":
+        raise UsageError("'capsa restore' writes into a folder.", "'capsa get KEY -o -' writes a file to stdout.")
     how = RestoreArguments(
         at=options.at,
         overwrite=options.overwrite,
