@@ -338,3 +338,9 @@ def test_the_words_of_other_tools_get_a_pointer(tmp_path, word, ours):
 @pytest.mark.gate
 def test_a_single_file_gets_a_pointer_to_put(ann):
     assert "'capsa put'" in ann("backup", "docs/a", code=3).stderr
+
+
+@pytest.mark.full
+def test_a_pattern_that_matches_nothing_is_named_only_when_it_is_typed(ann):
+    assert "matched nothing" in ann.text("backup", "docs", "--daily", "03:00", "--exclude", "*.tmp")
+    assert "matched nothing" not in ann.text("backup")

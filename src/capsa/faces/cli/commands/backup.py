@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from argparse import ArgumentParser, Namespace
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import nullcontext
 from shlex import quote
 from typing import Any, Final, cast
@@ -171,7 +171,7 @@ async def _back_up(
             done = await backup(
                 connection, path, key, how, report=report, progress=progress, begin=progress.begin, on_busy=wait
             )
-    for note in _notes(connection, done):
+    for note in _notes(connection, done, how.get("exclude", ())):
         screen.note(safe_line(note))
     for line in _summary(connection, done, time.monotonic() - began, dry_run=dry_run):
         screen.say(safe_line(line))
@@ -218,8 +218,8 @@ def _show_places(copies: int, holders: Sequence[str], *, here: bool) -> str:
     return " and ".join(local + [f"{others} of {join(holders)}"] * (others > 0)) or "no computer"
 
 
-def _notes(connection: HomeConnection, done: BackupSummary) -> list[str]:
-    notes = [f"--exclude {pattern!r} matched nothing: check how it is written." for pattern in done.unmatched]
+def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[str]) -> list[str]:
+    notes = [f"--exclude {one!r} matched nothing: check how it is written." for one in done.unmatched if typed]
     notes += [
         f"No disk is mounted at {key}, so its files are kept. If it is gone for good, add --meant." for key in done.away
     ]
