@@ -601,3 +601,16 @@ async def test_a_running_node_follows_its_settings_and_stores_them(house, monkey
         await until(is_taken_out)
     shutil.rmtree(laptop.root)
     assert not (await house.next("new", "laptop")).recovered.backups.folders
+
+
+async def test_a_file_that_the_last_backup_left_out_is_not_said_to_be_newer(house):
+    laptop = await house.first(NIGHTLY)
+    laptop.write(letter=b"Monday", scrap=b"Monday")
+    await laptop.night()
+    (laptop.documents / ".capsaignore").write_text("scrap")
+    await laptop.night()
+
+    new = await house.next("new", "laptop")
+    async with new.client() as client:
+        [note] = (await client.restore_backup("documents")).notes
+        assert "or left out of it (documents/scrap)" in note

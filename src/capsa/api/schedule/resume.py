@@ -119,7 +119,7 @@ async def resume_backup(
     if later.readable and (snapshot or anyway):
         await make_snapshot(connection, key, INTERRUPTED)
         notes.append(
-            f"The snapshot '{INTERRUPTED}' keeps {count_of(later.readable, 'file')} stored after the last whole backup."
+            f"The snapshot '{INTERRUPTED}' keeps {count_of(later.readable, 'file')} outside the last whole backup."
             " The next backup makes what is in the folder current instead; to get them:"
             f" capsa get -r {quote(key)} --at {INTERRUPTED} -o FOLDER"
         )
@@ -208,7 +208,7 @@ def _choice_notes(backup: FoundBackup, snapshot: StoredSnapshot | None, later: L
         used = show_moment(snapshot.created)
         yield f"The backup of {newest} has files that no computer that answers has; that of {used} is used."
     if later.readable:
-        files = f"{count_of(later.readable, 'file')} stored after the last whole backup"
+        files = f"{count_of(later.readable, 'file')} stored after the last whole backup, or left out of it"
         yield f"Not restored: {files} ({_listed(later.first, later.readable)})."
 
 
