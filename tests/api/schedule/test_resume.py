@@ -23,6 +23,7 @@ from capsa.api.schedule.backups import store_settings
 from capsa.api.schedule.status import KeptRecords, known_backups, noted_settings, write_records
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.recorder import SnapshotFiles
+from capsa.core.control.copies import Finding, Verified, Verify
 from capsa.core.ids import format_id
 from capsa.core.schedule import DAY, FolderHistory, RunOrder, may_snapshot
 from capsa.core.snapshots.rules import KeepRules
@@ -614,3 +615,23 @@ async def test_a_file_that_the_last_backup_left_out_is_not_said_to_be_newer(hous
     async with new.client() as client:
         [note] = (await client.restore_backup("documents")).notes
         assert "or left out of it (documents/scrap)" in note
+
+
+async def test_a_file_whose_holders_the_new_computer_does_not_know_yet_is_not_removed_as_lost(house, monkeypatch):
+    laptop = await house.first(NIGHTLY)
+    laptop.write(letter=b"Monday")
+    await laptop.night()
+    async with laptop.client() as client:
+        await client.write("documents/letter", b"Tuesday", new_version=True)
+    new, ask = await house.next("new", "laptop"), HomeLink.ask
+
+    async def just_inherited(link, message, *more, **named):
+        if isinstance(message, Verify):  # the node has the claims, and no receipts yet
+            return Verified(tuple(Finding(place, 9, missing=9, wanted=2) for place in range(len(message.claims))))
+        return await ask(link, message, *more, **named)
+
+    monkeypatch.setattr(HomeLink, "ask", just_inherited)
+    async with new.client() as client:
+        await client.restore_backup("documents")
+        assert "keeps 1 file" in (await client.resume_backup("documents")).notes[0]
+        assert await client.read("documents/letter") == b"Tuesday"

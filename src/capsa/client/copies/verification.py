@@ -134,6 +134,8 @@ class CopyVerifier:
         async for batch in abatched(versions, BATCH_MAX):
             known = await self._verify_claims([version.claim for version in batch])
             known = {at: found for at, found in known.items() if sum(one.blocks for one in found) >= batch[at].blocks}
+            # Of a claim that it has just inherited, the node knows no holder yet: all members must be asked.
+            known = {at: found for at, found in known.items() if all(one.durable or one.lost for one in found)}
             unknown = [version for place, version in enumerate(batch) if place not in known]
             walked = iter(await map_concurrently(self._walk, unknown))
             for place, version in enumerate(batch):
