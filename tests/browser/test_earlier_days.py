@@ -75,3 +75,14 @@ def test_a_person_moves_along_the_days(site: Site, open_page: OpenPage) -> None:
     page.reload()
     expect(files).to_have_count(2)
     check_accessible(page)
+
+
+def test_bringing_everything_back_names_no_folder(site: Site, open_page: OpenPage) -> None:
+    assert site.file("PUT", "soup.txt", b"with salt").status == 201
+    page = open_page("#/past/")
+    page.get_by_role("button", name="Make a snapshot now").click()
+    expect(page.get_by_text("As it was on")).to_be_visible()
+    assert site.file("PUT", "soup.txt", b"no salt").status == 201
+    page.get_by_role("button", name="Bring everything back").click()
+    page.get_by_role("dialog").get_by_role("button", name="Bring back").click()
+    expect(page.get_by_text("1 file is as it was on")).to_be_visible()

@@ -175,10 +175,10 @@ class Past {
     const folder = !key || key.endsWith("/");
     const when = dayInFull(this.days[this.index].created);
     if (folder && !(await ask(`Bring ${key ? name : "everything"} back?`, `All files in it will be as they were on ${when}. What you added later stays, and so do today's versions.`, "Bring back"))) return;
-    const end = notify(`Bringing ${name} back …`, { seconds: 3600 });
+    const end = notify(`Bringing ${key ? name : "everything"} back …`, { seconds: 3600 });
     try {
       const { files } = await call("POST", "/snapshots/restore", { key: folder ? key.slice(0, -1) : key, at: this.at });
-      const text = !files.length ? `${name} is the same today.` : folder ? `${count(files.length, "file")} of ${name} ${files.length === 1 ? "is as it was" : "are as they were"} on ${when}.` : `${name} is as it was on ${when}.`;
+      const text = !files.length ? `${key ? name : "Everything"} is the same today.` : folder ? `${count(files.length, "file")}${key ? ` of ${name}` : ""} ${files.length === 1 ? "is as it was" : "are as they were"} on ${when}.` : `${name} is as it was on ${when}.`;
       notify(text, { label: "Show", action: () => { location.hash = hashOf(folder ? key : folderPart(key)); } });
     } catch (problem) {
       notifyProblem(problem);
