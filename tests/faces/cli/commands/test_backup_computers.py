@@ -40,11 +40,11 @@ def test_a_backup_names_only_computers_that_have_its_copies(ann, desk):
 
 def test_a_backup_counts_the_copies_of_the_file_that_has_fewest(ann, desk, nodes):
     write(ann.docs, {"a": "old" * 1000})
-    ann.backup("--copies", "1")
+    assert ann.backup("--copies", "2", code=4)["copies"]["durable"] == 2
     stop_all([nodes.pop()])
     until(lambda: ann("info", "docs/a").last["copies"]["offline"])
     write(ann.docs, {"z": "new" * 1000})
-    assert ann.backup("--copies", "1", code=4)["copies"]["durable"] == 1
+    assert ann.backup("--copies", "2", code=4)["copies"]["durable"] == 1
 
 
 def test_a_restore_says_that_the_backup_is_another_computers(ann, desk):
