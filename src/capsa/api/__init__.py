@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from capsa.api.backup.restore import RestoreArguments, RestoreSummary
     from capsa.api.backup.run import BackupSummary
     from capsa.api.blocking_client import Client
+    from capsa.api.copies.compaction import Compaction
     from capsa.api.copies.departure import Departure
     from capsa.api.copies.holders import Holder, Holders
     from capsa.api.files.bin import EmptiedBin
@@ -107,6 +108,7 @@ __all__ = [
     "Balance",
     "Change",
     "Client",
+    "Compaction",
     "Computer",
     "CopiedFile",
     "Copies",
@@ -197,6 +199,7 @@ _PLACES: Final = (
     "search.find",
     "search.usage",
     "drill.run",
+    "copies.compaction",
 )
 
 

@@ -14,7 +14,8 @@ from capsa.api.backup.restore import RestoreArguments, RestoreSummary, restore_f
 from capsa.api.backup.run import BackupSummary
 from capsa.api.catalog import listing
 from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
-from capsa.api.copies import holders, offload
+from capsa.api.copies import compaction, holders, offload
+from capsa.api.copies.compaction import Compaction
 from capsa.api.copies.holders import Holders
 from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
@@ -511,6 +512,14 @@ class AsyncClient(OpenHome):
         return await drill(await self._unlocked(), everything=everything, words=words)
 
     @may_be_incomplete
+    async def compact(self, *, puts: bool = False, dry_run: bool = False) -> Compaction:
+        """Get back the space of removed files, by moving what is still needed out of packs that are mostly unused.
+
+        Moved files get new caps. So only those of backups are moved, unless `puts` is true.
+        """
+        run = compaction.preview_compaction if dry_run else compaction.compact
+        return await run(await self._unlocked(), puts=puts)
+
     async def offload(self, *keys: str, recursive: bool = False, undo: bool = False) -> list[OffloadedFile]:
         """Free this computer's disk of files, once other nodes have all copies; reading fetches them from there.
 

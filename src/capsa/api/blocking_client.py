@@ -168,6 +168,7 @@ class Client:
     verify = _waits_for(AsyncClient.verify)
     repair = _waits_for(AsyncClient.repair)
     drill = _waits_for(AsyncClient.drill)
+    compact = _waits_for(AsyncClient.compact)
     offload = _waits_for(AsyncClient.offload)
 
     status = _waits_for(AsyncClient.status)

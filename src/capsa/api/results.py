@@ -46,7 +46,8 @@ class File(Struct, frozen=True):
 
     `size` in bytes. `cap` is a secret that lets anybody read this version; it is left out of the representation.
     `copies` is None where this computer's node does not know: another device stored the file. If it is `offloaded`, all
-    copies are on other computers. `version` is the permanent id of this version.
+    copies are on other computers. `version` is the permanent id of this version. The cap of a `movable` one ends when
+    it is moved to another pack, unless it is shared.
     """
 
     key: str
@@ -59,6 +60,7 @@ class File(Struct, frozen=True):
     copies: Copies | None = None
     offloaded: bool = False
     version: str = ""
+    movable: bool = False
 
     def __repr__(self) -> str:
         return f"File(key={self.key!r}, kind={self.kind!r}, size={self.size})"
@@ -493,6 +495,7 @@ def file_of(version: VersionEntry, copies: VersionCopies | None = None, *, with_
         copies_of(copies) if copies is not None and copies.wanted else None,
         copies is not None and copies.offloaded,
         version_id(version) if with_id else "",
+        version.packing is not None and version.packing.movable,
     )
 
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import TypeVar
 
 from capsa.client.catalog.gaps import GapLog
+from capsa.client.pack_cache import PackCache
 from capsa.core.batches import unpack
 from capsa.core.control.commands import Fetch, FetchSeveral
 from capsa.core.ids import BlockId, Buffer
@@ -51,6 +53,7 @@ class HomeLink:
         self._silent_at: float | None = None
         self.on_recorded: Callable[[OwnerKeys], None] = lambda _: None
         """Called with the keys that signed it when a command has published a new head over this link."""
+        self._packs = PackCache()
         self.gaps = GapLog()
         """Where the catalog could not be read over this link."""
         self.recording = asyncio.Lock()
@@ -66,6 +69,10 @@ class HomeLink:
 
     async def fetch(self, block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
         """Return a block's bytes, which the node finds anywhere and has checked against the id. See `Fetch`."""
+        fetch = partial(self._fetch, block, size, keep=keep)
+        return await (fetch() if keep else self._packs.fetch(block, fetch))
+
+    async def _fetch(self, block: BlockId, size: int, *, keep: bool) -> memoryview:
         return (await self.call(Fetch(block, keep, size), Got))[1]
 
     async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
@@ -101,6 +108,7 @@ class HomeLink:
 
     def close(self) -> None:
         """End the session."""
+        self._packs.clear()
         if self._session is not None:
             self._session.close()
 

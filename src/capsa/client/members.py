@@ -7,11 +7,12 @@ from contextlib import suppress
 
 from capsa.client.link import HomeLink
 from capsa.core.control.members import ListStatements, PublishStatements, StatementList, StatementsPublished
+from capsa.core.control.packs import Forms, TellForms
 from capsa.core.ids import NetworkId
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import read_statement
 from capsa.core.signatures import Signed, decode_signed, encode_signed
-from capsa.errors import FormatError
+from capsa.errors import FormatError, UnknownKindError
 
 
 async def read_statements(link: HomeLink) -> list[Signed]:
@@ -49,3 +50,11 @@ async def publish(link: HomeLink, statements: Iterable[Signed]) -> int:
     """
     message = PublishStatements(tuple(map(encode_signed, statements)))
     return (await link.ask(message, StatementsPublished)).told
+
+
+async def ask_forms(link: HomeLink) -> Forms:
+    """Return for whom packs and compact pages may be written: for nobody while an older node runs here."""
+    try:
+        return await link.ask(TellForms(), Forms)
+    except UnknownKindError:
+        return Forms()

@@ -6,5 +6,5 @@
 - Storing: `copies` decides where blocks go and when they lack copies, `store` what a node's disk keeps.
 - Messages: `messages` between nodes, `control` between a command and its node, `wire` for their bytes.
 - For people: `keystore` guards the owner's keys, `health` diagnoses, `text` parses and formats.
-- Used by all: `ids`, `keys`, `signatures`, `encryption`, `encoding`, `batches`, `meters` and `lots`.
+- Used by all: `ids`, `keys`, `signatures`, `encryption`, `compression`, `encoding`, `batches`, `meters` and `lots`.
 """

@@ -7,7 +7,7 @@ decides whether a claim still keeps a block; this module has formats, bounds and
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Annotated, Final, TypeAlias
@@ -31,6 +31,7 @@ RETAIN_UNTIL_MAX: Final = 2**63 - 1
 PAGE_MARK: Final = b"page"
 """With this begin the ids of claims on catalog pages, which holders take beyond their limits."""
 
+_COUNTER_SIZE: Final = 4
 _KIND_CLAIM: Final = "claim"
 _KIND_RELEASE: Final = "release"
 _KIND_RECEIPT: Final = "receipt"
@@ -146,6 +147,12 @@ class ReleaseNote:
         packed = decode(_ReleaseBody, envelope.body, size_max=SIGNED_SIZE_MAX, grows=True).claims
         claims = tuple(ClaimId(claim) for claim in _unpack(packed, CLAIM_ID_SIZE))
         return cls(OwnerId(envelope.signer), claims, verbatim, blake3(verbatim).digest())
+
+
+def counted_claims(random: ClaimId) -> Iterator[ClaimId]:
+    """Yield ids that begin as a random one does. They compress in a catalog, and lie together in a holder's index."""
+    for number in range(256**_COUNTER_SIZE):
+        yield ClaimId(random[:-_COUNTER_SIZE] + number.to_bytes(_COUNTER_SIZE, "big"))
 
 
 def page_claim(random: ClaimId) -> ClaimId:

@@ -97,7 +97,7 @@ class Sample:
     def add(self, version: VersionEntry, source: VersionEntry) -> None:
         """Offer a version; `source` is the entry of the catalog that keeps it: itself, or that of a snapshot."""
         whole = max(version.size, 1)
-        if (place := self._suspects.pop(version.root.hex(), whole)) < whole:
+        if (place := self._suspects.pop(version.page_id.hex(), whole)) < whole:
             start = place - place % CHUNK_SIZE
             self._again[version, source] = [range(start, min(start + CHUNK_SIZE, whole))]
         step = whole if whole <= self._size else self._part_size
@@ -120,7 +120,7 @@ class Sample:
 
 def mark_of(version: VersionEntry, *places: int) -> bytes:
     """Return 32 bytes that stand for some places in a version."""
-    return blake3(version.root + b"".join(place.to_bytes(8) for place in places)).digest()
+    return blake3(version.page_id + b"".join(place.to_bytes(8) for place in places)).digest()
 
 
 def pack_proven(seed: bytes, proven: Set[bytes]) -> bytes:

@@ -22,6 +22,10 @@ from capsa.errors import FormatError, IntegrityError
 
 SUITE_AES_256_GCM: Final = 1
 SUITE_CHACHA20_POLY1305: Final = 2
+SUITE_COMPRESSED: Final = 3
+"""AES-256-GCM of a catalog page that is compressed: by the number, an older capsa says that it is too old."""
+PACK_MARK: Final = 4
+"""In place of a suite, what a pack begins with (`capsa.core.files.packs`)."""
 TAG_SIZE: Final = 16
 SEAL_OVERHEAD: Final = 1 + TAG_SIZE
 BLOCK_SIZE_MAX: Final = 4 * 1024 * 1024
@@ -31,7 +35,13 @@ _NONCE = bytes(12)
 _AEADS: dict[int, Callable[[bytes], AESGCM | ChaCha20Poly1305]] = {
     SUITE_AES_256_GCM: AESGCM,
     SUITE_CHACHA20_POLY1305: ChaCha20Poly1305,
+    SUITE_COMPRESSED: AESGCM,
 }
+
+
+def is_pack(block: Buffer) -> bool:
+    """Whether a block is a pack."""
+    return len(block) > 0 and block[0] == PACK_MARK
 
 
 def padme(size: int) -> int:
@@ -113,7 +123,7 @@ def unseal_into(padded: memoryview, key: bytes, label: Label, block: Buffer) -> 
     if not SEAL_OVERHEAD <= len(view) <= BLOCK_SIZE_MAX or len(padded) != len(view) - SEAL_OVERHEAD:
         raise FormatError("A block has an invalid length.")
     suite = view[0]
-    if suite not in _AEADS:
+    if suite not in _AEADS or (suite == SUITE_COMPRESSED and label is not Label.SEAL_CATALOG_PAGE):
         raise FormatError(f"A block is encrypted with the unknown suite {suite}.", "A newer capsa may read it.")
     try:
         _AEADS[suite](key).decrypt_into(_NONCE, view[1:], _aad(label, suite), padded)

@@ -47,6 +47,14 @@ class Label(StrEnum):
     SEAL_CHUNK = "capsa/1 seal chunk"
     SEAL_PAGE = "capsa/1 seal page"
     SEAL_CATALOG_PAGE = "capsa/1 seal catalog page"
+    SEAL_PACKED_CHUNK = "capsa/1 seal packed chunk"
+    SEAL_PACKED_PAGE = "capsa/1 seal packed page"
+    # The seed of cuts (HKDF info, from the convergence key), and the key of nonces and filler (from a random seed).
+    CUTS = "capsa/1 cuts"
+    PACK_FILLER = "capsa/1 pack filler"
+    # The keys of names and values in a home's index of pieces (HKDF info, from the catalog key).
+    PIECE_NAME = "capsa/1 piece name"
+    PIECE_PLACE = "capsa/1 piece place"
     # Keys derived from the catalog key (HKDF info) and the aad of what they seal.
     CATALOG_ROOT = "capsa/1 catalog root"
     PRIVATE_SECRET = "capsa/1 private secret"

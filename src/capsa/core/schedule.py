@@ -48,7 +48,7 @@ class FolderRule(Struct, frozen=True):
     With `watch`, changes are stored soon, and those that were not noticed within the hour. `named` is whether the owner
     chose the key. `exclude` takes patterns of gitignore(5). With `mirror`, what is gone leaves the current view.
     `copies` to `after` are the options of `capsa backup`; `forget` takes the place of the home's rules. The node leaves
-    a `stopped` folder alone.
+    a `stopped` folder alone. What it stores of a `movable` one may be packed anew, as all that `capsa backup` stores.
     """
 
     folder: str
@@ -68,6 +68,7 @@ class FolderRule(Struct, frozen=True):
     after: str = ""
     forget: KeepRules | None = None
     stopped: bool = False
+    movable: bool = False
 
 
 def parse_time_of_day(text: str) -> int:

@@ -113,6 +113,8 @@ class NodeConfig:
     """Bytes of the largest page of a file, as a block: offloading leaves those at home."""
     repair_share: float = REPAIR_PERCENT / 100
     """The part of the time in which the line may be used to make lost copies again."""
+    packs: bool | None = None
+    """Whether commands write packs; None: once all who are to read them can."""
     timing: Timing = field(default_factory=Timing)
 
     @property

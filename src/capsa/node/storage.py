@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager, suppress
 from capsa.core.claims import ClaimPart
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.node.settings import NodeConfig
+from capsa.node.state.pieces import PieceTable
 from capsa.node.state.tables import EMPTIED, REFILLING, STATE_NAME, State
 from capsa.runtime import Clock, Entropy, Lane, Workers
 from capsa.stores.disk import Disk
@@ -26,6 +27,7 @@ class Storage:
     ) -> None:
         self._config = config
         self.state = state
+        self.pieces = PieceTable(disk)
         self.segments = segments
         self.records = VerifyingStore(segments)
         """Bounded by the disk alone: for what must not be lost."""
@@ -73,7 +75,11 @@ class Storage:
             yield storage
         finally:
             await storage.guests.close()
-            await workers.run(Lane.DISK, state.close)
+            await workers.run(Lane.DISK, storage._close)
+
+    def _close(self) -> None:
+        self.pieces.close()
+        self.state.close()
 
     async def _note_loss(self, workers: Workers) -> None:
         """Note a store that lost all its blocks. Once a command has written to it, it would not seem empty again."""

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from capsa.api.backup.hooks import run_hook
 from capsa.api.backup.settled import SettledSources, check_folder
+from capsa.api.copies.compaction import compact_if_due
 from capsa.api.copies.local_copy import wants_local_copy
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files.after_put import Mirror
@@ -189,7 +190,13 @@ class _Run:
         connection, rule, order, done = self._connection, self._rule, self._order, self._done
         options = make_put_options(connection.clock.now(), {"retain": rule.retain or None, "new_version": True})
         local_copy = order.dry_run or await wants_local_copy(connection, self._all, rule.local_copy)
-        options = replace(options, copies=rule.copies, wait=order.by_hand, local_copy=local_copy)
+        options = replace(
+            options,
+            copies=rule.copies,
+            wait=order.by_hand,
+            local_copy=local_copy,
+            movable=order.by_hand or rule.movable,
+        )
         errors: list[CapsaError] = []
         async for result in put_sources(
             connection,
@@ -266,6 +273,8 @@ class _Run:
                     connection, SnapshotChoice(folder=(rule.key,), own=True), rule.forget
                 )
                 done.forgotten = len(forgotten.forgotten)
+        with suppress(CapsaError):  # the next backup is another chance
+            await compact_if_due(connection)
         if order.by_hand:
             roster, keepers = await connection.roster(), (await ask_status(connection.link)).keepers
             done.holders = tuple(

@@ -65,7 +65,7 @@ async def prove_file(connection: HomeConnection, key: Spellings, version: str | 
     """Ask all members to prove now what they have of a file."""
     link, home = connection.link, connection.home.node
     found = await find_version(connection, key, version)
-    holdings, own = await find_holdings(link, found.cap), found.dot.device == home
+    holdings, own = await find_holdings(link, found), found.dot.device == home
     [recorded] = await ask_copies(link, [found], home=home, prove=own)
     now, peers = connection.clock.now(), {line.node: line for line in await ask_peers(link)}
 

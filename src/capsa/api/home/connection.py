@@ -103,7 +103,7 @@ class HomeConnection:
         """Return what puts files, and writes the catalog."""
         from capsa.client.puts.file_writer import Files  # here, since most commands only read
 
-        return Files(self.link, self.owner(), workers=self.workers, clock=self.clock, entropy=self.entropy)
+        return Files(self.link, self.owner(), workers=self.workers, clock=self.clock, entropy=self.entropy, packs=True)
 
     def reader(self, *, listed: bool = False, workers: ThreadWorkers | None = None) -> FileReader:
         """Return what reads files by their caps. A missing block of a file that is `listed` in the catalog is lost."""

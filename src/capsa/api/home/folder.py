@@ -6,7 +6,7 @@
     capsa.toml       remembered options of `up`     state.db       what cannot be rebuilt
     papers           the statements and addresses that the home was made with
     store/           segments and index             lock, control.sock
-    names/           the index of names: it may be deleted
+    names/           the index of names: it may be deleted, as may pieces.db, the index of pieces in packs
     kept.json        when folders that the node keeps by itself were stored
     drill.json       what became of the last drills
     http.token       the secret of programs that use HTTP, and http.address, where the node answers

@@ -72,6 +72,7 @@ def make_node(
         preallocation=min(PREALLOCATION if settings.preallocation is None else settings.preallocation, segment_size),
         care_rate=settings.care_rate or CARE_RATE,
         repair_share=(settings.repair_share or REPAIR_PERCENT) / 100,
+        packs={"yes": True, "no": False}.get(settings.packs or ""),
         timing=Timing(
             bin=(settings.bin_days or BIN_DAYS) * 86400.0,
             scrub=float(settings.scrub or PERIOD_SECONDS),

@@ -41,6 +41,7 @@ _EXAMPLES: Final = {
     "after": '"curl -s https://ping.example.net/$CAPSA_EXIT"',
     "forget": "{ keep_daily = 30 }",
     "stopped": "true",
+    "movable": "true",
 }
 TABLE_NAMES: Final = tuple(_EXAMPLES)
 _KEEP_RULES: Final = tuple(f"keep_{name}" for name in KeepRules.__struct_fields__)
@@ -104,8 +105,8 @@ def parse_keep_rules(value: object, path: Path) -> KeepRules:
     return KeepRules(**rules)
 
 
-def folder_table(folder: FolderRecord, commands: Mapping[str, str] | None = None) -> dict[str, object]:
-    """Return the `[[keep]]` table of a folder and its `commands`, without the settings that have their default."""
+def folder_table(folder: FolderRecord, more: Mapping[str, object] | None = None) -> dict[str, object]:
+    """Return the `[[keep]]` table of a folder with `more` settings, without those that have their default."""
     table: dict[str, object] = {
         "folder": folder.folder,
         "key": folder.key,
@@ -118,7 +119,7 @@ def folder_table(folder: FolderRecord, commands: Mapping[str, str] | None = None
         "mirror_max": "" if folder.mirror_max == _MIRROR_MAX else folder.mirror_max,
         "retain": folder.retain,
         "local_copy": "" if folder.local_copy == "yes" else folder.local_copy,
-        **(commands or {}),
+        **(more or {}),
         "forget": folder.forget and forget_table(KeepRules(*folder.forget)),
     }
     table = {name: value for name, value in table.items() if value}
@@ -151,7 +152,8 @@ def _rule(table: Mapping[str, object], path: Path) -> FolderRule:
     if patterns is None:
         raise _error("exclude", path)
     flags = {
-        name: table.get(name, name == "caches") for name in ("watch", "one_file_system", "mirror", "caches", "stopped")
+        name: table.get(name, name == "caches")
+        for name in ("watch", "one_file_system", "mirror", "caches", "stopped", "movable")
     }
     for name, flag in flags.items():
         if not isinstance(flag, bool):
@@ -172,6 +174,7 @@ def _rule(table: Mapping[str, object], path: Path) -> FolderRule:
         caches=flags["caches"] is True,
         forget=parse_keep_rules(table["forget"], path) if "forget" in table else None,
         stopped=flags["stopped"] is True,
+        movable=flags["movable"] is True,
         **_options(table, path),
     )
 

@@ -98,6 +98,11 @@ ABOUT: Final = {
         "days for which removed files of all members stay here, as their way back after a theft or a mistake",
         "30",
     ),
+    "packs": (
+        'whether new files are compressed and packed: "yes", "no", or "auto": once the capsa of all who are to read\n'
+        "# them is new enough",
+        '"auto"',
+    ),
     "relay": (
         "connections to pass on at once between members that cannot reach each other; each takes up to 2 MiB of\n"
         "# memory; 0 means none",
@@ -176,6 +181,7 @@ class HomeSettings(Struct, frozen=True):
     forget: KeepRules | None = None
     drill: int | None = None
     bin_days: int | None = None
+    packs: str | None = None
     passphrase_file: str | None = None
 
     @property
@@ -220,7 +226,7 @@ def add_folder(
     root: Path,
     folder: FolderRecord,
     forget: KeepRules,
-    commands: Mapping[str, str] | None = None,
+    more: Mapping[str, object] | None = None,
     *,
     dry_run: bool = False,
 ) -> HomeSettings:
@@ -236,7 +242,7 @@ def add_folder(
     before = _parse(text, path)
     if any((rule.key, rule.folder) == (folder.key, folder.folder) for rule in before.keep or ()):
         return before
-    document, table = tomlkit.parse(text), _inline(folder_table(folder, commands))
+    document, table = tomlkit.parse(text), _inline(folder_table(folder, more))
     tables: dict[str, object] = {}
     if forget and before.forget is None and not before.keep:
         tables["forget"] = forget_table(forget)
@@ -379,6 +385,7 @@ class _Setting(Struct, frozen=True):
             "repair_share": lambda: self._within(self._number(parse_percent, "a percentage"), 1, 100, "1 to 100 %"),
             "owner_limit": self._owner_limit,
             "bin_days": lambda: self._count(*_BIN_DAYS),
+            "packs": self._packs,
             "relay": lambda: self._count(0, _RELAY_MAX),
             "limit_upload": self._rate_limit,
             "limit_download": self._rate_limit,
@@ -408,6 +415,11 @@ class _Setting(Struct, frozen=True):
         if not valid:
             raise self._error(f"{problem}.")
         return self.value
+
+    def _packs(self) -> object:
+        if isinstance(self.value, bool):
+            return "yes" if self.value else "no"
+        return self._expect(self.value in ("auto", "yes", "no"), "is none of auto, yes and no")
 
     def _text(self, hint: str = "") -> str:
         if not isinstance(self.value, str):

@@ -111,7 +111,7 @@ async def _kept_versions(link: HomeLink, contents: Contents) -> AsyncIterator[tu
     async for view in contents.scan_all():
         for place, version in enumerate(view.versions):
             yield version, "older" if place else "lost"
-        if dots := {one.dot for one in view.removed if all(one.root != kept.root for kept in view.versions)}:
+        if dots := {one.dot for one in view.removed if all(one.cap != kept.cap for kept in view.versions)}:
             removed[view.key] = dots
     async for version in versions_shown(link, contents, removed):
         if version.dot in removed.get(version.key, ()):

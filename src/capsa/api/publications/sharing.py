@@ -42,6 +42,8 @@ async def share(
     else:
         version = (await find_view(contents, (key,))).versions[0]
         if (kind := version.kind) is Kind.FILE:
+            if version.packing:
+                await connection.files().catalog.pin(version)
             return SharedKey(key, format_cap(version.cap), folder=False)
     what = f"{key} is a {kind.name.lower()}"
     if folders:

@@ -110,8 +110,9 @@ async def backup(
             raise clash
     if is_scheduled and not dry_run:
         await _schedule(connection, rule, is_new=kept is None)
-    elif is_moved and not dry_run:
-        await _change(connection, key, {"folder": os.fsdecode(portable(rule.folder)), "key": key})
+    elif kept and (is_moved or not kept.movable) and not dry_run:
+        place = {"folder": os.fsdecode(portable(rule.folder)), "key": key} if is_moved else {}
+        await _change(connection, key, {**place, "movable": True})
     if rule.forget is None and kept:
         rule = replace(rule, forget=read_settings(root).forget)
     order = BackupOrder(
@@ -201,12 +202,12 @@ def _revised(
 async def _schedule(connection: HomeConnection, rule: FolderRule, *, is_new: bool) -> None:
     await check_unattended(connection)
     record = FolderRecord.of(rule, os.fsdecode(portable(rule.folder)))
-    commands = {"before": rule.before, "after": rule.after}
+    more = {"before": rule.before, "after": rule.after, "movable": True}
     if not is_new:
-        await _change(connection, rule.key, dict.fromkeys(TABLE_NAMES) | folder_table(record, commands))
+        await _change(connection, rule.key, dict.fromkeys(TABLE_NAMES) | folder_table(record, more))
         return
     async with snapshots_turn(connection.home.root, RESUME_LOCK):
-        add_folder(connection.home.root, record, KeepRules(), commands)
+        add_folder(connection.home.root, record, KeepRules(), more)
         with suppress(NotFoundError, RefusedError):  # it takes the place of one that is paused
             await dismiss_backup(connection, rule.key)
     await _tell_others(connection)

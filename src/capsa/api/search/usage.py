@@ -9,9 +9,11 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.api.copies.compaction import preview_compaction
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_care, ask_status
 from capsa.api.members.network import ask_balance
+from capsa.client.files.blocks import unless_unreadable
 from capsa.client.search.index import NameIndex
 from capsa.client.snapshots.lookup import versions_shown
 from capsa.core.catalog.scan import KeyRange
@@ -54,6 +56,7 @@ class DiskUsage(Struct, frozen=True):
     versions should take, equal ones once. `missing` is still to be sent, and `binned` is in this computer's bin, of
     all owners: both are for all that this computer does. `removed` bytes of that are this owner's, and the last of
     them go at `removed_until`; the others count their copies against this owner's limit for `bin_days` at least.
+    Without a prefix, `compactable` is what `compact` would free in each copy.
     """
 
     total: UsedFolder
@@ -67,6 +70,7 @@ class DiskUsage(Struct, frozen=True):
     removed: int = 0
     removed_until: datetime | None = None
     bin_days: int | None = None
+    compactable: int = 0
 
 
 async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) -> DiskUsage:
@@ -103,6 +107,9 @@ async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) 
         for share in (await connection.link.ask(DescribeBin(), BinShares)).owners:
             if share.owner == connection.home.owner:
                 found = replace(found, removed=share.size, removed_until=moment(share.until))
+    if not selection.key:
+        with unless_unreadable():
+            found = replace(found, compactable=(await preview_compaction(connection)).freed)
     if selection.key or (balance := await ask_balance(connection)).here is None:
         return found
     elsewhere, estimated = balance.kept_by + balance.own_computers, any(one.estimated for one in balance.owners)

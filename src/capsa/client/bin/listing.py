@@ -106,7 +106,7 @@ def removed_of(view: KeyView, contents: CurrentContents) -> list[RemovedVersion]
     for one in number_removed(view):
         content = _content(one.version)
         if content not in present and moved.get(content, -1) <= one.version.lamport:
-            found.setdefault(one.version.root, one)
+            found.setdefault(one.version.root_key, one)
     return [RemovedVersion(one.version, one.number, _recorded(one.version, view, contents)) for one in found.values()]
 
 

@@ -26,6 +26,7 @@ from capsa.client.puts.journal import Journal
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Entry, VersionEntry
 from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.notes import as_another
 from capsa.core.claims import COPIES_MAX, PART_BLOCKS_MAX, ClaimItem
 from capsa.core.control.claims import TAKEN_BACK_MAX, TakeBack, TakenBack
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
@@ -217,10 +218,17 @@ class BinRestorer:
 
     async def _gather_small(self, small: Sequence[PendingRestore], progress: Progress) -> None:
         """Bring home versions of one block, many at a time, pending under one claim until they are claimed."""
-        for some in batched(small, TAKEN_BACK_MAX):
-            reply = await self._take_back(some[0].claim, [BlockInfo(one.root, 0) for one in some], some)
-            for one, size in zip(some, reply.sizes, strict=True):
-                if one.error is None:
+        sharing: dict[BlockId, list[PendingRestore]] = {}
+        for one in small:
+            sharing.setdefault(one.root, []).append(one)
+        for groups in batched(sharing.values(), TAKEN_BACK_MAX):
+            firsts = [group[0] for group in groups]
+            reply = await self._take_back(firsts[0].claim, [BlockInfo(one.root, 0) for one in firsts], firsts)
+            for index, (group, size) in enumerate(zip(groups, reply.sizes, strict=True)):
+                for one in group:
+                    if not size:
+                        one.lacks(BlockInfo(one.root, 0), lost=index in reply.lost)
+                        continue
                     one.item = ClaimItem(one.claim, one.version.copies, one.retain_until, (one.root,), (size,))
                     progress(one.version.size)
 
@@ -337,13 +345,20 @@ async def _reinstate(restoring: Sequence[PendingRestore], transaction: CatalogTr
             continue
         entry = replace(_as_new(one).entry, dot=transaction.dot(len(entries)))
         there = (*views[one.key].versions, *views[one.key].metadata)
-        twins = [other for other in there if (other.lamport, other.root) == (entry.lamport, entry.root)]
+        twins = [other for other in there if other.lamport == entry.lamport and _is_twin(other, entry)]
         if all(twin.claim != one.claim for twin in twins):  # else the node went away before it could answer
             entries += [entry, *removal_entries(transaction, len(entries) + 1, one.key, twins)]
             replaced += [Replaced(twin.claim, one.claim) for twin in twins]
         added.append((entry, one))
     known_by = (await transaction.publish(entries, superseded=replaced, renewing=True)).known_by if entries else None
     return stored + [Stored.of(entry, one.durable, known_by, new_bytes=one.fetched) for entry, one in added]
+
+
+def _is_twin(one: VersionEntry, other: VersionEntry) -> bool:
+    """Whether two versions are the same file, maybe in different packs."""
+    if one.packing and other.packing:
+        return (one.digest, one.mtime_ns, one.media_type) == (other.digest, other.mtime_ns, other.media_type)
+    return one.root == other.root
 
 
 def _refusal(one: RestoreRequest, key_status: KeyStatus) -> RefusedError | None:
@@ -358,5 +373,5 @@ def _refusal(one: RestoreRequest, key_status: KeyStatus) -> RefusedError | None:
 
 
 def _as_new(one: PendingRestore) -> NewVersion:
-    entry = replace(one.version, key=one.key, claim=one.claim, retain_until=one.retain_until)
+    entry = as_another(one.version, one.key, one.claim, one.retain_until)
     return NewVersion(entry, one.durable, further=one.further or one.new_metadata, new_metadata=one.new_metadata)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from typing import Final, TypeVar
 
 from capsa.client.link import HomeLink
@@ -10,6 +10,8 @@ from capsa.core.catalog.lookup import KeyStatus, survey
 from capsa.core.catalog.pages import Inner, Page, PageRef, Steps, open_page
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, UnionCursor, look_up, look_up_all
+from capsa.core.control.catalog import Gather, Gathered
+from capsa.core.encryption import SUITE_COMPRESSED
 from capsa.core.files.names import SEPARATOR, Spellings, usual
 from capsa.core.ids import BlockId, NodeId
 from capsa.errors import NotFoundError, UnreachableError
@@ -18,6 +20,8 @@ PAGES_CACHED_MAX: Final = 128
 """In memory, a page takes up to ten times its encoded 64 KiB."""
 PAGES_LASTING_MAX: Final = 16
 """Pages that a program keeps between its looks at the catalog: so many hold some thousand files."""
+
+_READ_AHEAD: Final = 64
 
 T = TypeVar("T")
 
@@ -41,6 +45,10 @@ class Contents:
         self._pages = {} if pages is None else pages
         self._lasting = {} if lasting is None else lasting
         self._made = made or {}
+        self._row: Inner | None = None
+        """The parent of the leaves that were used last."""
+        self._in_a_row: BlockId | None = None
+        self._ahead: dict[BlockId, memoryview] = {}
         self.roots = dict(roots)
 
     async def drive(self, steps: Steps[T]) -> T:
@@ -59,10 +67,27 @@ class Contents:
         if ref.id not in self._pages:
             page = self._lasting.pop(ref.id, None)
             if page is None:
-                page = self._opened(open_page(ref, self._made.get(ref.id) or await self._fetch(ref.id)))
+                page = self._opened(open_page(ref, self._made.get(ref.id) or await self._read(ref.id)))
             _remember(self._lasting, ref.id, page, PAGES_LASTING_MAX)
             _remember(self._pages, ref.id, page, PAGES_CACHED_MAX)
-        return self._pages[ref.id]
+        page = self._pages[ref.id]
+        if isinstance(page, Inner) and page.height == 1:
+            self._row = page
+        return page
+
+    async def _read(self, block: BlockId) -> memoryview:
+        """Return a page's block. Compact leaves are small: those that are read in a row come many at a time."""
+        if block not in self._ahead and self._row is not None and self._in_a_row:
+            ids = [child.page.id for child in self._row.items]
+            if block in ids[1:] and ids[(place := ids.index(block)) - 1] == self._in_a_row:
+                self._ahead = await self._fetch_ahead(ids[place : place + _READ_AHEAD])
+        found = self._ahead.pop(block, None) or await self._fetch(block)
+        self._in_a_row = block if found[0] == SUITE_COMPRESSED else None
+        return found
+
+    async def _fetch_ahead(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
+        await self._link.ask(Gather(tuple(blocks)), Gathered)  # so that they stay at home, as below
+        return await self._link.fetch_several(blocks)
 
     async def _fetch(self, block: BlockId) -> memoryview:
         try:

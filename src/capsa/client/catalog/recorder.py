@@ -14,6 +14,7 @@ from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read
 from capsa.client.catalog.folds import TakenOver, fewer, take_over
 from capsa.client.catalog.salvage import Salvage
 from capsa.client.link import HomeLink
+from capsa.client.members import ask_forms
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import Signer, keep_small
 from capsa.core.batches import batched
@@ -37,6 +38,7 @@ from capsa.core.control.commands import (
     Retire,
     TakeHeadLock,
 )
+from capsa.core.control.packs import Forms
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId, NodeId
 from capsa.core.keys import ENTROPY_SIZE
@@ -71,7 +73,11 @@ class HeadSpread(Struct, frozen=True):
 class Recorder:
     """Writes the owner's catalog from this home, one transaction at a time."""
 
-    def __init__(self, link: HomeLink, owner: Owner, signer: Signer, *, clock: Clock, entropy: Entropy) -> None:
+    def __init__(
+        self, link: HomeLink, owner: Owner, signer: Signer, *, clock: Clock, entropy: Entropy, packs: bool = False
+    ) -> None:
+        """Without `packs`, only forms are written that every capsa reads."""
+        self._forms = None if packs else Forms()
         self.link = link
         self.owner = owner
         self.signer = signer
@@ -82,6 +88,12 @@ class Recorder:
     async def contents(self) -> CurrentContents:
         """Return the catalog as it is now."""
         return await read_contents(self.link, self.owner, self._pages)
+
+    async def forms(self) -> Forms:
+        """Return for whom packs and compact pages may be written."""
+        if self._forms is None:
+            self._forms = await ask_forms(self.link)
+        return self._forms
 
     async def transact(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
         """Do `work` while no other command writes from this home. Repeats all of it if the node restarts."""
@@ -293,6 +305,7 @@ class CatalogTransaction:
                 taken=[entry for share in shares for entry in share.entries],
                 secret=owner.keys.convergence,
                 new_claim=lambda: page_claim(recorder.new_claim()),
+                compact=(await recorder.forms()).for_owner,
             )
             try:
                 return await self.before.drive(steps), [share.fold for share in shares]

@@ -30,8 +30,8 @@ class Numbered(Struct, frozen=True):
 
 
 def version_id(version: VersionEntry) -> str:
-    """Return the permanent name of a version, 26 characters: the id of its claim, which is never reused."""
-    return format_id(version.claim)
+    """Return the permanent name of a version, 26 characters: the id of its first claim."""
+    return format_id(version.id)
 
 
 def number_versions(view: KeyView) -> list[Numbered]:
@@ -115,9 +115,10 @@ def _numbers(view: KeyView) -> dict[VersionEntry, int]:
     """Return the number of each version, the oldest first. One that came back to its old place has its old number."""
     numbers, places, equal = dict[VersionEntry, int](), dict[object, int](), Counter[object]()
     for one in _oldest_first(view):
-        added = one.dot.device, one.dot.sequence, one.root  # one head may add equal versions, as a move does
+        file = one.digest, one.mtime_ns  # not its root page, which is new in another pack
+        added = one.dot.device, one.dot.sequence, file  # one head may add equal versions, as a move does
         equal[added] += 1
-        numbers[one] = places.setdefault((one.lamport, one.root, equal[added]), len(places) + 1)
+        numbers[one] = places.setdefault((one.lamport, file, equal[added]), len(places) + 1)
     return numbers
 
 

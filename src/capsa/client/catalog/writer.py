@@ -19,6 +19,7 @@ from capsa.client.copies.counts import VersionCopies
 from capsa.client.copies.verification import prove_each
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
+from capsa.core.catalog.moves import is_shared, note_of
 from capsa.core.catalog.notes import note_on
 from capsa.core.control.catalog import FindReleased, ReleasedFound
 from capsa.core.control.commands import PutsStale, StalePuts
@@ -55,7 +56,7 @@ class NewVersion(Struct, frozen=True):
     def is_in(self, other: VersionEntry) -> bool:
         """Whether another entry has the same bytes or target; with `new_metadata`, also time and permissions."""
         entry = self.entry
-        if self.new_metadata and other.root != entry.root:
+        if self.new_metadata and other.root_key != entry.root_key:
             return False
         return (other.kind, other.size, other.digest) == (entry.kind, entry.size, entry.digest)
 
@@ -142,6 +143,18 @@ class Catalog:
 
         await self._recorder.transact(add)
 
+    async def pin(self, version: VersionEntry) -> None:
+        """Record that the cap of a packed version is handed out, so that no computer moves it to another pack."""
+
+        async def add(transaction: CatalogTransaction) -> None:
+            if not is_shared(await transaction.before.look_up(version.key), version):
+                dots = note_of(version.root, [version.root])
+                await transaction.publish(
+                    [RemovalEntry(version.key, transaction.dot(0), transaction.lamport, dots)], renewing=True
+                )
+
+        await self._recorder.transact(add)
+
     async def _add(self, versions: Sequence[NewVersion], transaction: CatalogTransaction) -> Added:
         entries, superseded, retired, results = await self._plan(transaction, versions)
         if not entries:
@@ -188,7 +201,7 @@ class Catalog:
             if current is not None and not new.is_in(current) and not renews:
                 current = None  # keep it as an older version
             given_up = current is not None and current.claim in self._given_up
-            if current is not None and not given_up and (not renews or current.root == version.root):
+            if current is not None and not given_up and (not renews or current.root_key == version.root_key):
                 if version.copies <= current.copies and version.retain_until <= current.retain_until:
                     results[version.key] = current
                     continue

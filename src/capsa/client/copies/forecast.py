@@ -94,7 +94,7 @@ async def prove_remains(
 
     async def walk(proof: _Proof) -> None:
         try:
-            async for block in block_ids(link, proof.version.cap):
+            async for block in block_ids(link, proof.version):
                 await add(proof, block)
         except LostConnectionError:  # the home's node is gone, not the file
             raise

@@ -141,16 +141,20 @@ class FileOffloader:
             return Offloaded(view.key, error=await self._nothing(view.key))
         for device in {version.dot.device for version in view.versions} - self._own.keys():
             self._own[device] = await is_own(self._link, device, home=self._home)
-        large = [version for version in view.versions if version.size > self._small]
+        large = [version for version in view.versions if self._is_large(version)]
         own = tuple(version for version in large if self._own[version.dot.device])
         if self._undo:  # small files are not here either, if they are inherited or shed
-            small = [one for one in view.versions if one.size <= self._small and self._own[one.dot.device]]
+            small = [one for one in view.versions if not self._is_large(one) and self._own[one.dot.device]]
             mine = tuple(one.claim for one in small if one.dot.device == self._home and one.size > TINY_SIZE_MAX)
             shed = mine and (room := await ask_room(self._link, mine[:BATCH_MAX])) and room.shed
             own += tuple(one for one in small if shed or one.dot.device != self._home)
         if not own:
             return Offloaded(view.key, stays="device" if large else "small")
         return _File(view.key, own)
+
+    def _is_large(self, version: VersionEntry) -> bool:
+        """Whether a version keeps much here; a small one does so in a large pack."""
+        return max(version.size, version.packing.pack_size if version.packing else 0) > self._small
 
     async def _finish(self, batch: Sequence[_File | Offloaded]) -> list[Offloaded]:
         inherited = [v for one in batch if isinstance(one, _File) for v in one.versions if v.dot.device != self._home]

@@ -6,14 +6,13 @@ along with the other. The claims keep their ids, so no catalog changes.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator
 
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.verification import find_holdings
 from capsa.client.file_count import Needed, ask_grades, ask_summary, find_needed
-from capsa.client.files.blocks import blocks_of
+from capsa.client.files.blocks import blocks_of, unless_unreadable
 from capsa.client.link import HomeLink
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
@@ -23,25 +22,17 @@ from capsa.core.copies.grades import Grade
 from capsa.core.files.pages import Shape
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.errors import (
-    FormatError,
-    IntegrityError,
-    LostConnectionError,
-    NotFoundError,
-    UnknownKindError,
-    UnreachableError,
-)
 
 
 async def claim_again(link: HomeLink, contents: CurrentContents, shape: Shape) -> None:
     """Do so for the files and snapshots of the owner's other devices, as far as they can be read."""
     owner, tried = contents.owner, set[ClaimId]()
-    with _unless_unreadable():
+    with unless_unreadable():
         async for needed in _find_lost(link, contents):
             if needed.claim in tried:  # snapshots share claims
                 continue
             tried.add(needed.claim)
-            with _unless_unreadable():
+            with unless_unreadable():
                 number = 0
                 async for item in _items(link, needed, contents.copies, shape):
                     part = make_part(owner.keys.signing, owner.network, owner.device, number, [item])
@@ -51,7 +42,7 @@ async def claim_again(link: HomeLink, contents: CurrentContents, shape: Shape) -
 
 async def _find_lost(link: HomeLink, contents: CurrentContents) -> AsyncIterator[Needed]:
     async def needed() -> AsyncIterator[Needed]:
-        with _unless_unreadable():  # a lost page ends the walk; the entries before it are still yielded
+        with unless_unreadable():  # a lost page ends the walk; the entries before it are still yielded
             async for one in find_needed(link, contents, contents.owner.device, own_snapshots=False):
                 yield one
 
@@ -68,18 +59,7 @@ async def _items(link: HomeLink, needed: Needed, page_copies: int, shape: Shape)
     if not isinstance(entry := needed.entry, VersionEntry):
         block = BlockId(entry.id)
         yield ClaimItem(entry.claim, page_copies, 0, (block,), (len(await link.fetch(block)),))
-    elif (await find_holdings(link, entry.cap, shape=shape)).least:
+    elif (await find_holdings(link, entry, shape=shape)).least:
         async for some in abatched(blocks_of(entry.cap, link.fetch, shape), PART_BLOCKS_MAX):
             ids, sizes = tuple(one.block for one in some), tuple(one.size for one in some)
             yield ClaimItem(entry.claim, entry.copies, 0 if needed.in_snapshot else entry.retain_until, ids, sizes)
-
-
-@contextmanager
-def _unless_unreadable() -> Iterator[None]:
-    """Go on after the context if blocks are missing, a later capsa stored them, or the node is too old."""
-    try:
-        yield
-    except LostConnectionError:
-        raise
-    except (FormatError, IntegrityError, NotFoundError, UnknownKindError, UnreachableError):
-        return

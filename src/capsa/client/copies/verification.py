@@ -26,13 +26,15 @@ from capsa.core.messages import LIST_MAX
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
 
 
-async def find_holdings(link: HomeLink, cap: Cap, *, shape: Shape = DEFAULT_SHAPE, here_only: bool = False) -> Holdings:
+async def find_holdings(
+    link: HomeLink, file: Cap | VersionEntry, *, shape: Shape = DEFAULT_SHAPE, here_only: bool = False
+) -> Holdings:
     """Ask the members for proof of all blocks of a file, in batches. Raises as `HomeLink.ask`.
 
     With `here_only`, the home alone is asked for the blocks, though the tree may come from others.
     """
     holdings = Holdings()
-    async for batch in abatched(block_ids(link, cap, shape=shape), LIST_MAX):
+    async for batch in abatched(block_ids(link, file, shape=shape), LIST_MAX):
         await holdings.ask(link, batch, here_only=here_only)
     return holdings
 
@@ -57,7 +59,7 @@ async def prove_each(
     """
 
     async def prove(version: VersionEntry) -> VersionCopies | None:
-        holdings = partial(find_holdings, link, version.cap, shape=shape)
+        holdings = partial(find_holdings, link, version, shape=shape)
         try:
             if version.dot.device == home and (await holdings(here_only=True)).least:
                 return None
@@ -177,7 +179,7 @@ class CopyVerifier:
         """Verify all blocks of a version that can be found; below a lost page, none can."""
         found, batch = VerifiedVersion(version.key), list[BlockId]()
         try:
-            async for block in block_ids(self._link, version.cap, shape=self._shape):
+            async for block in block_ids(self._link, version, shape=self._shape):
                 batch.append(block)
                 if len(batch) == LIST_MAX:
                     await self._verify_blocks(found, batch, version.dot.device, version.copies)

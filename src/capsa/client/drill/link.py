@@ -53,7 +53,7 @@ class DrillLink(HomeLink):
             return cast(M, replace(reply, own=False, earlier=tuple(head.signed for head in earlier)))
         return reply
 
-    async def fetch(self, block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
+    async def _fetch(self, block: BlockId, size: int, *, keep: bool) -> memoryview:
         if self._at_home or block in (self._proven or ()):
             return await self._link.fetch(block, size)
         async with self._turn():

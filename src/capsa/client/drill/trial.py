@@ -203,8 +203,8 @@ class Trial:
             versions = await earlier.drive(versions_on(leaf))
             for contents in (there, earlier):
                 views = await contents.look_up_all(version.key for version in versions)
-                seen = {version.root for version in _kept(views.values())}
-                versions = [version for version in versions if version.root not in seen]
+                seen = {version.cap for version in _kept(views.values())}
+                versions = [version for version in versions if version.cap not in seen]
             for version in versions:
                 yield version
 
@@ -223,7 +223,7 @@ class Trial:
             self._size += min(version.size, sum(map(len, parts)))
         elif await self._is_kept(source):
             if reason is Outcome.LOST and len(self.suspects) < NAMED_MAX:
-                self.suspects[version.root.hex()] = min(sink.place, max(0, version.size - 1))
+                self.suspects[version.page_id.hex()] = min(sink.place, max(0, version.size - 1))
             self._miss(Miss(version.key, reason, self._snapshots.get(source, "")))
 
     async def _fetch(self, version: VersionEntry, parts: Sequence[range], sink: _Discard) -> Outcome:

@@ -2,18 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from typing import TypeAlias
 
 from msgspec import Struct
 
 from capsa.client.link import HomeLink
-from capsa.core.encryption import sealed_size, unseal
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.encryption import sealed_size
 from capsa.core.files.caps import Cap
-from capsa.core.files.pages import DEFAULT_SHAPE, Shape, parse_root
-from capsa.core.files.tree import TreeWalk, WantedPage
+from capsa.core.files.chunks import open_page, open_root
+from capsa.core.files.pages import DEFAULT_SHAPE, PieceRef, Shape
+from capsa.core.files.tree import TreeWalk, WantedChunk, WantedPage
 from capsa.core.ids import BlockId
-from capsa.core.keys import Label
-from capsa.errors import CapsaError, FormatError
+from capsa.errors import (
+    CapsaError,
+    FormatError,
+    IntegrityError,
+    LostConnectionError,
+    NotFoundError,
+    UnknownKindError,
+    UnreachableError,
+)
 
 
 class BlockInfo(Struct, frozen=True):
@@ -25,32 +36,48 @@ class BlockInfo(Struct, frozen=True):
     stop: int = 0
 
 
-async def blocks_of(
-    cap: Cap, fetch: Callable[[BlockId], Awaitable[memoryview]], shape: Shape
-) -> AsyncGenerator[BlockInfo, None]:
-    """Yield the blocks of a version: its root, then pages and chunks in order. `fetch` gets the pages."""
+Fetch: TypeAlias = Callable[[BlockId], Awaitable[memoryview]]
+
+
+async def entries_of(cap: Cap, fetch: Fetch, shape: Shape) -> AsyncGenerator[WantedPage | WantedChunk, None]:
+    """Yield the pages and chunks below the root of a version, in order. `fetch` gets the pages."""
+    walk = TreeWalk(open_root(cap, await fetch(cap.root), shape), shape=shape)
+    while (wanted := walk.next()) is not None:
+        if isinstance(wanted, WantedPage):
+            walk.feed(open_page(wanted.entry, await fetch(wanted.entry.id)))
+        yield wanted
+
+
+async def blocks_of(cap: Cap, fetch: Fetch, shape: Shape) -> AsyncGenerator[BlockInfo, None]:
+    """Yield the blocks of a version: its root, then pages and chunks in order; a pack once. `fetch` gets the pages."""
     block = await fetch(cap.root)
-    root = parse_root(unseal(cap.key, Label.SEAL_PAGE, block), shape)
+    walk, packs = TreeWalk(open_root(cap, block, shape), shape=shape), {cap.root}
     yield BlockInfo(cap.root, len(block))
-    walk = TreeWalk(root, shape=shape)
     while (wanted := walk.next()) is not None:
         entry = wanted.entry
         if isinstance(wanted, WantedPage):
             block = await fetch(entry.id)
-            walk.feed(unseal(entry.key, Label.SEAL_PAGE, block))
-            yield BlockInfo(entry.id, len(block))
+            walk.feed(open_page(entry, block))
+            info = BlockInfo(entry.id, len(block))
         else:
-            size = sealed_size(entry.length)
-            yield BlockInfo(entry.id, size, wanted.offset, wanted.offset + entry.length)
+            size = entry.pack_size if isinstance(entry, PieceRef) else sealed_size(entry.length)
+            info = BlockInfo(entry.id, size, wanted.offset, wanted.offset + entry.length)
+        if entry.id not in packs:
+            yield info
+        if isinstance(entry, PieceRef):
+            packs.add(entry.id)
 
 
 async def block_ids(
-    link: HomeLink, cap: Cap, *, shape: Shape = DEFAULT_SHAPE, whole: bool = False
+    link: HomeLink, file: Cap | VersionEntry, *, shape: Shape = DEFAULT_SHAPE, whole: bool = False
 ) -> AsyncIterator[BlockId]:
     """Yield the ids of `blocks_of`, some maybe repeated. A page that cannot be read comes last, before its error.
 
     If a later capsa stored the file, yields only those that this one can find; with `whole`, raises `FormatError`.
     """
+    if isinstance(file, VersionEntry) and file.packing and file.blocks == 1:  # no need to fetch a whole pack
+        yield file.root
+        return
     unread: list[BlockId] = []
 
     async def fetch(page: BlockId) -> memoryview:
@@ -58,7 +85,7 @@ async def block_ids(
         return await link.fetch(page)
 
     try:
-        async for info in blocks_of(cap, fetch, shape):
+        async for info in blocks_of(file if isinstance(file, Cap) else file.cap, fetch, shape):
             unread.clear()
             yield info.block
     except CapsaError as error:
@@ -66,3 +93,14 @@ async def block_ids(
             yield page
         if whole or not isinstance(error, FormatError):
             raise
+
+
+@contextmanager
+def unless_unreadable() -> Iterator[None]:
+    """Go on after the context if blocks are missing, a later capsa stored them, or the node is too old."""
+    try:
+        yield
+    except LostConnectionError:
+        raise
+    except (FormatError, IntegrityError, NotFoundError, UnknownKindError, UnreachableError):
+        return

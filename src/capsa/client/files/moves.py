@@ -29,7 +29,17 @@ from capsa.client.puts.upload import keep_small
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import REMOVES_MAX, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.lookup import KeyStatus
-from capsa.core.catalog.moves import Route, Step, copied_version, former_roots, note_of, plan_step, removals_of
+from capsa.core.catalog.moves import (
+    Route,
+    Step,
+    copied_version,
+    former_roots,
+    is_shared,
+    note_of,
+    plan_step,
+    removals_of,
+)
+from capsa.core.catalog.notes import as_another, with_packing
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, UnionCursor
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
@@ -37,9 +47,11 @@ from capsa.core.control.claims import TAKEN_BACK_MAX, Adopt, TakeBack, TakenBack
 from capsa.core.control.commands import Committed, Offer, Wanted
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.names import SEPARATOR, folders_of, last_part, nothing_under
-from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, Root, Shape, name_on_page
-from capsa.core.files.tree import SealedPage
+from capsa.core.files.packer import Content, Packer
+from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, PackedRoot, Root, Shape, name_on_page
+from capsa.core.files.tree import Metadata
 from capsa.core.ids import BlockId, ClaimId
+from capsa.core.keys import ENTROPY_SIZE
 from capsa.core.messages import LIST_MAX
 from capsa.errors import (
     CapsaError,
@@ -70,7 +82,7 @@ class _Carried(Struct):
     """A version on its way: as it was, as it will be, and the least copies of its blocks so far.
 
     `roots` has the sizes of its root page, and of those `formers` that still exist. If it is `elsewhere`, its
-    chunks need not be at home.
+    chunks need not be at home. The cap of a `shared` one was handed out.
     """
 
     old: VersionEntry
@@ -78,6 +90,7 @@ class _Carried(Struct):
     formers: Sequence[BlockId] = ()
     roots: dict[BlockId, int] = field(default_factory=dict)
     elsewhere: bool = False
+    shared: bool = False
     durable: int = 0
 
 
@@ -172,13 +185,14 @@ class Mover:
             versions = [(step.target, version) for step in steps for version in step.carried]
             claims = await self._journal.open_again([(key, one.claim) for key, one in versions]) if versions else []
             carried = [
-                _Carried(one, replace(one, key=key, claim=claim, retain_until=0))
+                _Carried(one, as_another(one, key, claim, 0))
                 for (key, one), claim in zip(versions, claims, strict=True)
             ]
             by_key = {view.key: view for view in views}
             for one in carried:
                 if route.move and one.old.kind is Kind.FILE:  # only files can be shared
                     one.formers = [one.old.root, *former_roots(by_key[one.old.key], one.old)]
+                    one.shared = is_shared(by_key[one.old.key], one.old)
             try:
                 await self._write_roots(route, carried)
                 await self._claim(route, carried)
@@ -214,7 +228,7 @@ class Mover:
 
     async def _find_less_private(self, pairs: Sequence[tuple[VersionEntry, VersionEntry]]) -> set[str]:
         """Return the keys of the second versions that are not private, where the first ones are."""
-        pairs = [(source, there) for source, there in pairs if source.kind is Kind.FILE and source.root != there.root]
+        pairs = [(source, there) for source, there in pairs if source.kind is Kind.FILE and source.cap != there.cap]
         private = await self._metadata.find_private([source for source, _ in pairs]) if pairs else set()
         targets = [there for source, there in pairs if source.key in private]
         return {one.key for one in targets} - await self._metadata.find_private(targets) if targets else set()
@@ -227,32 +241,48 @@ class Mover:
             await self._bring_home(route, [(one, BlockId(one.old.root)) for one in some])
             found = await self._roots.read([one.old for one in some])
             roots = [found.get(one.old.claim) or await self._roots.fetch(one.old) for one in some]
-            pages = await self._workers.run(Lane.SEAL, self._seal, some, roots)
-            blocks = {page.id: Block(page.id, memoryview(page.block)) for page in pages}
+            blocks = {one.id: one for one in await self._workers.run(Lane.SEAL, self._seal, some, roots)}
             await keep_small(self._link, some[0].new.claim, 0, blocks.values(), spread=False)
             kept = [(one, block) for one in some for block in {one.new.root, *one.formers} - one.roots.keys()]
             await self._find_kept(route, sorted(kept, key=lambda pair: pair[1]))
 
-    def _seal(self, carried: Sequence[_Carried], roots: Sequence[Root]) -> list[SealedPage]:
-        """Return new root pages for the versions whose name changes."""
-        pages = []
+    def _seal(self, carried: Sequence[_Carried], roots: Sequence[Root]) -> list[Block]:
+        """Return the blocks with new root pages for the versions whose name changes."""
+        pages, packed = list[Block](), list[tuple[_Carried, PackedRoot]]()
         for one, before in zip(carried, roots, strict=True):
             name, media_type = last_part(one.new.key), before.media_type
             if before.kind is Kind.FILE:
                 media_type = media_type_after(last_part(one.old.key), name, media_type)
             root = replace(before, name=name_on_page(name), media_type=media_type)
-            if root != before:
-                pages.append(page := seal_like(self._owner.keys.convergence, self._entropy, root, before, one.old.cap))
+            if root != before and isinstance(root, PackedRoot):
+                packed.append((one, root))
+            elif root != before:
+                page = seal_like(self._owner.keys.convergence, self._entropy, root, before, one.old.cap)
+                pages.append(Block(page.id, memoryview(page.block)))
                 one.new = replace(one.new, root=page.id, root_key=page.key, media_type=media_type)
                 one.roots[page.id] = len(page.block)
-        return pages
+        return pages + (self._pack(packed) if packed else [])
+
+    def _pack(self, renamed: Sequence[tuple[_Carried, PackedRoot]]) -> list[Block]:
+        packer = Packer(self._owner.keys.convergence, self._entropy.take(ENTROPY_SIZE), self._shape)
+        pieces = [packer.add_root(Metadata.of(root), Content.of(root)) for _, root in renamed]
+        packer.finish()
+        for (one, root), piece in zip(renamed, pieces, strict=True):
+            old = one.new.packing
+            assert old is not None
+            size = old.size - old.stored + piece.stored
+            packing = replace(old, offset=piece.offset, stored=piece.stored, pack_size=piece.pack.size, size=size)
+            new = replace(one.new, root=piece.pack.id, root_key=piece.key, media_type=root.media_type)
+            one.new, one.roots[new.root] = with_packing(new, packing), piece.pack.size
+        return [Block(pack.id, memoryview(data)) for pack, data in packer.take_sealed()]
 
     async def _find_kept(self, route: Route, kept: Sequence[tuple[_Carried, BlockId]]) -> None:
         """Note the sizes of root pages that stay, without earlier ones that are gone, as after a stay in the bin."""
         for some in batched(kept, LIST_MAX):
             gone = await self._bring_home(route, some, optional=True)
-            left = [block for _, block in some if block not in gone]
-            sizes: dict[BlockId, int] = {}
+            sizes = {one.old.root: one.old.packing.pack_size for one, _ in some if one.old.packing}
+            sizes = {block: size for block, size in sizes.items() if block not in gone}
+            left = [block for _, block in some if block not in gone and block not in sizes]
             while left:
                 blocks = await self._link.fetch_several(left) or {left[0]: await self._link.fetch(left[0])}
                 sizes |= {block: len(data) for block, data in blocks.items()}
@@ -320,14 +350,18 @@ class Mover:
             return ClaimItem(one.new.claim, one.new.copies, 0, ids, sizes)
 
         found = list(one.roots.items())
-        if one.old.blocks > 1:
+        if one.old.blocks > 1 or (one.new.packing and one.new.root != one.old.root):
+            blocks = 0
             async with aclosing(blocks_of(one.new.cap, fetch, self._shape)) as infos:
-                await anext(infos)  # its root
                 async for info in infos:
+                    blocks += 1
+                    if info.block in one.roots:
+                        continue
                     if len(found) == PART_BLOCKS_MAX:
                         yield item()
                         found.clear()
                     found.append((info.block, info.size))
+            one.new = replace(one.new, blocks=blocks)  # a new root page lies in another pack
         yield item()
 
     async def _sign(self, route: Route, number: int, items: Sequence[tuple[_Carried, ClaimItem]]) -> None:
@@ -376,7 +410,10 @@ class Mover:
         ]
         if not route.move:
             return await transaction.publish(entries)
-        notes = [(one.new.key, note_of(one.new.root, one.roots.keys() - {one.new.root})) for one in carried]
+        notes = [
+            (one.new.key, note_of(one.new.root, one.roots.keys() - (set() if one.shared else {one.new.root})))
+            for one in carried
+        ]
         for key, dots in (*notes, *((step.source, dots) for step in steps for dots in removals_of(step))):
             for some in batched(dots, REMOVES_MAX):
                 entries.append(RemovalEntry(key, transaction.dot(len(entries)), transaction.lamport, tuple(some)))

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Final, Protocol
 
 from capsa.core.encryption import unseal
+from capsa.core.files.chunks import open_page
+from capsa.core.files.pages import BlockRef
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.keys import Label
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
@@ -115,9 +118,16 @@ class PageCache:
 
     async def open(self, page: BlockId, key: bytes) -> Buffer:
         """Return a page's padded bytes; raises as `BlockSource.fetch`, and `IntegrityError` if the key is wrong."""
+        return await self._open(page, key, partial(unseal, key, Label.SEAL_PAGE))
+
+    async def open_inner(self, entry: BlockRef) -> Buffer:
+        """Return the bytes of a page below a root, which may be packed; raises as `open`."""
+        return await self._open(entry.id, entry.key, partial(open_page, entry))
+
+    async def _open(self, page: BlockId, key: bytes, decrypt: Callable[[Buffer], bytes]) -> Buffer:
         found = self._kept.get((page, key))
         if found is None:
-            found = unseal(key, Label.SEAL_PAGE, await self._blocks.fetch(page))
+            found = decrypt(await self._blocks.fetch(page))
             if len(found) <= SIZE_KEPT_MAX:
                 self._kept[page, key] = found
             if len(self._kept) > PAGES_KEPT_MAX:

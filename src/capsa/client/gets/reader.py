@@ -11,23 +11,29 @@ from pathlib import Path
 from typing import Protocol
 
 from blake3 import blake3
+from msgspec.structs import replace
 
 from capsa.client.gets.blocks import BlockSource, PageCache
 from capsa.client.gets.target_file import PartFile
 from capsa.client.puts.jobs import Progress, ignore_progress
-from capsa.core.encryption import padme, unseal
+from capsa.core.batches import batched
+from capsa.core.encryption import padme
 from capsa.core.files.caps import Cap
-from capsa.core.files.chunks import is_chunk, open_chunk
-from capsa.core.files.pages import DEFAULT_SHAPE, BlockRef, Kind, Root, Shape, parse_root
+from capsa.core.files.chunks import is_chunk, open_chunk, open_packed_chunk, open_root
+from capsa.core.files.packs import cut_out
+from capsa.core.files.pages import DEFAULT_SHAPE, BlockRef, Kind, PackedRoot, PieceRef, Root, Shape, parse_root
 from capsa.core.files.tree import TreeWalk, WantedPage
-from capsa.core.ids import Buffer
-from capsa.core.keys import Label
+from capsa.core.ids import BlockId, Buffer
 from capsa.errors import IntegrityError, RefusedError
 from capsa.runtime import Lane, Workers, flat_task_group, wait_uncancelled
 
 WINDOW = 16
 """Blocks that are requested at once."""
 _OPENED_TOGETHER = 6
+_PACKS_AT_ONCE = WINDOW // 2
+_STRETCH_SIZE = 24 * 1024 * 1024
+"""Bytes of a packed file's pieces in memory, each counted with its `_PIECE_COST`."""
+_PIECE_COST = 1024
 FLUSH_SIZE = 32 * 1024 * 1024
 """Plaintext bytes after which a growing part file is flushed."""
 
@@ -52,8 +58,20 @@ class FileReader:
 
         Raises `NotFoundError`, `UnreachableError`, or `IntegrityError` if the cap's key is wrong.
         """
-        page = await self._pages.open(cap.root, cap.key) if block is None else unseal(cap.key, Label.SEAL_PAGE, block)
-        return parse_root(page, self._shape)
+        if block is None and not cap.stored:
+            return parse_root(await self._pages.open(cap.root, cap.key), self._shape)
+        return open_root(cap, await self._blocks.fetch(cap.root) if block is None else block, self._shape)
+
+    async def inlined(self, root: Root) -> Root:
+        """Return a root with the content of a small file in it, even if that is a chunk; raises as `read`."""
+        if root.size > self._shape.inline_max or len(root.entries) != 1 or root.height:
+            return root
+        if not isinstance(entry := root.entries[0], PieceRef):
+            return root
+        pack = await self._blocks.fetch(entry.id, entry.pack_size)
+        content = open_packed_chunk(entry, *cut_out(pack, entry.offset, entry.stored))
+        _check_digest(root, blake3(content))
+        return replace(root, inline=content, entries=())
 
     async def read(
         self,
@@ -129,8 +147,9 @@ class FileReader:
             await self._workers.run(Lane.SEAL, sink.take_inline, start, stop)
             progress(max(0, stop - start))
         else:
+            copy = self._copy_pieces if isinstance(root, PackedRoot) else self._copy_chunks
             async with flat_task_group() as group:
-                await self._copy_chunks(root, sink, start, stop, progress, group)
+                await copy(root, sink, start, stop, progress, group)
         await self._workers.run(Lane.SEAL, sink.finish)
 
     async def _copy_chunks(
@@ -157,12 +176,48 @@ class FileReader:
         while window:
             await take_next()
 
+    async def _copy_pieces(
+        self, root: Root, sink: _Sink, start: int, stop: int, progress: Progress, group: asyncio.TaskGroup
+    ) -> None:
+        """Copy a packed file by stretches: its chunks may take turns in many packs, each fetched once a stretch."""
+        stretch: list[tuple[PieceRef, slice]] = []
+        size = 0
+        async with aclosing(self._chunks(root, start, stop)) as chunks:
+            async for entry, offset in chunks:
+                assert isinstance(entry, PieceRef)
+                stretch.append((entry, slice(max(start - offset, 0), min(stop - offset, entry.length))))
+                if (size := size + entry.stored + _PIECE_COST) >= _STRETCH_SIZE:
+                    await self._copy_stretch(stretch, sink, progress, group)
+                    stretch, size = [], 0
+        await self._copy_stretch(stretch, sink, progress, group)
+
+    async def _copy_stretch(
+        self, stretch: Sequence[tuple[PieceRef, slice]], sink: _Sink, progress: Progress, group: asyncio.TaskGroup
+    ) -> None:
+        by_pack: dict[BlockId, set[PieceRef]] = {}
+        for entry, _ in stretch:
+            by_pack.setdefault(entry.id, set()).add(entry)
+        pieces: dict[PieceRef, tuple[bytes, bytes]] = {}
+        slots = asyncio.Semaphore(_PACKS_AT_ONCE)
+
+        async def fetch(pack: BlockId, entries: set[PieceRef]) -> None:
+            async with slots:
+                block = await self._blocks.fetch(pack, next(iter(entries)).pack_size)
+            pieces.update((one, cut_out(block, one.offset, one.stored)) for one in entries)
+
+        fetching = {pack: group.create_task(fetch(pack, entries)) for pack, entries in by_pack.items()}
+        for some in batched(stretch, sink.together * sink.together):
+            for entry, _ in some:
+                await fetching[entry.id]
+            await self._workers.run(Lane.SEAL, sink.take_pieces, [(one, pieces[one], part) for one, part in some])
+            progress(sum(part.stop - part.start for _, part in some))
+
     async def _chunks(self, root: Root, start: int, stop: int) -> AsyncGenerator[tuple[BlockRef, int], None]:
         """Yield the chunks that overlap a range, in order, and where each begins."""
         walk = TreeWalk(root, start=start, stop=stop, shape=self._shape)
         while (wanted := walk.next()) is not None:
             if isinstance(wanted, WantedPage):
-                walk.feed(await self._pages.open(wanted.entry.id, wanted.entry.key))
+                walk.feed(await self._pages.open_inner(wanted.entry))
             else:
                 yield wanted.entry, wanted.offset
 
@@ -218,6 +273,10 @@ class _Sink:
         for entry, block, wanted in blocks:
             self._write(open_chunk(entry, block, self._buffer)[wanted])
 
+    def take_pieces(self, pieces: Sequence[tuple[PieceRef, tuple[bytes, bytes], slice]]) -> None:
+        for entry, piece, wanted in pieces:
+            self._write(memoryview(open_packed_chunk(entry, *piece))[wanted])
+
     def take_inline(self, start: int, stop: int) -> None:
         self._write(memoryview(self._root.inline)[start:stop])
 
@@ -227,8 +286,13 @@ class _Sink:
         self._out.write(plain)
 
     def finish(self) -> None:
-        if self._digest is not None and self._digest.digest() != self._root.digest:
-            raise IntegrityError("The file does not match its digest.", "Ask the person who gave you the cap.")
+        if self._digest is not None:
+            _check_digest(self._root, self._digest)
+
+
+def _check_digest(root: Root, digest: blake3) -> None:
+    if digest.digest() != root.digest:
+        raise IntegrityError("The file does not match its digest.", "Ask the person who gave you the cap.")
 
 
 def check_is_file(root: Root, hint: str) -> None:

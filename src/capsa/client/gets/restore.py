@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Callable, Container, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
@@ -33,6 +34,7 @@ from capsa.core.files.attributes import Attributes
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import DEFAULT_SHAPE, Kind, Root, Shape
 from capsa.core.files.restore_paths import RestorePath, Selection, check_link
+from capsa.core.ids import BlockId
 from capsa.errors import (
     CapsaError,
     IntegrityError,
@@ -49,6 +51,7 @@ WEIGHT_MIN: Final = 256 * 1024
 WEIGHT_MAX: Final = 16 * 1024 * 1024
 """A file weighs as much as its bytes, within these limits: for its bookkeeping, and for its window of blocks."""
 _LOOK_AT_ONCE: Final = 64
+_SORTED_TOGETHER: Final = 16_384
 _TO_BE_FETCHED: Final = (Existence.NOTHING, Existence.OTHER)
 
 
@@ -143,6 +146,23 @@ async def selected(contents: Contents, selection: Selection) -> AsyncIterator[Ve
         yield version
 
 
+async def _pack_by_pack(versions: AsyncIterator[VersionEntry]) -> AsyncIterator[VersionEntry]:
+    """Yield versions so that those of one pack come together: after many nights, neighbours lie in many packs."""
+    waiting: dict[BlockId, list[VersionEntry]] = {}
+    count = 0
+    async for version in versions:
+        if version.packing is None:
+            yield version
+            continue
+        waiting.setdefault(version.root, []).append(version)
+        if (count := count + 1) == _SORTED_TOGETHER:
+            count -= len(most := waiting.pop(max(waiting, key=lambda pack: len(waiting[pack]))))
+            for one in most:
+                yield one
+    for one in chain.from_iterable(waiting.values()):
+        yield one
+
+
 def _may_be_filled(view: KeyView) -> bool:
     """Whether a folder was stored empty, and had something in it at some time."""
     return bool(view.metadata) and view.current is not None and view.current.kind is Kind.FOLDER
@@ -211,7 +231,7 @@ class Restorer:
         for kind in (Kind.FILE, Kind.LINK, Kind.FOLDER):
             if kind in kinds:
                 async with asyncio.TaskGroup() as files:
-                    async for some in abatched(of_kind(kind), _LOOK_AT_ONCE):
+                    async for some in abatched(_pack_by_pack(of_kind(kind)), _LOOK_AT_ONCE):
                         await self._begin(some, files)
         if has_metadata:  # last, since new files change a folder's time
             async for some in abatched((one async for one in versions() if one.is_folder_metadata), _LOOK_AT_ONCE):
@@ -235,7 +255,7 @@ class Restorer:
 
     async def _finish_folders(self, folders: Sequence[VersionEntry]) -> None:
         """Set the times and permissions of folders."""
-        blocks = await self._blocks.fetch_several([folder.cap.root for folder in folders])
+        blocks = await self._blocks.fetch_several([folder.root for folder in folders if not folder.packing])
         renews = self._order.renews
         for folder in folders:
             try:
@@ -257,7 +277,7 @@ class Restorer:
         wanted = [
             version.cap.root
             for version, found in zip(versions, looks, strict=True)
-            if not isinstance(found, CapsaError)
+            if not isinstance(found, CapsaError) and not version.packing
             if found[1] in _TO_BE_FETCHED or (self._order.renews and not attributes_of(version))
         ]
         roots = await self._blocks.fetch_several(wanted) if wanted else {}
@@ -361,7 +381,7 @@ class Restorer:
     async def _write(
         self, version: VersionEntry, place: RestorePath, root: Root, outfit: Outfit, *, overwrite: bool
     ) -> bool:
-        if not root.entries:
+        if not (root := await self._reader.inlined(root)).entries:
             path = self._seen.path_of(place)
             new = await self._committer.commit(SmallFile(place, path, root, version.cap.root, outfit, overwrite))
             self._order.progress(version.size)

@@ -9,6 +9,7 @@ to release its own.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Final, TypeAlias
 
 from blake3 import blake3
@@ -146,7 +147,8 @@ class Publisher:
         changed, now_seen = await find_changed(contents, seen if base == noted else b"")
         leaves, known = await self._pages(contents, base)
         known = {block: page for block, page in known.items() if page.claim in own}
-        writer = ListingWriter(self._owner.keys.convergence, lambda: new_claim_in(self._recorder, self._batch), known)
+        new_claim, forms = partial(new_claim_in, self._recorder, self._batch), await self._recorder.forms()
+        writer = ListingWriter(self._owner.keys.convergence, new_claim, known, compact=forms.for_members)
         for span, leaf in spans_of(leaves):
             if leaf and writer.at_cut and leaf.child.page.id in known and not changed.within(span):
                 writer.take_over(leaf.child)

@@ -3,5 +3,5 @@
 `walk` finds the `jobs`, `changes` tells which `sources` differ, `sealer` encrypts them, `sender` and `upload` send.
 `shedder` does so without a local copy.
 
-May use, of the packages beside it: `bin`, `catalog`, `copies`, `files`.
+May use, of the packages beside it: `bin`, `catalog`, `copies`, `files`, `packs`.
 """

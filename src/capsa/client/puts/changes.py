@@ -23,6 +23,7 @@ from capsa.client.puts.sources import READ_SIZE, STEP_SIZE, Fingerprint
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.notes import attributes_of
 from capsa.core.files.pages import MODE_MAX, Kind, Root
 from capsa.core.ids import ClaimId
 from capsa.errors import CapsaError, RefusedError, UsageError
@@ -120,7 +121,7 @@ class ChangeDetector:
     async def _recall(self, held: Sequence[_Pair]) -> dict[str, Fingerprint | None]:
         """Return the keys of unchanged files, with fingerprints if time or permissions are not the stored ones."""
         fingerprinted = {job.key: (job.fingerprint, version) for job, version in held if job.fingerprint is not None}
-        seen = [SeenFile(key, fingerprint, version.claim) for key, (fingerprint, version) in fingerprinted.items()]
+        seen = [SeenFile(key, fingerprint, version.id) for key, (fingerprint, version) in fingerprinted.items()]
         same = await self._journal.recall(seen)
         other = await self._journal.recall([replace(one, other_mode=True) for one in seen if one.key not in same])
         return {
@@ -166,7 +167,7 @@ class ChangeDetector:
             seen = (
                 None
                 if fingerprint is None or fingerprint.is_racy(now_ns)
-                else SeenFile(job.key, fingerprint, version.claim)
+                else SeenFile(job.key, fingerprint, version.id)
             )
             what = What.UNCHANGED if outcome.same else What.CHANGED
             statuses.append(FileStatus(job, what, version, seen=seen, metadata=fingerprint))
@@ -175,7 +176,7 @@ class ChangeDetector:
     async def _compare_modes(self, statuses: Sequence[FileStatus]) -> list[FileStatus]:
         """Drop `metadata` unless the file is unchanged, and its time or permission bits differ from the stored ones."""
         unchanged = [one for one in statuses if one.what is What.UNCHANGED and one.metadata and one.version]
-        roots = await self._roots.read([one.version for one in unchanged if one.version])
+        roots = await self._roots.read([one.version for one in unchanged if one.version and not _has_its_mode(one)])
         return [_with_metadata(one, roots) for one in statuses]
 
     async def _prove(self, statuses: Sequence[FileStatus], released: Container[ClaimId]) -> list[FileStatus]:
@@ -240,11 +241,19 @@ class _Comparison:
         return True
 
 
+def _has_its_mode(status: FileStatus) -> bool:
+    """Whether the attributes of a packed version show that it has the file's permissions: its pack need not be read."""
+    version, attributes = status.version, status.job.attributes
+    return bool(version and version.packing and attributes and attributes == attributes_of(version))
+
+
 def _with_metadata(status: FileStatus, roots: Mapping[bytes, Root]) -> FileStatus:
     fingerprint, version = status.metadata, status.version
     if fingerprint is None or version is None or status.what is not What.UNCHANGED:
         return replace(status, metadata=None)
     other_time = not fingerprint.has_mtime(version.mtime_ns)
+    if _has_its_mode(status):
+        return replace(status, metadata=fingerprint if other_time else None)
     root = roots.get(version.claim)
     if root is None:  # not available now: the next put compares again
         return replace(status, seen=None, metadata=fingerprint if other_time else None)

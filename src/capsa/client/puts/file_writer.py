@@ -21,6 +21,7 @@ from capsa.client.catalog.writer import Catalog, NewVersion, exists_already
 from capsa.client.copies.counts import ask_copies
 from capsa.client.files.moves import Mover
 from capsa.client.link import HomeLink
+from capsa.client.packs.writer import PackWriter
 from capsa.client.puts.changes import ChangeDetector, FileStatus, What
 from capsa.client.puts.jobs import Batches, Job, Preview, Progress, PutOptions, StoragePolicy, Stored, ignore_progress
 from capsa.client.puts.journal import Journal, SeenFile
@@ -37,6 +38,8 @@ from capsa.runtime import Clock, Entropy, Workers, flat_task_group
 
 _PLAIN = PutOptions()
 _TRIES = 3
+_BLOCK_COST = 256
+"""About the bytes that a block of its own takes beside a file's content."""
 
 _Sent: TypeAlias = Sequence[Draft | Stored]
 """Files that were sent, to be recorded, and those that failed."""
@@ -61,15 +64,18 @@ class Files:
         clock: Clock,
         entropy: Entropy,
         shape: Shape = DEFAULT_SHAPE,
+        packs: bool = False,
     ) -> None:
+        """With `packs`, write these and compact pages once those who are to read them can."""
         self._link = link
         self._owner = owner
         self.device = owner.device
         self.workers = workers
         self.clock = clock
-        self._shape = shape
+        self.entropy = entropy
+        self.shape = shape
         self._signer = Signer(link, owner.keys.signing, owner.network, owner.device)
-        self.recorder = recorder = Recorder(link, owner, self._signer, clock=clock, entropy=entropy)
+        self.recorder = recorder = Recorder(link, owner, self._signer, clock=clock, entropy=entropy, packs=packs)
         self.catalog = Catalog(recorder, shape=shape)
         self.journal = Journal(link, owner.keys, entropy)
         self.remover = Remover(recorder, self.journal)
@@ -91,6 +97,7 @@ class Files:
         self._sender = Sender(
             link, self._signer, self.journal, self._shedder, workers=workers, clock=clock, shape=shape
         )
+        self._packs = PackWriter(recorder, self._sender, self._shedder, workers=workers, entropy=entropy, shape=shape)
 
     def put(
         self,
@@ -238,7 +245,11 @@ class Files:
             )
             for status in changed
             # The updater brings all blocks home at once. If they may not fit, the file is read again instead.
-            if status.version and status.metadata and (options.local_copy or status.version.blocks == 1)
+            # So is a packed one, whose chunks are recognised.
+            if status.version
+            and status.metadata
+            and not status.version.packing
+            and (options.local_copy or status.version.blocks == 1)
         ]
         stored = await self._metadata.store(changes) if changes else {}
         for one in stored.values():
@@ -263,19 +274,27 @@ class Files:
 
     async def _send(self, jobs: Sequence[tuple[Job, StoragePolicy]], options: PutOptions, progress: Progress) -> _Sent:
         """Send files; once more if the home lost their blocks before they were claimed."""
+        pack = self._packs.send if await self._packs_them([job for job, _ in jobs], options) else None
         try:
-            return await self._sender.send(jobs, options, progress)
+            return await self._sender.send(jobs, options, progress, pack)
         except ChangedError:
             if not _are_repeatable(jobs):
                 raise
-            return await self._sender.send(jobs, options, ignore_progress)
+            return await self._sender.send(jobs, options, ignore_progress, pack)
+
+    async def _packs_them(self, jobs: Sequence[Job], options: PutOptions) -> bool:
+        """Whether files are packed. The caps of a put go to anybody, and what is less than a pack is not worth one."""
+        if options.movable:
+            return (await self.recorder.forms()).for_owner
+        size = sum(_BLOCK_COST + (self.shape.pack_size if job.size is None else job.size) for job in jobs)
+        return size > self.shape.pack_size_min and (await self.recorder.forms()).for_members
 
     def _may_go_ahead(self, batch: Sequence[Job], before: Sequence[FileStatus]) -> bool:
         """Whether a batch may be sent while the one before it is recorded.
 
         This is so for small files, which do not delay others for long, with other keys than those of the batch before.
         """
-        if not batch or any(job.size is None or job.size > self._shape.inline_max for job in batch):
+        if not batch or any(job.size is None or job.size > self.shape.inline_max for job in batch):
             return False
         return {job.key for job in batch}.isdisjoint(status.job.key for status in before)
 
@@ -311,7 +330,7 @@ class Files:
     ) -> list[Stored]:
         """Record what was sent; send it again if another command of this home gave up one of these puts meanwhile.
 
-        Encryption gives the same blocks, so nothing is sent twice.
+        Encryption gives the same blocks, and the index finds packs, so nothing is sent twice.
         """
         for _ in range(_TRIES - 1):
             try:
@@ -351,7 +370,7 @@ class Files:
         added = await self.catalog.add(versions)
         await self.journal.remember(
             [
-                SeenFile(draft.key, draft.file.fingerprint, entry.claim)
+                SeenFile(draft.key, draft.file.fingerprint, entry.id)
                 for draft in drafts
                 if draft.file.fingerprint and isinstance(entry := added.entries[draft.key], VersionEntry)
             ]
@@ -409,9 +428,8 @@ def _at_least(status: FileStatus, wanted: StoragePolicy, options: PutOptions) ->
         return StoragePolicy(wanted.copies, options.retain_until)
     copies = max(wanted.copies, version.copies) if _is_same(status) or options.copies is None else wanted.copies
     retained = version.retain_until if status.what in (What.UNCHANGED, What.LOST) else 0
-    return StoragePolicy(
-        copies, max(options.retain_until, retained), beside=version.digest if status.not_private else None
-    )
+    beside = version.digest if status.not_private else None
+    return StoragePolicy(copies, max(options.retain_until, retained), beside=beside, follows=version)
 
 
 def _refusal(status: FileStatus, options: PutOptions) -> CapsaError | None:

@@ -67,7 +67,8 @@ class PutOptions(Struct, frozen=True):
     `reread` reads files whatever their fingerprints are. Nobody can remove the files until `retain_until` (Unix
     seconds, 0: at any time); a stored file that is retained to within `retain_slack` seconds of that stays as it is.
     `new_metadata` adds a version if only time or permission bits differ. Without `local_copy`, content leaves the
-    home's store once its `copies` are proven, and the put waits for them (`capsa.client.puts.shedder`).
+    home's store once its `copies` are proven, and the put waits for them (`capsa.client.puts.shedder`). What is
+    `movable` is packed once the owner's computers can read that, and may be packed anew unasked, which ends its caps.
     """
 
     copies: int | None = None
@@ -79,18 +80,21 @@ class PutOptions(Struct, frozen=True):
     retain_slack: int = 0
     new_metadata: bool = False
     local_copy: bool = True
+    movable: bool = False
 
 
 class StoragePolicy(Struct, frozen=True):
     """How to keep a version: copies on other nodes, the end of its retention (Unix seconds, 0: none), privacy.
 
-    It is added even if its bytes have the digest `beside`: that of the current version, which is not private.
+    It is added even if its bytes have the digest `beside`: that of the current version, which is not private. It
+    may share chunks with the version that it `follows`.
     """
 
     copies: int
     retain_until: int = 0
     private: bool = False
     beside: bytes | None = None
+    follows: VersionEntry | None = None
 
 
 class Stored(Struct, frozen=True):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Final, TypeAlias, TypeVar
 
 from blake3 import blake3
@@ -17,6 +18,7 @@ from capsa.client.puts.jobs import Job
 from capsa.client.puts.sources import Fingerprint
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.claims import counted_claims
 from capsa.core.control.commands import Done, ForgetFiles, ForgetPuts, OpenPuts, PutsOpened, Recall, Recalled, Remember
 from capsa.core.files.private import SECRET_SIZE, open_secret, seal_secret
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
@@ -43,14 +45,14 @@ class OpenPut:
 
 
 class SeenFile(Struct, frozen=True):
-    """The fingerprint of a file when it was read, and the claim of the version that has its bytes.
+    """The fingerprint of a file when it was read, and the first claim of the version that has its bytes.
 
     `other_mode`: its permission bits differ from the stored ones.
     """
 
     key: str
     fingerprint: Fingerprint
-    claim: ClaimId
+    claim: bytes
     other_mode: bool = False
 
 
@@ -79,17 +81,19 @@ class Journal:
 
     # --- puts under way
 
-    async def open(self, jobs: Sequence[Job], *, private: bool) -> list[OpenPut]:
+    async def open(self, jobs: Sequence[Job], *, private: bool, counted: bool = False) -> list[OpenPut]:
         """Note puts before their first block is sent, so that their claims are released if they never end.
 
         Each put has a new claim id. A repeat of a `private` one gets the same secret, so that nothing is sent twice. A
-        private put and another of the same key are independent.
+        private put and another of the same key are independent. The ids may be `counted` from one random one.
         """
         names = tuple(self._put_name(job.key, private) for job in jobs)
         once = tuple(name for name, job in zip(names, jobs, strict=True) if not job.repeatable)
         if once:
             await self._link.ask(ForgetPuts(once), Done)
-        claims = tuple(self._new_claim() for _ in jobs)
+        claims = tuple(
+            islice(counted_claims(self._new_claim()), len(jobs)) if counted else (self._new_claim() for _ in jobs)
+        )
         drawn = [seal_secret(self._keys, claim, self._entropy.take(SECRET_SIZE)) for claim in claims if private]
         kept = await self._link.ask(OpenPuts(names, claims, tuple(drawn)), PutsOpened)
         if not private:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
@@ -19,13 +20,12 @@ from capsa.client.puts.sources import Fingerprint
 from capsa.client.puts.upload import keep_small
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.encryption import unseal
 from capsa.core.files.caps import Cap
-from capsa.core.files.pages import INLINE_SIZE_MAX, MODE_MAX, MTIME_MAX_NS, MTIME_MIN_NS, Root, Shape, parse_root
+from capsa.core.files.chunks import open_root
+from capsa.core.files.pages import INLINE_SIZE_MAX, MODE_MAX, MTIME_MAX_NS, MTIME_MIN_NS, Root, Shape
 from capsa.core.files.private import SECRET_SIZE
 from capsa.core.files.tree import SealedPage, seal_page
 from capsa.core.ids import BlockId
-from capsa.core.keys import Label
 from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, FormatError, IntegrityError
 from capsa.runtime import Clock, Entropy, Lane, Workers
@@ -46,7 +46,12 @@ class RootReader:
     async def read(self, versions: Sequence[VersionEntry]) -> dict[bytes, Root]:
         """Return the roots by the claims of their versions, without those that are not available at once."""
         roots: dict[bytes, Root] = {}
-        left = list(versions)
+        packed: defaultdict[BlockId, list[VersionEntry]] = defaultdict(list)
+        for version in (one for one in versions if one.packing):
+            packed[version.root].append(version)
+        for pack, some in packed.items():
+            roots |= await self._workers.run(Lane.SEAL, self._open, some, await self._link.fetch_several([pack]))
+        left = [one for one in versions if not one.packing]
         while left:
             some = left[:LIST_MAX]
             blocks = await self._link.fetch_several([BlockId(version.root) for version in some])
@@ -78,7 +83,7 @@ class RootReader:
         return roots
 
     def _parse(self, version: VersionEntry, block: memoryview) -> Root:
-        return parse_root(unseal(version.root_key, Label.SEAL_PAGE, block), self._shape)
+        return open_root(version.cap, block, self._shape)
 
     def _open(self, versions: Sequence[VersionEntry], blocks: Mapping[BlockId, memoryview]) -> dict[bytes, Root]:
         roots: dict[bytes, Root] = {}
@@ -138,6 +143,7 @@ class MetadataUpdater:
 
         The journal remembers them, so that a daily private put does not read the root page of each unchanged file.
         """
+        versions = [one for one in versions if not one.packing]
         known = await self._journal.recall_private(versions)
         left = [one for one in versions if one.key not in known]
         found: set[str] = set()
@@ -186,7 +192,7 @@ class MetadataUpdater:
 
 def is_private(convergence: bytes, root: Root, cap: Cap) -> bool:
     """Whether the root page that a cap opens was encrypted under a secret of its own."""
-    return seal_page(convergence, root).id != cap.root
+    return not cap.stored and seal_page(convergence, root).id != cap.root
 
 
 def seal_like(convergence: bytes, entropy: Entropy, root: Root, before: Root, cap: Cap) -> SealedPage:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from blake3 import blake3
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.client.files.media import HEAD_SIZE, media_type_of
 from capsa.client.puts.sources import READ_SIZE, STEP_SIZE, Fingerprint, Source
@@ -97,18 +99,22 @@ class SealOptions:
     def sealed(self, root: Root, pages: list[SealedPage], source: Source) -> SealedFile:
         """Encrypt the root page, and return the file."""
         page = seal_page(self.secret, root)
-        digest = root.digest if root.kind is Kind.FILE else source.digest_without_content()
+        return replace(self.describer(source, root, root.size, root.digest)(page.cap), pages=(*pages, page))
+
+    def describer(
+        self, source: Source, metadata: Metadata | Root, size: int, digest: bytes
+    ) -> Callable[[Cap], SealedFile]:
+        """Return what makes the file of a source that was read to its end, given its cap."""
         fingerprint = source.fingerprint
-        trusted = None if fingerprint is None or fingerprint.is_racy(self.now_ns) else fingerprint
-        return SealedFile(
-            cap=page.cap,
-            pages=(*pages, page),
-            kind=root.kind,
-            size=root.size,
-            digest=digest,
-            media_type=root.media_type,
-            mtime_ns=root.mtime_ns,
-            fingerprint=trusted,
+        return partial(
+            SealedFile,
+            pages=(),
+            kind=source.kind,
+            size=size,
+            digest=digest if source.kind is Kind.FILE else source.digest_without_content(),
+            media_type=metadata.media_type,
+            mtime_ns=metadata.mtime_ns,
+            fingerprint=None if fingerprint is None or fingerprint.is_racy(self.now_ns) else fingerprint,
             growing=source.growing,
         )
 
@@ -154,15 +160,20 @@ def seal_small(source: Source, size: int, options: SealOptions) -> SealedFile:
         link = source.kind is Kind.LINK
         root = link_root(bare, source.link_target, options.shape) if link else folder_root(bare, options.shape)
         return options.sealed(root, [], source)
+    content = read_small(source, size)
+    metadata = options.metadata(source, bytes(content[:HEAD_SIZE]))
+    return options.sealed(inline_root(metadata, content, options.shape), [], source)
+
+
+def read_small(source: Source, size: int) -> memoryview:
+    """Return all of a source of `size` bytes; `ChangedError` if it is longer."""
     buffer = memoryview(bytearray(size + 1))
     count = source.read_into(buffer)
     if count > size:
         raise ChangedError("A file grew while it was read.", "Try again when no program writes to it.")
-    content = buffer[:count]
     if source.growing:
-        SecondReading(source, count, blake3(content).digest()).step()
-    metadata = options.metadata(source, bytes(content[:HEAD_SIZE]))
-    return options.sealed(inline_root(metadata, content, options.shape), [], source)
+        SecondReading(source, count, blake3(buffer[:count]).digest()).step()
+    return buffer[:count]
 
 
 class FileSealer:

@@ -20,8 +20,8 @@ from capsa.client.puts.shedder import Shedder
 from capsa.client.puts.sources import Source
 from capsa.client.puts.upload import BUFFERS, Buffers, Signer, Upload, keep_small
 from capsa.core.batches import MEASURED_SECONDS, batch_at
-from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.notes import describe
+from capsa.core.catalog.entries import Packing, VersionEntry
+from capsa.core.catalog.notes import describe, with_packing
 from capsa.core.claims import ClaimItem
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.encryption import sealed_size
@@ -40,7 +40,7 @@ SENT_AT_ONCE: Final = 3
 
 P = ParamSpec("P")
 R = TypeVar("R")
-_Found: TypeAlias = "SealedFile | _Opened | CapsaError"
+_Found: TypeAlias = "SealedFile | Opened | CapsaError"
 
 
 class Draft(Struct, frozen=True):
@@ -57,6 +57,7 @@ class Draft(Struct, frozen=True):
     new_bytes: int
     durable: int
     parts: int = 0
+    packing: Packing | None = None
     attributes: bytes = b""
 
     @property
@@ -78,17 +79,29 @@ class Draft(Struct, frozen=True):
             copies=self.policy.copies,
             retain_until=self.policy.retain_until,
         )
-        return describe(version, self.attributes)
+        return describe(with_packing(version, self.packing) if self.packing else version, self.attributes)
 
 
-class _Task(Struct, frozen=True):
+class Task(Struct, frozen=True):
     """One file to send."""
 
     opening: OpenPut
     policy: StoragePolicy
 
+    @property
+    def key(self) -> str:
+        return self.opening.job.key
 
-class _Opened(Struct, frozen=True):
+    @property
+    def size(self) -> int | None:
+        return self.opening.job.size
+
+
+PackSend: TypeAlias = Callable[[Sequence[Task], PutOptions, Progress], Awaitable[Sequence[Draft | Stored]]]
+"""Sends files in packs (`capsa.client.packs.writer`)."""
+
+
+class Opened(Struct, frozen=True):
     """A source to be streamed, and how to encrypt it."""
 
     source: Source
@@ -121,19 +134,23 @@ class Sender:
         """Blocks in a message at the end of the last file: the next one begins with as many."""
 
     async def send(
-        self, jobs: Sequence[tuple[Job, StoragePolicy]], options: PutOptions, progress: Progress
+        self,
+        jobs: Sequence[tuple[Job, StoragePolicy]],
+        options: PutOptions,
+        progress: Progress,
+        pack: PackSend | None = None,
     ) -> list[Draft | Stored]:
         """Send the files' blocks to the home and, as far as they can be reached, to their holders.
 
         Returns, in order, a draft to be recorded or the error of each file. While some files are sent, the next ones
-        are encrypted. If the home has no room, all of them are given up.
+        are encrypted. If the home has no room, all of them are given up. All but private ones are left to `pack`.
         """
-        openings = await self._open(jobs)
-        tasks = [_Task(opening, policy) for opening, (_, policy) in zip(openings, jobs, strict=True)]
+        openings = await self._open(jobs, packed=pack is not None)
+        tasks = [Task(opening, policy) for opening, (_, policy) in zip(openings, jobs, strict=True)]
         outcomes: dict[str, Draft | Stored] = {}
         slots = asyncio.Semaphore(SENT_AT_ONCE)
 
-        async def send(some: Sequence[_Task], found: Sequence[_Found]) -> None:
+        async def send(some: Sequence[Task], found: Sequence[_Found]) -> None:
             try:
                 async for outcome in self._send(some, found, options, progress):
                     outcomes[outcome.key] = outcome
@@ -141,8 +158,11 @@ class Sender:
                 slots.release()
 
         try:
+            if pack is not None and (packed := [task for task in tasks if not task.policy.private]):
+                outcomes |= {one.key: one for one in await pack(packed, options, progress)}
+                tasks = [task for task in tasks if task.policy.private]
             async with flat_task_group() as group:
-                for batch in in_batches([job.size for job, _ in jobs], self._shape.inline_max):
+                for batch in in_batches([task.size for task in tasks], self._shape.inline_max):
                     some = tasks[batch]
                     await slots.acquire()
                     group.create_task(send(some, await self._workers.run(Lane.SEAL, self._seal_small, some)))
@@ -154,40 +174,42 @@ class Sender:
             for job, _ in jobs
         ]
 
-    async def _open(self, jobs: Sequence[tuple[Job, StoragePolicy]]) -> list[OpenPut]:
+    async def _open(self, jobs: Sequence[tuple[Job, StoragePolicy]], *, packed: bool) -> list[OpenPut]:
         opened: dict[str, OpenPut] = {}
         for private in (False, True):
             if some := [job for job, policy in jobs if policy.private is private]:
-                opened |= {one.job.key: one for one in await self._journal.open(some, private=private)}
+                puts = await self._journal.open(some, private=private, counted=packed and not private)
+                opened |= {one.job.key: one for one in puts}
         return [opened[job.key] for job, _ in jobs]
 
     async def _send(
-        self, tasks: Sequence[_Task], found: Sequence[_Found], options: PutOptions, progress: Progress
+        self, tasks: Sequence[Task], found: Sequence[_Found], options: PutOptions, progress: Progress
     ) -> AsyncIterator[Draft | Stored]:
         """Send the small files together, and stream the others."""
         small = [(task, file) for task, file in zip(tasks, found, strict=True) if isinstance(file, SealedFile)]
-        for draft in await self._send_small(small, options):
+        for draft in await self.send_small(small, spread=options.wait):
             progress(draft.file.size)
             yield draft
         for task, one in zip(tasks, found, strict=True):
             if isinstance(one, CapsaError):
-                yield Stored(task.opening.job.key, error=one)
-            elif isinstance(one, _Opened):
-                yield await self._stream(task, one, options, progress)
+                yield Stored(task.key, error=one)
+            elif isinstance(one, Opened):
+                yield await self.stream(task, one, options, progress)
 
-    def _seal_options(self, opening: OpenPut) -> SealOptions:
+    def seal_options(self, opening: OpenPut) -> SealOptions:
+        """Return how to encrypt a file that is about to be opened."""
         now_ns = int(self._clock.now() * 1e9)
         return SealOptions(opening.secret, last_part(opening.job.key), now_ns, self._shape, opening.job.folder_metadata)
 
-    def _seal_small(self, tasks: Sequence[_Task]) -> list[_Found]:
+    def _seal_small(self, tasks: Sequence[Task]) -> list[_Found]:
         """Encrypt the files that fit into their root pages, and open the others; return the error of a failed one."""
         found: list[_Found] = []
         for task in tasks:
             try:
-                seal_options = self._seal_options(task.opening)  # before opening, since it records the time
+                seal_options = self.seal_options(task.opening)  # before opening, since it records the time
                 source = task.opening.job.open()
                 if source.size is None or source.size > self._shape.inline_max:
-                    found.append(_Opened(source, seal_options))
+                    found.append(Opened(source, seal_options))
                     continue
                 with closing(source):
                     found.append(seal_small(source, source.size, seal_options))
@@ -195,32 +217,36 @@ class Sender:
                 found.append(error)
         return found
 
-    async def _send_small(self, small: Sequence[tuple[_Task, SealedFile]], options: PutOptions) -> list[Draft]:
+    async def send_small(self, small: Sequence[tuple[Task, SealedFile]], *, spread: bool) -> list[Draft]:
+        """Send files of one block together; without `spread`, other nodes are asked first whether they have them."""
         if not small:
             return []
         roots = [Block(page.id, memoryview(page.block)) for _, file in small for page in file.pages]
         copies = max(task.policy.copies for task, _ in small)
-        new = await keep_small(self._link, small[0][0].opening.claim, copies, roots, spread=options.wait)
+        new = await keep_small(self._link, small[0][0].opening.claim, copies, roots, spread=spread)
         drafts = []
         for (task, file), root in zip(small, roots, strict=True):
             size, policy = len(root.data), task.policy
             item = ClaimItem(task.opening.claim, policy.copies, policy.retain_until, (root.id,), (size,))
             new_bytes = size if root.id in new else 0
             sent = replace(file, pages=())
-            drafts.append(
-                Draft(task.opening.job.key, policy, sent, item, 1, new_bytes, Redundancy(policy.copies).wanted)
-            )
+            drafts.append(Draft(task.key, policy, sent, item, 1, new_bytes, Redundancy(policy.copies).wanted))
         return drafts
 
-    async def _stream(self, task: _Task, opened: _Opened, options: PutOptions, progress: Progress) -> Draft | Stored:
+    async def stream(
+        self, task: Task, opened: Opened, options: PutOptions, progress: Progress, *, ask: bool = False
+    ) -> Draft | Stored:
+        """Send a file in blocks of its own; with `ask`, other nodes get only those that they say they lack."""
         try:
-            return await self._stream_once(task, opened, options, progress)
-        except _FileFailedError as failed:
+            return await self._stream_once(task, opened, options, progress, spread=options.wait and not ask)
+        except FileFailedError as failed:
             if not task.opening.job.repeatable:  # no later put continues it
                 await self._signer.give_up([task.opening.claim])
-            return Stored(task.opening.job.key, error=failed.reason)
+            return Stored(task.key, error=failed.reason)
 
-    async def _stream_once(self, task: _Task, opened: _Opened, options: PutOptions, progress: Progress) -> Draft:
+    async def _stream_once(
+        self, task: Task, opened: Opened, options: PutOptions, progress: Progress, *, spread: bool
+    ) -> Draft:
         sealer = FileSealer(opened.source, opened.seal_options)
         try:
             async with Upload(
@@ -230,20 +256,21 @@ class Sender:
                 copies=task.policy.copies,
                 retain_until=task.policy.retain_until,
                 wait=options.wait,
+                spread=spread,
                 ask_first=task.opening.job.repeatable,
                 per_message=self._per_message,
             ) as upload:
                 shed = None if options.local_copy else partial(self._shedder.make_room, upload, task.opening.claim)
                 await self._send_chunks(sealer, upload, progress, shed, stream=not task.opening.job.repeatable)
-                while opened.source.growing and await self._sealing(sealer.prove):
+                while opened.source.growing and await self.reading(sealer.prove):
                     pass
-                file = await self._sealing(sealer.finish)
+                file = await self.reading(sealer.finish)
                 upload.add_pages(file.pages)
                 item = upload.take_item()
         finally:
             opened.source.close()
         self._per_message = upload.per_message
-        key, sent = task.opening.job.key, replace(file, pages=())
+        key, sent = task.key, replace(file, pages=())
         return Draft(key, task.policy, sent, item, upload.blocks, upload.new_bytes, upload.durable, upload.parts)
 
     async def _send_chunks(
@@ -278,7 +305,7 @@ class Sender:
             progress(sum(chunk.length for chunk in chunks))
 
         sending: asyncio.Task[None] | None = None
-        while not sealer.ended and (chunks := await self._sealing(sealer.read, together())):
+        while not sealer.ended and (chunks := await self.reading(sealer.read, together())):
             rate.note(sum(chunk.length for chunk in chunks), now())
             if sending is not None:
                 await sending
@@ -286,12 +313,12 @@ class Sender:
         if sending is not None:
             await sending
 
-    async def _sealing(self, fn: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+    async def reading(self, fn: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a job for one file; an error fails only that file."""
         try:
             return await self._workers.run(Lane.SEAL, fn, *args, **kwargs)
         except CapsaError as error:
-            raise _FileFailedError(error) from None
+            raise FileFailedError(error) from None
 
 
 def in_batches(sizes: Sequence[int | None], small_max: int) -> Iterator[slice]:
@@ -310,7 +337,7 @@ def in_batches(sizes: Sequence[int | None], small_max: int) -> Iterator[slice]:
         yield slice(start, len(sizes))
 
 
-class _FileFailedError(CapsaError):
+class FileFailedError(CapsaError):
     """One file could not be read or sealed."""
 
     def __init__(self, reason: CapsaError) -> None:

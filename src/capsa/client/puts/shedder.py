@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
-from typing import TypeAlias
+from typing import Protocol, TypeAlias
 
 from msgspec.structs import replace
 
@@ -13,7 +13,6 @@ from capsa.client.copies.counts import BATCH_MAX, ask_copies
 from capsa.client.copies.offload import FileOffloader, advice_for, ask_room
 from capsa.client.puts.jobs import Batches, Job, Progress, PutOptions, Stored, ignore_progress
 from capsa.client.puts.metadata import MetadataUpdater
-from capsa.client.puts.upload import Upload
 from capsa.core.batches import batched
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.copies.offload import TINY_SIZE_MAX, Offload, OffloadReply, OffloadStep, window_size
@@ -22,6 +21,14 @@ from capsa.core.text.quantities import count_of
 from capsa.errors import IntegrityError, NoSpaceError, NotFoundError
 
 Put: TypeAlias = Callable[[Iterable[Job], PutOptions, Progress], AsyncIterator[Stored]]
+
+
+class Claiming(Protocol):
+    """The blocks of a large file so far."""
+
+    async def claim_above(self, size: int, /) -> bool:
+        """Claim them if they have `size` bytes, or are many; return whether they were."""
+        ...
 
 
 class Shedder:
@@ -69,7 +76,7 @@ class Shedder:
             hint = advice_for(short, await self._link.ask(Status(), StatusReply))
             raise NoSpaceError(f"This disk is full: {why}.", hint) from error
 
-    async def make_room(self, upload: Upload, claim: ClaimId) -> None:
+    async def make_room(self, upload: Claiming, claim: ClaimId) -> None:
         """Claim and shed the blocks of a large file so far, if they fill the window."""
         if await upload.claim_above(self._window):
             self._next_parts[claim] = await self._shed([claim], self._next_parts.get(claim, 0))
@@ -98,4 +105,5 @@ class Shedder:
 
 
 def _can_go(stored: Stored) -> bool:
-    return stored.error is None and stored.size > TINY_SIZE_MAX and stored.wanted > 1
+    is_packed = stored.cap is not None and stored.cap.stored > 0  # even a tiny file would keep its pack here
+    return stored.error is None and (is_packed or stored.size > TINY_SIZE_MAX) and stored.wanted > 1

@@ -115,6 +115,35 @@ class Source:
         self.mtime_ns, self.mode = self.fingerprint.mtime_ns, self.fingerprint.mode
 
 
+class ResumedSource(Source):
+    """A source whose `head` was read already, maybe up to its end: it gives that again."""
+
+    def __init__(self, source: Source, head: memoryview, *, ended: bool) -> None:
+        self._source = source
+        self._head = head
+        self._ended = ended
+        self.size, self.mtime_ns, self.mode, self.fingerprint = (
+            source.size,
+            source.mtime_ns,
+            source.mode,
+            source.fingerprint,
+        )
+
+    def read_into(self, buffer: memoryview) -> int:
+        count = min(len(buffer), len(self._head))
+        buffer[:count], self._head = self._head[:count], self._head[count:]
+        if count < len(buffer) and not self._ended:
+            count += self._source.read_into(buffer[count:])
+        self.growing = self._source.growing
+        return count
+
+    def read_again(self, buffer: memoryview, offset: int) -> int:
+        return self._source.read_again(buffer, offset)
+
+    def close(self) -> None:
+        self._source.close()
+
+
 class Readable(Protocol):
     """A binary Python stream: anything with a blocking `read`."""
 

@@ -109,9 +109,9 @@ class Signer:
 class Upload:
     """Sends blocks within a context: `add` them inside; after leaving it without an error, the home has them all.
 
-    Without `wait`, only the home has the blocks, and its node makes the copies afterwards. With `ask_first`, only
-    blocks that it lacks are sent. The home may drop blocks before they are claimed: then a `ChangedError` is raised,
-    and the caller must begin again.
+    Without `wait`, only the home has the blocks, and its node makes the copies afterwards; without `spread`, when
+    they are claimed. With `ask_first`, only blocks that it lacks are sent. The home may drop blocks before they are
+    claimed: then a `ChangedError` is raised, and the caller must begin again.
     """
 
     def __init__(
@@ -123,6 +123,7 @@ class Upload:
         copies: int,
         retain_until: int = 0,
         wait: bool = True,
+        spread: bool = True,
         ask_first: bool = False,
         part_blocks: int = PART_BLOCKS_MAX,
         per_message: int = 1,
@@ -134,6 +135,7 @@ class Upload:
         self._retain_until = retain_until
         self._part_blocks = part_blocks
         self._wait = wait
+        self._spread = wait and spread
         self._group = flat_task_group()
         self._under_way: list[asyncio.Task[None]] = []
         self._ids: list[BlockId] = []
@@ -203,7 +205,7 @@ class Upload:
             self._learn(blocks, wanted.batch)
         for batch in _in_messages(blocks, self.per_message):
             ids, sizes, payload = pack(batch)
-            kept = await self._link.ask(Keep(self._claim, self._copies, ids, sizes, self._wait), Kept, payload)
+            kept = await self._link.ask(Keep(self._claim, self._copies, ids, sizes, self._spread), Kept, payload)
             self.new_bytes += sum(sizes[index] for index in kept.new)
             self._learn(kept.new, kept.batch)
 

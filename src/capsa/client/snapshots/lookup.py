@@ -28,6 +28,7 @@ from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, layers, pages
 from capsa.core.snapshots.record import (
     FolderSnapshotRecord,
     InheritedRecord,
+    RepackedRecord,
     SnapshotRecord,
     SnapshotState,
     was_forgotten,
@@ -85,12 +86,12 @@ class StoredSnapshot(Struct, frozen=True):
 
     @property
     def id(self) -> str:
-        return self.record.batch.hex()
+        return (self.record.first if isinstance(self.record, RepackedRecord) else self.record.batch).hex()
 
     @property
     def run(self) -> RunRecord | None:
         """Return the run over a folder that made it; None if it shows the catalog."""
-        return self.record.run if isinstance(self.record, FolderSnapshotRecord) else None
+        return self.record.run if isinstance(self.record, FolderSnapshotRecord | RepackedRecord) else None
 
     @property
     def partial(self) -> bool:

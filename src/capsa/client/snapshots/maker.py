@@ -6,11 +6,12 @@ The snapshot before it, of the same folder and by the same device, gives it all 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
+from types import MappingProxyType
 from typing import Final
 
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import Contents
@@ -30,23 +31,31 @@ from capsa.client.snapshots.listings import (
 )
 from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapshot, read_snapshots, recount
 from capsa.client.snapshots.recorder import SnapshotFiles
-from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.catalog.pages import Child, PageRef, Place
 from capsa.core.catalog.scan import KeyRange
-from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
+from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, counted_claims, make_part
 from capsa.core.control.claims import Adopt, ClaimBlocks, TakeBack, TakenBack, TellBlocks
 from capsa.core.control.commands import Committed
 from capsa.core.control.status import Unfinished, UnfinishedReply
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, ends_leaf, pages_of, spans_of, versions_on
-from capsa.core.snapshots.record import BATCH_SIZE, SHARED, InheritedRecord, SnapshotRecord, SnapshotState
+from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, pages_of, spans_of, versions_on
+from capsa.core.snapshots.record import (
+    BATCH_SIZE,
+    SHARED,
+    InheritedRecord,
+    RepackedRecord,
+    SnapshotRecord,
+    SnapshotState,
+)
 from capsa.core.snapshots.runs import RunRecord
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 _CLAIMED_TOGETHER: Final = 1024
 _WAITING_MAX: Final = 8192
+_NONE_MOVED: Final[Mapping[Dot, VersionEntry]] = MappingProxyType({})
 
 
 class SnapshotService:
@@ -142,6 +151,17 @@ class SnapshotService:
         await self._claim_anew([one for one in found if (one.device, one.prefix) in series], found, keys)
         await self._forgetter.tidy()
 
+    async def follow(self, moved: Mapping[Dot, VersionEntry], series: Collection[tuple[NodeId, str]]) -> None:
+        """Write the snapshots that devices made of folders anew, with versions that were `moved` from their old dots.
+
+        Shared ones stay as they are. Raises as `take_out`.
+        """
+        await self._forgetter.check_whole()
+        found = await read_snapshots(self._recorder.link, await self._recorder.contents(), *SnapshotState)
+        some = [one for one in found if (one.device, one.prefix) in series and one.name != SHARED]
+        await self._claim_anew(some, found, moved=moved)
+        await self._forgetter.tidy()
+
     async def revive(self, old: StoredSnapshot, before: StoredSnapshot | None) -> StoredSnapshot:
         """Write a snapshot that is gone anew, as this device's. `before` is its folder's that was just revived.
 
@@ -163,11 +183,16 @@ class SnapshotService:
         changed: ChangedKeys | None,
         without: Sequence[KeyRange] = (),
         shows: Callable[[VersionEntry], bool] | None = None,
+        moved: Mapping[Dot, VersionEntry] = _NONE_MOVED,
     ) -> SnapshotRecord:
         """Write and claim a listing; `changed` keys may differ from the snapshot `before`, by default all."""
         base = before.record if before else None
         leaves, known = await contents.drive(pages_of(base.listing if base else None))
-        draft = _Draft(self._recorder, self._claimer, contents, record, known, base, without, shows)
+        forms = await self._recorder.forms()
+        compact = forms.for_members if record.name == SHARED else forms.for_owner
+        draft = _Draft(
+            self._recorder, self._claimer, contents, record, known, base, without, shows, moved, compact=compact
+        )
         for span, leaf in spans_of(leaves):
             if leaf is None or changed is None or changed.within(span) or await draft.has_unclaimed(leaf):
                 await draft.write(span, leaf)
@@ -176,11 +201,16 @@ class SnapshotService:
         return replace(await draft.finish(), state=SnapshotState.WHOLE)
 
     async def _claim_anew(
-        self, some: Sequence[StoredSnapshot], found: Sequence[StoredSnapshot], without: Sequence[KeyRange] = ()
+        self,
+        some: Sequence[StoredSnapshot],
+        found: Sequence[StoredSnapshot],
+        without: Sequence[KeyRange] = (),
+        moved: Mapping[Dot, VersionEntry] = _NONE_MOVED,
     ) -> None:
         """Claim what `some` of all snapshots that were `found` show once more, `without` some keys.
 
-        Each snapshot is written as a new one with the same name and time, in the order in which they were made.
+        Each snapshot is written as a new one with the same name and time, in the order in which they were made. If
+        that is because versions were `moved`, it keeps its id.
         """
         last: dict[str, StoredSnapshot] = {}
         here = self._recorder.owner.device
@@ -190,12 +220,16 @@ class SnapshotService:
             if old.record.state is not SnapshotState.WHOLE:
                 continue
             prefix = old.prefix
-            record = replace(self._begin(prefix, old.name, numbered), created=old.created).made_by(old.maker, old.run)
+            record = replace(self._begin(prefix, old.name, numbered), created=old.created)
+            if moved:
+                record = RepackedRecord(**asdict(record), maker=old.maker, run=old.run, first=bytes.fromhex(old.id))
+            else:
+                record = record.made_by(old.maker, old.run)
             begun = await self._files.write(record)
             numbered.append(begun)
             try:
                 contents = open_snapshot(self._recorder.link, old)
-                whole = await self._write(record, contents, last.get(prefix), None, without)
+                whole = await self._write(record, contents, last.get(prefix), None, without, moved=moved)
             except (IntegrityError, NotFoundError):  # its own pages are gone
                 if old.device == here:  # another's would count as forgotten then (`was_forgotten`)
                     await self._files.write_all([(replace(old.record, lacking=max(1, old.record.files)), old)])
@@ -245,13 +279,21 @@ class _Draft:
         base: SnapshotRecord | None,
         without: Sequence[KeyRange],
         shows: Callable[[VersionEntry], bool] | None,
+        moved: Mapping[Dot, VersionEntry],
+        *,
+        compact: bool,
     ) -> None:
-        """Begin with the `known` pages of the snapshot before it; leave out `without`, and all but what it `shows`."""
+        """Begin with the `known` pages of the snapshot before it; leave out `without`, and all but what it `shows`.
+
+        The versions that were `moved` to other packs take the places of their old dots.
+        """
+        self._moved = moved
+        self._counted = counted_claims(new_claim_in(recorder, record.batch)) if compact else None
         self._recorder = recorder
         self._claimer = claimer
         self._contents = contents
         self._record = record
-        self._writer = ListingWriter(recorder.owner.keys.convergence, self._new_claim, known)
+        self._writer = ListingWriter(recorder.owner.keys.convergence, self._new_claim, known, compact=compact)
         self._base = base
         self._without = without
         self._shows = shows
@@ -266,7 +308,7 @@ class _Draft:
         if not self._waiting:
             return self._writer.at_cut
         last = self._waiting[-1]
-        return isinstance(last, Child) or ends_leaf(last.key)
+        return isinstance(last, Child) or self._writer.ends_leaf(last.key)
 
     async def has_unclaimed(self, leaf: Place) -> bool:
         """Whether a leaf of the snapshot before has a version that could not be claimed."""
@@ -287,7 +329,7 @@ class _Draft:
         async for found in current_in(self._contents, self._record.prefix, span):
             entries = [
                 describe(entry, b"") if self._record.name == SHARED else entry
-                for entry in filter(self._shows, found)
+                for entry in filter(self._shows, map(self._followed, found) if self._moved else found)
                 if not any(entry.key in keys for keys in self._without)
             ]
             for entry in entries:
@@ -303,6 +345,10 @@ class _Draft:
                     claim = self._new_claim()
                     self._requests.append(ClaimRequest(entry, claim))
                 await self._wait(replace(entry, claim=claim))
+
+    def _followed(self, entry: VersionEntry) -> VersionEntry:
+        """Return a version where it lies now, with the attributes that the snapshot has for it."""
+        return describe(self._moved[entry.dot], attributes_of(entry)) if entry.dot in self._moved else entry
 
     def _count(self, entry: VersionEntry, times: int = 1) -> None:
         if not entry.is_folder_metadata:
@@ -331,7 +377,7 @@ class _Draft:
             claimed = await self._claimer.claim(requests)
             self._lacking += claimed.lacking
             failed = claimed.failed
-            if self._without and claimed.lacking and await self._keep_less(requests, failed):
+            if (self._without or self._moved) and claimed.lacking and await self._keep_less(requests, failed):
                 # The old snapshot would take the claims with it that keep these files now.
                 raise UnreachableError(
                     "Other files of a snapshot are out of reach, and would be lost: it stays as it is.",
@@ -345,12 +391,12 @@ class _Draft:
         await store_written(self._recorder, self._writer)
 
     async def _keep_less(self, requests: Sequence[ClaimRequest], failed: Collection[ClaimId]) -> bool:
-        """Whether any new claim failed or, of a revoked computer's snapshot, may have fewer copies than the old one."""
+        """Whether any new claim failed or, of a moved or inherited snapshot, may have fewer copies than the old."""
         link, home = self._recorder.link, self._recorder.owner.device
         requests = [one for one in requests if one.version.claim != UNCLAIMED]
         if any(one.claim in failed for one in requests):
             return True
-        if not isinstance(self._record, InheritedRecord) or self._record.maker == home:
+        if not self._moved and (not isinstance(self._record, InheritedRecord) or self._record.maker == home):
             return False
         search = await link.ask(Unfinished(), UnfinishedReply)
         all_counted = not search.inheriting and not search.unasked
@@ -360,7 +406,7 @@ class _Draft:
         return not all(all_counted and now.durable >= before.durable for now, before in lacking)
 
     def _new_claim(self) -> ClaimId:
-        return new_claim_in(self._recorder, self._record.batch)
+        return next(self._counted) if self._counted else new_claim_in(self._recorder, self._record.batch)
 
 
 def _last_of(found: Sequence[StoredSnapshot], prefix: str) -> StoredSnapshot | None:
@@ -479,6 +525,9 @@ class Claimer:
             return await self._link.fetch(block)
 
         version = request.version
+        if version.packing and version.blocks == 1:
+            yield _Share(request, (version.root,), (version.packing.pack_size,), elsewhere=True)
+            return
         async for infos in abatched(blocks_of(version.cap, fetch, self._shape), PART_BLOCKS_MAX):
             ids, sizes = tuple(info.block for info in infos), tuple(info.size for info in infos)
             yield _Share(request, ids, sizes, elsewhere=version.blocks > 1)

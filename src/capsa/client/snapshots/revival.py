@@ -29,7 +29,7 @@ class Revival:
         self._progress = progress
         self._claimed = set[PageRef]()
         """Leaves of today's snapshots in which no claim was released."""
-        self._fetched = set[bytes]()
+        self._fetched = set[object]()
         """Ids of earlier leaves, and of versions' roots, that were brought home."""
 
     async def run(self, past: Contents, folder: str) -> AsyncIterator[StoredSnapshot | Stored]:
@@ -83,11 +83,11 @@ class Revival:
         listing, today = open_snapshot(self._link, snapshot), await self._files.catalog.contents()
         leaves, _ = await listing.drive(pages_of(snapshot.record.listing))
         for leaf in (leaf for leaf in leaves if leaf.child.page.id not in self._fetched):
-            shown = [one for one in await listing.drive(versions_on(leaf)) if one.root not in self._fetched]
+            shown = [one for one in await listing.drive(versions_on(leaf)) if one.cap not in self._fetched]
             views = await today.look_up_all(one.key for one in shown)
-            gone = [one for one in shown if all(now.root != one.root for now in views[one.key].readable)]
+            gone = [one for one in shown if all(now.cap != one.cap for now in views[one.key].readable)]
             await self._files.restorer.fetch(gone, self._progress)
-            self._fetched |= {leaf.child.page.id, *(one.root for one in gone)}
+            self._fetched |= {leaf.child.page.id, *(one.cap for one in gone)}
 
 
 def _label(snapshot: StoredSnapshot) -> tuple[object, ...]:

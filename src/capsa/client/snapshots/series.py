@@ -39,7 +39,7 @@ async def count_changes(before: Contents, now: Contents, folder: str, shows: Cal
             continue
         if content_of(old) != content_of(new):
             tally.changed += 1
-        elif attributes_of(old) != attributes_of(new) or (old.root != new.root and not new.is_folder_metadata):
+        elif attributes_of(old) != attributes_of(new) or (old.root_key != new.root_key and not new.is_folder_metadata):
             tally.touched += 1
         await pass_old(is_gone=False)
     while old is not None:

@@ -9,9 +9,11 @@ from itertools import pairwise
 from typing import Annotated, Any, Final, TypeAlias, TypeVar
 
 import msgspec
+from blake3 import blake3
 from msgspec import Meta
 
 from capsa.core.encoding import decode, encode
+from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.files.caps import Cap
 from capsa.core.files.names import KEY_SIZE_MAX, is_sound
 from capsa.core.files.pages import (
@@ -21,6 +23,7 @@ from capsa.core.files.pages import (
     Key,
     Kind,
     Size,
+    WithinBlock,
     check_media_type,
 )
 from capsa.core.ids import CLAIM_ID_SIZE, ID_SIZE, ClaimId, NodeId
@@ -46,6 +49,21 @@ class Dot(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
 
 MOVED: Final = Dot(NodeId(bytes(ID_SIZE)), 0, 0)
 """Names no entry. A removal that begins with it says that its versions live on under another key."""
+
+
+class Packing(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Where the root page of a packed version lies: `stored` bytes at `offset`, in a pack of `pack_size` bytes.
+
+    All its pieces together have `size` bytes. If it is `movable`, it may be packed anew unasked; after that, `first` is
+    the claim that it had at first.
+    """
+
+    offset: WithinBlock
+    stored: Annotated[int, Meta(ge=1, le=BLOCK_SIZE_MAX)]
+    pack_size: WithinBlock
+    size: Size
+    movable: bool
+    first: Annotated[bytes, Meta(max_length=CLAIM_ID_SIZE)] = b""
 
 
 class VersionEntry(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False):
@@ -74,7 +92,24 @@ class VersionEntry(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False
     @property
     def cap(self) -> Cap:
         """Return the cap, with which anyone in the network can read this version."""
-        return Cap(self.root, self.root_key)
+        if (packing := self.packing) is None:
+            return Cap(self.root, self.root_key)
+        return Cap(self.root, self.root_key, packing.offset, packing.stored)
+
+    @property
+    def packing(self) -> Packing | None:
+        """Return its place within the block `root`, if that is a pack."""
+        return None
+
+    @property
+    def id(self) -> bytes:
+        """Return its permanent name: its first claim, which is never reused."""
+        return (self.packing and self.packing.first) or self.claim
+
+    @property
+    def page_id(self) -> bytes:
+        """Return a name of its root page that is no secret; the id of a pack would name many."""
+        return self.root if self.packing is None else blake3(self.root_key).digest()
 
     @property
     def is_folder_metadata(self) -> bool:
@@ -88,6 +123,20 @@ class VersionEntry(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False
 
     def __repr__(self) -> str:
         return f"VersionEntry(key={self.key!r}, dot={self.dot!r}, lamport={self.lamport})"
+
+
+class PackedVersion(VersionEntry, frozen=True, array_like=True, gc=False):
+    """A version that lies in packs. Only while it is decoded may `packing` be missing."""
+
+    packing: Packing | None = None
+
+
+FIELDS: Final = len(VersionEntry.__struct_fields__)
+
+
+def unless_packed(version: PackedVersion) -> VersionEntry:
+    """Return a version that was just decoded in the form that it was written in."""
+    return version if version.packing else VersionEntry(*msgspec.structs.astuple(version)[:FIELDS])
 
 
 class RemovalEntry(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=False):
@@ -167,8 +216,17 @@ def read_entry(written: bytes) -> StoredEntry:
     if named.tag == _TAGS[0] and _read(_Kinded, written).kind not in _KINDS:
         return unknown
     known: Entry = _read(_KNOWN, written)
+    if isinstance(known, VersionEntry):
+        known = _read_packed(written) or known
     check_entry(known)
     return known if encode(known) == written else NewerEntry(named.key, named.dot, written, known)
+
+
+def _read_packed(written: bytes) -> VersionEntry | None:
+    try:
+        return unless_packed(_read(PackedVersion, written))
+    except FormatError:  # it has no further field, or one of another meaning
+        return None
 
 
 def _read(kind: type[T], written: bytes) -> T:

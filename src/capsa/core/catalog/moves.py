@@ -10,6 +10,7 @@ from msgspec import Struct
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import MOVED, REMOVES_MAX, Dot, VersionEntry
 from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.notes import shared_roots
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import Kind
@@ -150,6 +151,17 @@ def former_roots(view: KeyView, version: VersionEntry) -> list[BlockId]:
     mark = 0, _tag(version.root)
     dots = (dot for removal in view.removals for dot in removal.removes if dot != MOVED)
     return sorted({BlockId(dot.device) for dot in dots if (dot.sequence, dot.index) == mark})
+
+
+def is_shared(view: KeyView, version: VersionEntry) -> bool:
+    """Whether the cap of a packed version was handed out."""
+    return version.root in shared_roots(view.removals)
+
+
+def can_be_renewed(view: KeyView, version: VersionEntry) -> bool:
+    """Whether a version can get another cap and dot: not if it is shared, or the dot tells its place in the history."""
+    beside = view.metadata if version.is_folder_metadata else view.versions
+    return sum(one.lamport == version.lamport for one in beside) == 1 and not is_shared(view, version)
 
 
 def _tag(root: BlockId) -> int:

@@ -7,18 +7,18 @@ costs no new claim. In memory, a version and its note are one `DescribedVersion`
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from typing import Final
 
-from msgspec.structs import astuple
+from msgspec.structs import astuple, replace
 
-from capsa.core.catalog.entries import MOVED, Dot, RemovalEntry, VersionEntry
+from capsa.core.catalog.entries import FIELDS, MOVED, Dot, PackedVersion, Packing, RemovalEntry, VersionEntry
 from capsa.core.files.attributes import Attributes
-from capsa.core.ids import ID_SIZE, NodeId
+from capsa.core.ids import ID_SIZE, ClaimId, NodeId
 from capsa.errors import FormatError
 
 _MARK_SIZE: Final = 4
-"""Bytes of the root's id by which a note names its versions."""
+"""Bytes of the root's id, or of the key of a packed one, by which a note names its versions."""
 _START: Final = _MARK_SIZE + 2
 _CARRIED: Final = ID_SIZE - 1
 """Bytes in a dot, behind the one that keeps the dots in order."""
@@ -30,17 +30,37 @@ class DescribedVersion(VersionEntry, frozen=True, array_like=True, gc=False):
     """A version with its encoded `Attributes`."""
 
     attributes: bytes
-
-
-_FIELDS: Final = len(VersionEntry.__struct_fields__)
+    packing: Packing | None = None
 
 
 def describe(version: VersionEntry, attributes: bytes) -> VersionEntry:
     """Return a version with these encoded attributes; without any if they are empty."""
     if not attributes and not isinstance(version, DescribedVersion):
         return version
-    fields = astuple(version)[:_FIELDS]
-    return DescribedVersion(*fields, attributes) if attributes else VersionEntry(*fields)  # type: ignore[call-arg]
+    return _with(version, attributes, version.packing)
+
+
+def with_packing(version: VersionEntry, packing: Packing | None) -> VersionEntry:
+    """Return a version that has this place in its root's block."""
+    return _with(version, attributes_of(version), packing)
+
+
+def as_another(version: VersionEntry, key: str, claim: ClaimId, retain_until: int) -> VersionEntry:
+    """Return a new version, with an id of its own, that has the same bytes in the same place."""
+    if version.packing and version.packing.first:
+        version = with_packing(version, replace(version.packing, first=b""))
+    return replace(version, key=key, claim=claim, retain_until=retain_until)
+
+
+def _with(version: VersionEntry, attributes: bytes, packing: Packing | None) -> VersionEntry:
+    fields = astuple(version)[:FIELDS]
+    if attributes:
+        return DescribedVersion(*fields, attributes, packing)  # type: ignore[call-arg]
+    return PackedVersion(*fields, packing) if packing else VersionEntry(*fields)  # type: ignore[call-arg]
+
+
+def _mark(version: VersionEntry) -> bytes:
+    return (version.root_key if version.packing else version.root)[:_MARK_SIZE]
 
 
 def attributes_of(version: VersionEntry) -> bytes:
@@ -59,7 +79,7 @@ def read_attributes(version: VersionEntry) -> Attributes | None:
 def note_on(version: VersionEntry, dot: Dot, lamport: int) -> RemovalEntry:
     """Return the note with a version's attributes, named after a dot that may name another entry."""
     attributes = attributes_of(version)
-    data = version.root[:_MARK_SIZE] + len(attributes).to_bytes(2, "big") + attributes
+    data = _mark(version) + len(attributes).to_bytes(2, "big") + attributes
     pieces = (data[start : start + _CARRIED].ljust(_CARRIED, b"\0") for start in range(0, len(data), _CARRIED))
     dots = tuple(Dot(NodeId(bytes((place,)) + piece), 0, 0) for place, piece in enumerate(pieces))
     return RemovalEntry(version.key, Dot(dot.device, dot.sequence, dot.index | _NOTES), lamport, dots)
@@ -80,9 +100,22 @@ def is_note(removal: RemovalEntry) -> bool:
 
 def with_notes(version: VersionEntry, notes: Iterable[RemovalEntry]) -> VersionEntry:
     """Return a version with the attributes in the first of some notes of its key that holds for it."""
-    mark = b"\0" + version.root[:_MARK_SIZE]
+    mark = b"\0" + _mark(version)
     for note in notes:
         if note.removes[0].device.startswith(mark):
             data = b"".join([dot.device[1:] for dot in note.removes])
             return describe(version, data[_START : _START + int.from_bytes(data[_MARK_SIZE:_START], "big")])
     return version
+
+
+def shared_roots(removals: Iterable[RemovalEntry]) -> set[bytes]:
+    """Return the packs with root pages of a key whose caps were handed out: each is noted as its own former root."""
+    dots = (dot for removal in removals for dot in removal.removes if not dot.sequence and dot != MOVED)
+    return {dot.device for dot in dots if dot.index == int.from_bytes(dot.device[:_MARK_SIZE], "big")}
+
+
+def unless_shared(version: VersionEntry, shared: Container[bytes]) -> VersionEntry:
+    """Return a version, which is not movable if its root is among the `shared` ones."""
+    if version.packing is None or version.root not in shared:
+        return version
+    return with_packing(version, replace(version.packing, movable=False))

@@ -2,7 +2,8 @@
 
 Pages are framed, padded and sealed as a file's pages are (`capsa.core.files.pages`), under a label of their own. A leaf
 holds entries; an inner page holds children, each with its first entry's place in the order, where it is and how to
-open it, its claim, and how many entries lie below.
+open it, its claim, and how many entries lie below. A *compact* page is compressed before that, and small: a change
+costs little.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Generator
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import Annotated, Final, TypeAlias, TypeVar, cast
+from typing import Annotated, Any, Final, TypeAlias, TypeVar, cast
 
 import msgspec
 from msgspec import Meta, Struct
@@ -18,17 +19,21 @@ from msgspec import Meta, Struct
 from capsa.core.catalog.entries import (
     Claim,
     Dot,
-    Entry,
     NewerEntry,
     Order,
+    PackedVersion,
+    RemovalEntry,
     StoredEntry,
     check_entry,
     encode_entry,
     order_of,
     read_entry,
+    unless_packed,
 )
-from capsa.core.encryption import seal, unseal
-from capsa.core.files.pages import Id, Key, decode_page, encode_page
+from capsa.core.compression import Compressor, decompress
+from capsa.core.encoding import decode, encode
+from capsa.core.encryption import SUITE_COMPRESSED, seal, unseal
+from capsa.core.files.pages import Id, Key, frame, unframe
 from capsa.core.ids import BlockId, Buffer, ClaimId, block_id
 from capsa.core.keys import Label
 from capsa.errors import FormatError
@@ -36,6 +41,8 @@ from capsa.errors import FormatError
 VERSION: Final = 1
 PAGE_SIZE_MAX: Final = 64 * 1024
 """Bytes of a page's plaintext; a writer may make smaller ones."""
+COMPACT_SIZE: Final = 12 * 1024
+"""What compact pages aim at, before they are compressed."""
 HEIGHT_MAX: Final = 8
 """Levels above the leaves. A million entries need two."""
 
@@ -113,7 +120,7 @@ Version: TypeAlias = Annotated[int, Meta(ge=VERSION, le=VERSION)]
 class _KnownLeaf(msgspec.Struct, frozen=True, array_like=True, tag=1):
     """A leaf without entries of later versions, as nearly all are."""
 
-    items: Annotated[tuple[Entry, ...], Meta(min_length=1)]
+    items: Annotated[tuple[PackedVersion | RemovalEntry, ...], Meta(min_length=1)]
 
 
 class _AnyLeaf(msgspec.Struct, frozen=True, array_like=True, tag=1):
@@ -136,6 +143,9 @@ class _AnyFrame(msgspec.Struct, frozen=True, array_like=True):
     page: _AnyLeaf
 
 
+_DECODER: Final = msgspec.msgpack.Decoder(_Frame)
+
+
 @dataclass(frozen=True, slots=True)
 class NewPage:
     """A sealed page, to be stored under a claim of its own."""
@@ -152,47 +162,62 @@ def page_size(items_size: int) -> int:
 
 def parse_page(padded: Buffer) -> Page:
     """Return the page in an unsealed block; `FormatError` if `seal_page` would not have sealed exactly this."""
-    try:
-        page = _parse_known(padded)
-    except FormatError as error:  # only now entry by entry, which takes far longer
-        page = _parse_any(padded, error)
+    return _parse(bytes(unframe(padded, PAGE_SIZE_MAX)))
+
+
+def _parse(encoded: bytes) -> Page:
+    page = _parse_known(encoded) or _parse_any(encoded)  # entry by entry, which takes far longer
     places = [item.first if isinstance(item, Child) else order_of(item) for item in page.items]
     if any(a >= b for a, b in pairwise(places)):
         raise FormatError("The entries of a catalog page are out of order.")
     return page
 
 
-def _parse_known(padded: Buffer) -> Page:
-    page = decode_page(_Frame, padded, size_max=PAGE_SIZE_MAX).page
-    if isinstance(page, Inner):
-        return page
-    for entry in page.items:
-        check_entry(entry)
-    return Leaf(page.items)
-
-
-def _parse_any(padded: Buffer, error: FormatError) -> Leaf:
-    """Parse a leaf that has entries of later versions; raise `error` if it is no leaf."""
+def _parse_known(encoded: bytes) -> Page | None:
+    """Parse a page that has nothing of later versions; None for any other."""
     try:
-        written = decode_page(_AnyFrame, padded, size_max=PAGE_SIZE_MAX).page.items
+        page: Page | _KnownLeaf = _DECODER.decode(encoded).page
+        if isinstance(page, _KnownLeaf):
+            entries = [unless_packed(one) if isinstance(one, PackedVersion) else one for one in page.items]
+            for entry in entries:
+                check_entry(entry)
+            page = Leaf(tuple(entries))
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, FormatError):
+        return None
+    return page if _encode_known(page) == encoded else None
+
+
+def _parse_any(encoded: bytes) -> Leaf:
+    """Parse a leaf that has entries of later versions."""
+    try:
+        written = decode(_AnyFrame, encoded, size_max=PAGE_SIZE_MAX).page.items
     except FormatError:
-        raise error from None
+        decode(_Frame, encoded, size_max=PAGE_SIZE_MAX)  # tells better what is wrong with an inner page
+        raise
     return Leaf(tuple(read_entry(bytes(entry)) for entry in written))
 
 
 def _encode(page: Page) -> bytes:
-    if isinstance(page, Inner):
-        return encode_page(_Frame(VERSION, page))
-    if any(isinstance(entry, NewerEntry) for entry in page.items):
-        return encode_page(_AnyFrame(VERSION, _AnyLeaf(tuple(msgspec.Raw(encode_entry(one)) for one in page.items))))
-    return encode_page(_Frame(VERSION, _KnownLeaf(cast(tuple[Entry, ...], page.items))))
+    if isinstance(page, Leaf) and any(isinstance(entry, NewerEntry) for entry in page.items):
+        return encode(_AnyFrame(VERSION, _AnyLeaf(tuple(msgspec.Raw(encode_entry(one)) for one in page.items))))
+    return _encode_known(page)
 
 
-def seal_page(page: Page, secret: bytes, claim: ClaimId) -> tuple[Child, NewPage]:
-    """Seal a page; return it as its parent refers to it, and its block. `secret` is the owner's convergence key."""
-    plaintext = _encode(page)
-    assert len(plaintext) <= PAGE_SIZE_MAX
-    block, key = seal(secret, Label.SEAL_CATALOG_PAGE, plaintext)
+def _encode_known(page: Page) -> bytes:
+    return encode(_Frame(VERSION, page if isinstance(page, Inner) else _KnownLeaf(cast(Any, page.items))))
+
+
+def seal_page(page: Page, secret: bytes, claim: ClaimId, compressor: Compressor | None = None) -> tuple[Child, NewPage]:
+    """Seal a page, with a `compressor` as a compact one; return it as its parent refers to it, and its block.
+
+    `secret` is the owner's convergence key.
+    """
+    encoded = _encode(page)
+    assert len(frame(b"")) + len(encoded) <= PAGE_SIZE_MAX
+    if compressor is not None and (compressed := compressor.shrink(encoded)) is not None:
+        block, key = seal(secret, Label.SEAL_CATALOG_PAGE, frame(compressed), SUITE_COMPRESSED)
+    else:
+        block, key = seal(secret, Label.SEAL_CATALOG_PAGE, frame(encoded))
     new = NewPage(block_id(block), block, claim)
     first_key, first_dot = page.first
     return Child(first_key, first_dot, PageRef(new.id, key, claim), page.entries), new
@@ -200,7 +225,10 @@ def seal_page(page: Page, secret: bytes, claim: ClaimId) -> tuple[Child, NewPage
 
 def open_page(ref: PageRef, block: Buffer) -> Page:
     """Decrypt a block that was checked against `ref.id`; `IntegrityError` if it does not open or is no page."""
-    return parse_page(unseal(ref.key, Label.SEAL_CATALOG_PAGE, block))
+    padded = unseal(ref.key, Label.SEAL_CATALOG_PAGE, block)
+    if block[0] != SUITE_COMPRESSED:
+        return parse_page(padded)
+    return _parse(decompress(unframe(padded, PAGE_SIZE_MAX), PAGE_SIZE_MAX - len(frame(b""))))
 
 
 def fetch_root(ref: PageRef) -> Steps[Page]:

@@ -11,6 +11,7 @@ from msgspec import Struct
 from capsa.core.catalog.entries import Entry, NewerEntry, Order, StoredEntry, VersionEntry, check_entry, order_of
 from capsa.core.catalog.notes import as_entries
 from capsa.core.catalog.pages import (
+    COMPACT_SIZE,
     PAGE_SIZE_MAX,
     Child,
     Inner,
@@ -26,6 +27,7 @@ from capsa.core.catalog.pages import (
     places_in,
     seal_page,
 )
+from capsa.core.compression import Compressor
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import ClaimId
 from capsa.errors import IntegrityError
@@ -59,16 +61,18 @@ def insert(
     secret: bytes,
     new_claim: Callable[[], ClaimId],
     page_size_max: int = PAGE_SIZE_MAX,
+    compact: bool = False,
 ) -> Steps[Update]:
     """Add entries, in any order, to the tree at `root` (None when empty); each page is asked for at most once.
 
     `taken` are entries of other trees, which are taken over as they are. Entries that are there already are left out,
     so a repeat changes nothing. `secret` is the owner's convergence key; `new_claim` gives each new page a claim id of
-    its own; pages aim at `page_size_max` bytes. Raises `IntegrityError` if a dot under the same key names something
-    else already, or if a page is not what it should be; `FormatError` on an entry that no reader would take.
+    its own; pages aim at `page_size_max` bytes, unless they are `compact`. Raises `IntegrityError` if a dot under the
+    same key names something else already, or if a page is not what it should be; `FormatError` on an entry that no
+    reader would take.
     """
     assert PAGE_SIZE_MIN <= page_size_max <= PAGE_SIZE_MAX
-    writer = _Writer(secret, new_claim, page_size_max)
+    writer = _Writer(secret, new_claim, COMPACT_SIZE if compact else page_size_max, Compressor() if compact else None)
     entries = [one for entry in entries for one in (as_entries(entry) if isinstance(entry, VersionEntry) else (entry,))]
     for entry in entries:
         check_entry(decode(type(entry), encode(entry), size_max=PAGE_SIZE_MAX))  # checks the limits of its fields
@@ -87,7 +91,10 @@ def insert(
 class _Writer:
     """One insertion: the pages that it wrote, and those that they replace."""
 
-    def __init__(self, secret: bytes, new_claim: Callable[[], ClaimId], page_size_max: int) -> None:
+    def __init__(
+        self, secret: bytes, new_claim: Callable[[], ClaimId], page_size_max: int, compressor: Compressor | None
+    ) -> None:
+        self._compressor = compressor
         self._secret = secret
         self._new_claim = new_claim
         self._page_size_max = page_size_max
@@ -134,7 +141,7 @@ class _Writer:
         return [self._write(Inner(height, tuple(group))) for group in groups]
 
     def _write(self, page: Page) -> Child:
-        child, new = seal_page(page, self._secret, self._new_claim())
+        child, new = seal_page(page, self._secret, self._new_claim(), self._compressor)
         self._pages.append(new)
         return child
 

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from msgspec import Struct
 
 from capsa.core.catalog.entries import MOVED, Dot, Entry, NewerEntry, RemovalEntry, StoredEntry, VersionEntry
-from capsa.core.catalog.notes import is_note, with_notes
+from capsa.core.catalog.notes import is_note, shared_roots, unless_shared, with_notes
 from capsa.core.catalog.pages import PageRef, Steps
 from capsa.core.catalog.scan import Cursor, KeyRange
 from capsa.core.encoding import encode
@@ -62,6 +62,8 @@ class KeyView(Struct, frozen=True):
         if notes := sorted(filter(is_note, removals), key=_age, reverse=True):
             removals.difference_update(notes)
             versions = {with_notes(version, notes) for version in versions}
+        if removals and (shared := shared_roots(removals)):
+            versions = {unless_shared(version, shared) for version in versions}
         ended = {dot for removal in removals for dot in removal.removes}
         # Only a fork gives one dot to two versions; their bytes then keep the order the same everywhere.
         newest_first = sorted(versions, key=_age, reverse=True)

@@ -11,7 +11,7 @@ from msgspec import Meta
 
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain
 from capsa.core.catalog.folds import FOLDS_MAX, Fold
-from capsa.core.control import catalog, claims, copies, members, status
+from capsa.core.control import catalog, claims, copies, members, packs, status
 from capsa.core.control.status import Away
 from capsa.core.copies import grades
 from capsa.core.copies.departure import Leave, LeaveReply
@@ -536,6 +536,10 @@ _REPLIES: Replies = {
     status.Balance: status.BalanceReply,
     status.Probe: status.Probed,
     status.FindRoads: status.RoadsFound,
+    packs.TellForms: packs.Forms,
+    packs.FindPieces: packs.PiecesFound,
+    packs.NotePieces: Done,
+    packs.ForgetPieces: Done,
     TellChain: ChainReply,
     ChangeChain: Done,
     Leave: LeaveReply,

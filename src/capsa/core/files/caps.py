@@ -12,16 +12,24 @@ from capsa.core.text.armour import SCHEME_CAP, armour, has_scheme, unarmour
 from capsa.errors import UsageError
 
 CAP_VERSION: Final = 1
-_CAP_SIZE: Final = 1 + ID_SIZE + KEY_SIZE
+_PACKED_VERSION: Final = 2
+_PLACE: Final = 1 + ID_SIZE + KEY_SIZE
+_NUMBER_SIZE: Final = 4
+_SIZES: Final = {CAP_VERSION: _PLACE, _PACKED_VERSION: _PLACE + 2 * _NUMBER_SIZE}
 _READ_SIZE_MAX: Final = 1024
 """Bytes of a cap that are decoded: more than ours has, to tell a later version's from a mistyped one."""
 
 
 class Cap(Struct, frozen=True, gc=False):
-    """The right to read one file; its representation shows the public half only."""
+    """The right to read one file; its representation shows the public half only.
+
+    If the block `root` is a pack, the root page is the piece of `stored` bytes at `offset`.
+    """
 
     root: BlockId
     key: bytes
+    offset: int = 0
+    stored: int = 0
 
     def __repr__(self) -> str:
         return f"Cap(root={format_block_id(self.root)})"
@@ -30,7 +38,10 @@ class Cap(Struct, frozen=True, gc=False):
 def format_cap(cap: Cap) -> str:
     """Return the text of a cap. It is a secret: keep it out of argv, request lines and logs."""
     assert len(cap.root) == ID_SIZE and len(cap.key) == KEY_SIZE
-    return armour(SCHEME_CAP, bytes((CAP_VERSION,)) + cap.root + cap.key)
+    if not cap.stored:
+        return armour(SCHEME_CAP, bytes((CAP_VERSION,)) + cap.root + cap.key)
+    place = cap.offset.to_bytes(_NUMBER_SIZE, "big") + cap.stored.to_bytes(_NUMBER_SIZE, "big")
+    return armour(SCHEME_CAP, bytes((_PACKED_VERSION,)) + cap.root + cap.key + place)
 
 
 def looks_like_cap(text: str) -> bool:
@@ -41,11 +52,12 @@ def looks_like_cap(text: str) -> bool:
 def parse_cap(text: str) -> Cap:
     """Return the cap in a text, which may have other text around it.
 
-    Raises `UsageError` unless there is exactly one, complete and of this version.
+    Raises `UsageError` unless there is exactly one, complete and of a known version.
     """
     data = unarmour(SCHEME_CAP, text, size_max=_READ_SIZE_MAX)
-    if data[:1] != bytes((CAP_VERSION,)):
+    if not data or data[0] not in _SIZES:
         raise UsageError("This cap is of an unknown version.", "It needs a newer capsa: update this one.")
-    if len(data) != _CAP_SIZE:
+    offset, stored = (int.from_bytes(data[at : at + _NUMBER_SIZE], "big") for at in (_PLACE, _PLACE + _NUMBER_SIZE))
+    if len(data) != _SIZES[data[0]] or (data[0] == _PACKED_VERSION and not stored):
         raise UsageError("This cap has the wrong length.", "Copy all of it again.")
-    return Cap(root=BlockId(data[1 : 1 + ID_SIZE]), key=data[1 + ID_SIZE :])
+    return Cap(BlockId(data[1 : 1 + ID_SIZE]), data[1 + ID_SIZE : _PLACE], offset, stored)

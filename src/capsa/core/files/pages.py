@@ -3,6 +3,7 @@
 A page's plaintext is the length of its canonical encoding (4 bytes, big-endian), the encoding, and the zeros
 that pad the whole to its Padmé length. The writer in `capsa.core.files.tree` makes exactly one tree of a file under a
 secret. Readers also take the trees of later writers: with chunks of other lengths, and with further fields.
+The pages of a packed file are pieces (`capsa.core.files.packs`), without length and padding.
 
 The root has a digest of the whole file, because AES-GCM does not commit to its key: one ciphertext can open under two.
 """
@@ -16,16 +17,19 @@ from typing import Annotated, Final, TypeAlias, TypeVar
 import msgspec
 from blake3 import blake3
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 
 from capsa.core.encoding import decode, encode
-from capsa.core.encryption import unpad
+from capsa.core.encryption import BLOCK_SIZE_MAX, unpad
 from capsa.core.files.filenames import has_spelling
 from capsa.core.files.names import CONTROLS
 from capsa.core.ids import BlockId, Buffer
 from capsa.errors import FormatError
 
 ROOT_VERSION: Final = 1
+PACKED_VERSION: Final = 2
 CODEC_PLAIN: Final = 0
+CODEC_PIECE: Final = 1
 CHUNK_SIZE: Final = 1024 * 1024
 CHUNK_SIZE_MIN: Final = 1024
 CHUNK_SIZE_MAX: Final = 2 * 1024 * 1024
@@ -53,9 +57,11 @@ _PREFIX_SIZE: Final = 4
 _MEDIA_TYPE: Final = re.compile(r"[a-z0-9][a-z0-9!#$&^_.+-]{0,126}/[a-z0-9][a-z0-9!#$&^_.+-]{0,126}")
 
 P = TypeVar("P", bound=msgspec.Struct)
+R = TypeVar("R", bound="Root")
 Id: TypeAlias = Annotated[BlockId, Meta(min_length=32, max_length=32)]
 Key: TypeAlias = Annotated[bytes, Meta(min_length=32, max_length=32)]
 Size: TypeAlias = Annotated[int, Meta(ge=0, le=2**63 - 1)]
+WithinBlock: TypeAlias = Annotated[int, Meta(ge=0, le=BLOCK_SIZE_MAX)]
 
 
 class Shape(Struct, frozen=True):
@@ -64,6 +70,18 @@ class Shape(Struct, frozen=True):
     chunk_size: int = CHUNK_SIZE
     fanout: int = FANOUT
     inline_max: int = INLINE_SIZE_MAX
+    pack_size: int = 2 * 1024 * 1024
+    cut_size: int = 128 * 1024
+    """What the chunks of packed files aim at, from 256 bytes on."""
+
+    @property
+    def cut_size_max(self) -> int:
+        return 4 * self.cut_size
+
+    @property
+    def pack_size_min(self) -> int:
+        """Return the least size of the last pack of a put."""
+        return self.pack_size // 128
 
 
 DEFAULT_SHAPE: Final = Shape()
@@ -89,7 +107,22 @@ class BlockRef(msgspec.Struct, frozen=True, array_like=True):
         return f"Entry(id={self.id.hex()}, length={self.length}, codec={self.codec})"
 
 
+class PieceRef(BlockRef, frozen=True, array_like=True):
+    """A chunk or a page that is the piece of `stored` bytes at `offset` in the pack `id`, which has `pack_size` bytes.
+
+    `digest` is the BLAKE3 of a chunk's plain bytes. As a page is stored, it leaves out id and size of its own pack, and
+    the digest of a file's only chunk.
+    """
+
+    id: Annotated[BlockId, Meta(max_length=32)]
+    offset: WithinBlock = 0
+    stored: WithinBlock = 0
+    pack_size: WithinBlock = 0
+    digest: Annotated[bytes, Meta(max_length=32)] = b""
+
+
 Entries: TypeAlias = Annotated[tuple[BlockRef, ...], Meta(max_length=FANOUT)]
+Pieces: TypeAlias = Annotated[tuple[PieceRef, ...], Meta(max_length=FANOUT)]
 Height: TypeAlias = Annotated[int, Meta(ge=0, le=HEIGHT_MAX)]
 
 
@@ -98,6 +131,12 @@ class Page(msgspec.Struct, frozen=True, array_like=True):
 
     height: Height
     entries: Entries
+
+
+class PackedPage(Page, frozen=True, array_like=True):
+    """An inner page of a packed file."""
+
+    entries: Pieces
 
 
 _KINDS: Final = frozenset(Kind)
@@ -125,6 +164,12 @@ class Root(msgspec.Struct, frozen=True, array_like=True):
         return f"Root(kind={self.kind.name}, size={self.size}, height={self.height})"
 
 
+class PackedRoot(Root, frozen=True, array_like=True):
+    """The root page of a packed file. Even a small one may have a chunk, which other versions can share."""
+
+    entries: Pieces
+
+
 class _Versioned(msgspec.Struct, array_like=True):
     """The first field of a root, in every version."""
 
@@ -143,12 +188,17 @@ def nearest_mtime(mtime_ns: int) -> int:
 
 
 def encode_page(page: msgspec.Struct) -> bytes:
-    """Return the plaintext of a page, to be padded and sealed; for catalog pages too."""
-    encoded = encode(page)
+    """Return the plaintext of a page, to be padded and sealed."""
+    return frame(encode(page))
+
+
+def frame(encoded: bytes) -> bytes:
+    """Put the length before the bytes of a page; for catalog pages too."""
     return len(encoded).to_bytes(_PREFIX_SIZE, "big") + encoded
 
 
-def _unframe(padded: Buffer, size_max: int) -> memoryview:
+def unframe(padded: Buffer, size_max: int) -> memoryview:
+    """Return what was framed and padded; `FormatError` if that is malformed, or longer than `size_max`."""
     view = memoryview(padded)
     if not _PREFIX_SIZE <= len(view) <= size_max:
         raise FormatError("A page has an invalid length.")
@@ -163,7 +213,7 @@ def decode_page(kind: type[P], padded: Buffer, *, size_max: int = PAGE_SIZE_MAX,
 
     This checks only the form; `parse_root` and `parse_page` also check the fields of a file's pages.
     """
-    return decode(kind, _unframe(padded, size_max), size_max=size_max, grows=grows)
+    return decode(kind, unframe(padded, size_max), size_max=size_max, grows=grows)
 
 
 def parse_root(padded: Buffer, shape: Shape = DEFAULT_SHAPE) -> Root:
@@ -172,14 +222,48 @@ def parse_root(padded: Buffer, shape: Shape = DEFAULT_SHAPE) -> Root:
     The chunk size is the root's own; of `shape`, only the fan-out and the inline limit count. Further fields are
     ignored.
     """
-    encoded = _unframe(padded, PAGE_SIZE_MAX)
-    version = _peek(_Versioned, encoded).version
-    if version != ROOT_VERSION:
-        raise FormatError(f"A file is stored in the unknown version {version}.", _UPDATE)
-    kind = _peek(_Kinded, encoded).kind
-    if kind not in _KINDS:
-        raise FormatError(f"A file is of the unknown kind {kind}.", _UPDATE)
-    root = decode(Root, encoded, size_max=PAGE_SIZE_MAX, grows=True)
+    return _check_root(_decode_root(Root, ROOT_VERSION, unframe(padded, PAGE_SIZE_MAX)), shape)
+
+
+def parse_packed_root(encoded: Buffer, pack: BlockId, pack_size: int, shape: Shape = DEFAULT_SHAPE) -> PackedRoot:
+    """Return the root page that is a piece of this pack; raises as `parse_root`."""
+    root = _decode_root(PackedRoot, PACKED_VERSION, encoded)
+    if root.entries:
+        only = root.digest if len(root.entries) == 1 else b""
+        root = replace(root, entries=_completed(root.entries, root.height, pack, pack_size, only))
+    return _check_root(root, shape)
+
+
+def _completed(entries: Pieces, height: int, pack: BlockId, pack_size: int, digest: bytes = b"") -> Pieces:
+    """Return the entries of a page in this pack with all that it leaves out."""
+    whole = tuple(
+        replace(one, id=one.id or pack, pack_size=one.pack_size if one.id else pack_size, digest=one.digest or digest)
+        for one in entries
+    )
+    for one in whole:
+        if len(one.id) != len(pack) or one.offset + one.stored > one.pack_size or not (height or len(one.digest) == 32):
+            raise FormatError("A page names a piece that cannot exist.")
+    return whole
+
+
+def _decode_root(form: type[R], version: int, encoded: Buffer) -> R:
+    try:
+        root = decode(form, encoded, size_max=PAGE_SIZE_MAX, grows=True)
+    except FormatError:
+        _check_version(_peek(_Versioned, encoded).version, version)
+        if (kind := _peek(_Kinded, encoded).kind) not in _KINDS:
+            raise FormatError(f"A file is of the unknown kind {kind}.", _UPDATE) from None
+        raise
+    _check_version(root.version, version)
+    return root
+
+
+def _check_version(found: int, expected: int) -> None:
+    if found != expected:
+        raise FormatError(f"A file is stored in the unknown version {found}.", _UPDATE) from None
+
+
+def _check_root(root: R, shape: Shape) -> R:
     check_name(root.name)
     check_media_type(root.media_type)
     if root.chunk_size & (root.chunk_size - 1):
@@ -200,8 +284,12 @@ def _peek(kind: type[P], encoded: Buffer) -> P:
 
 
 def parse_page(padded: Buffer, parent: BlockRef, height: int, root: Root, shape: Shape = DEFAULT_SHAPE) -> Page:
-    """Return the inner page of `height` that `parent` names, in an unsealed block; raises as `parse_root`."""
-    page = decode_page(Page, padded, grows=True)
+    """Return the inner page of `height` that `parent` names, in an unsealed block or piece; as `parse_root`."""
+    if isinstance(parent, PieceRef):
+        packed = decode(PackedPage, padded, size_max=PAGE_SIZE_MAX, grows=True)
+        page = Page(packed.height, _completed(packed.entries, height, parent.id, parent.pack_size))
+    else:
+        page = decode_page(Page, padded, grows=True)
     if page.height != height:
         raise FormatError("An inner page has the wrong height.")
     _check_entries(page.entries, parent.length, root.chunk_size, height, shape)
@@ -260,7 +348,7 @@ def height_of(size: int, shape: Shape) -> int:
 def _check_content(root: Root, shape: Shape) -> None:
     if root.link_target:
         raise FormatError("A file has a link target.")
-    if root.size <= shape.inline_max:
+    if not root.entries if isinstance(root, PackedRoot) else root.size <= shape.inline_max:
         if len(root.inline) != root.size or root.entries or root.height:
             raise FormatError("A small file is not stored in its root page.")
         if blake3(root.inline).digest() != root.digest:
@@ -286,7 +374,7 @@ def _check_entries(entries: tuple[BlockRef, ...], size: int, chunk_size: int, he
     if len(entries) > shape.fanout:
         raise FormatError("A page has too many entries.")
     for entry in entries:
-        if entry.codec != CODEC_PLAIN:
+        if entry.codec != (CODEC_PIECE if isinstance(entry, PieceRef) else CODEC_PLAIN):
             raise FormatError(f"A file is stored with the unknown codec {entry.codec}.", _UPDATE)
         if not 0 < entry.length <= full:
             raise FormatError("A chunk or page has an invalid length.")

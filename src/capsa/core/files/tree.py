@@ -6,6 +6,9 @@ full page of entries, is as low as it can be. Memory is bounded by fan-out times
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+from typing import Generic, TypeVar
+
 import msgspec
 from blake3 import blake3
 from msgspec import Struct
@@ -34,6 +37,8 @@ from capsa.core.keys import Label
 
 _EMPTY_DIGEST = blake3(b"").digest()
 
+E = TypeVar("E")
+
 
 class Metadata(msgspec.Struct, frozen=True):
     """The fields of a root page that describe a file besides its content; `mode` is cut to the permission bits."""
@@ -46,6 +51,15 @@ class Metadata(msgspec.Struct, frozen=True):
     def __post_init__(self) -> None:
         check_name(self.name)
         check_media_type(self.media_type)
+
+    @classmethod
+    def of(cls, root: Root) -> Metadata:
+        """Return what a root page says."""
+        return cls(root.name, root.media_type, root.mtime_ns, root.mode)
+
+    def as_stored(self) -> Metadata:
+        """Return it as a root page will say it."""
+        return msgspec.structs.replace(self, mode=self.mode & MODE_MAX)
 
 
 class SealedPage(msgspec.Struct, frozen=True):
@@ -116,6 +130,36 @@ def _root(
     )
 
 
+class Levels(Generic[E]):
+    """The entries of a tree that wait for their pages, by height; a full list waits for one more entry."""
+
+    def __init__(self, write: Callable[[int, Sequence[E]], E], fanout: int) -> None:
+        """`write` makes the page of a height, and returns its entry."""
+        self._write = write
+        self._fanout = fanout
+        self._levels: list[list[E]] = [[]]
+
+    def append(self, entry: E, height: int = 0) -> None:
+        """Add the next entry, and write the pages that this completes, lowest first."""
+        if height == len(self._levels):
+            self._levels.append([])
+        if len(self._levels[height]) == self._fanout:
+            self._flush(height)
+        self._levels[height].append(entry)
+
+    def finish(self) -> tuple[int, tuple[E, ...]]:
+        """Write the open pages below the root; return its height and its entries."""
+        height = 0
+        while height < len(self._levels) - 1:
+            self._flush(height)
+            height += 1
+        return height, tuple(self._levels[height])
+
+    def _flush(self, height: int) -> None:
+        entries, self._levels[height] = self._levels[height], []
+        self.append(self._write(height, entries), height + 1)
+
+
 class TreeBuilder:
     """Takes the entries of a file's chunks in order and hands back each page as soon as it can be sealed."""
 
@@ -123,8 +167,8 @@ class TreeBuilder:
         self._secret = secret
         self._shape = shape
         self._size = 0
-        self._levels: list[list[BlockRef]] = [[]]
-        """Entries that wait for their page, by height; a full list waits for one more entry."""
+        self._levels = Levels(self._seal, shape.fanout)
+        self._pages: list[SealedPage] = []
 
     @property
     def size(self) -> int:
@@ -140,37 +184,24 @@ class TreeBuilder:
         assert 0 < entry.length <= self._shape.chunk_size
         height_of(self._size + entry.length, self._shape)
         self._size += entry.length
-        pages: list[SealedPage] = []
-        self._append(0, entry, pages)
-        return pages
+        self._levels.append(entry)
+        return self._take_pages()
 
     def finish(self, metadata: Metadata, digest: bytes) -> tuple[Root, list[SealedPage]]:
         """Return the root, for the caller to seal, and the pages below it that were still open, lowest first."""
         assert self._size > self._shape.inline_max, "a small file lies inside its root page"
-        pages: list[SealedPage] = []
-        height = 0
-        while height < len(self._levels) - 1:
-            self._flush(height, pages)
-            height += 1
+        height, entries = self._levels.finish()
         assert height == height_of(self._size, self._shape)
-        entries = tuple(self._levels[height])
         root = _root(Kind.FILE, metadata, self._shape, size=self._size, digest=digest, height=height, entries=entries)
-        return root, pages
+        return root, self._take_pages()
 
-    def _append(self, height: int, entry: BlockRef, pages: list[SealedPage]) -> None:
-        if height == len(self._levels):
-            self._levels.append([])
-        if len(self._levels[height]) == self._shape.fanout:
-            self._flush(height, pages)
-        self._levels[height].append(entry)
+    def _take_pages(self) -> list[SealedPage]:
+        pages, self._pages = self._pages, []
+        return pages
 
-    def _flush(self, height: int, pages: list[SealedPage]) -> None:
-        entries = tuple(self._levels[height])
-        self._levels[height] = []
-        page = seal_page(self._secret, Page(height, entries))
-        pages.append(page)
-        length = sum(entry.length for entry in entries)
-        self._append(height + 1, BlockRef(page.id, page.key, length, CODEC_PLAIN), pages)
+    def _seal(self, height: int, entries: Sequence[BlockRef]) -> BlockRef:
+        self._pages.append(page := seal_page(self._secret, Page(height, tuple(entries))))
+        return BlockRef(page.id, page.key, sum(entry.length for entry in entries), CODEC_PLAIN)
 
 
 class WantedPage(Struct, frozen=True):

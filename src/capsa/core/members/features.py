@@ -24,7 +24,10 @@ SUCCESSION: Final = "succession"
 SECRETS: Final = "secrets"
 """Takes a new secret of the network (`capsa.core.members.secrets`)."""
 
-FEATURES: Final = (GROWTH, SUCCESSION, SECRETS)
+PACKS: Final = "packs"
+"""Reads packed files (`capsa.core.files.packs`) and compact pages of catalogs."""
+
+FEATURES: Final = (GROWTH, SUCCESSION, SECRETS, PACKS)
 """All newer formats that this version can read."""
 
 REPAIR: Final = "repair"

@@ -29,6 +29,7 @@ from capsa.core.catalog.pages import (
     seal_page,
 )
 from capsa.core.catalog.scan import KeyRange
+from capsa.core.compression import Compressor
 from capsa.core.encoding import encode
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
 from capsa.core.files.names import KEY_SIZE_MAX
@@ -36,7 +37,8 @@ from capsa.core.files.pages import Kind
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 
 _CUTS: Final = 128
-"""One item in so many ends a page."""
+_COMPACT_CUTS: Final = 32
+"""One item in so many ends a page. Where a larger page ends, a compact one does, too."""
 _CHILD_SIZE_MAX: Final = KEY_SIZE_MAX + 256
 _ENTRY_SIZE_MAX: Final = KEY_SIZE_MAX + 1024
 _NOTE_SIZE_MAX: Final = KEY_SIZE_MAX + ATTRIBUTES_SIZE_MAX * 4 // 3
@@ -46,19 +48,18 @@ UNCLAIMED: Final = ClaimId(bytes(CLAIM_ID_SIZE))
 """In place of the claim on a version whose blocks could not all be found out: the next snapshot tries it again."""
 
 
-def ends_leaf(key: str) -> bool:
-    """Whether a leaf ends behind this key."""
-    return zlib.crc32(key.encode()) % _CUTS == 0
-
-
 class ListingWriter:
     """Writes a listing from its versions in order. Leaves of an older one can be taken over as they are."""
 
-    def __init__(self, secret: bytes, new_claim: Callable[[], ClaimId], known: Mapping[bytes, PageRef]) -> None:
+    def __init__(
+        self, secret: bytes, new_claim: Callable[[], ClaimId], known: Mapping[bytes, PageRef], *, compact: bool = False
+    ) -> None:
         """Seal pages with the owner's convergence key; `known` are pages of the older listing by the ids of blocks."""
         self._secret = secret
         self._new_claim = new_claim
         self._known = known
+        self._cuts = _COMPACT_CUTS if compact else _CUTS
+        self._compressor = Compressor() if compact else None
         self._entries: list[Entry] = []
         self._size = 0
         self._ends = False
@@ -71,6 +72,10 @@ class ListingWriter:
         """Whether the next version begins a leaf, so that a leaf of the older listing can follow."""
         return not self._entries or self._ends
 
+    def ends_leaf(self, key: str) -> bool:
+        """Whether a leaf ends behind this key."""
+        return zlib.crc32(key.encode()) % self._cuts == 0
+
     def add(self, entry: VersionEntry) -> None:
         """Add a version; its key and dot are behind those of the one before."""
         entries = as_entries(entry)
@@ -81,7 +86,7 @@ class ListingWriter:
             self._close_leaf()
         self._entries += entries
         self._size += sum(len(encode(one)) for one in entries)
-        self._ends = ends_leaf(entry.key)
+        self._ends = self.ends_leaf(entry.key)
 
     def take_over(self, leaf: Child) -> None:
         """Add a leaf of the older listing; only `at_cut`."""
@@ -122,7 +127,7 @@ class ListingWriter:
             self._close_inner(row, height)
         row.open.append(child)
         row.size += size
-        if len(row.open) > 1 and child.page.id[-1] % _CUTS == 0:
+        if len(row.open) > 1 and child.page.id[-1] % self._cuts == 0:
             self._close_inner(row, height)
 
     def _close_inner(self, row: _Row, height: int) -> None:
@@ -134,7 +139,7 @@ class ListingWriter:
         self._add_child(self._write(Inner(height + 1, tuple(children))), height + 1)
 
     def _write(self, page: Page) -> Child:
-        child, new = seal_page(page, self._secret, self._new_claim())
+        child, new = seal_page(page, self._secret, self._new_claim(), self._compressor)
         known = self._known.get(new.id)
         if known is not None:
             return Child(child.key, child.dot, known, child.entries)

@@ -61,7 +61,7 @@ class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
     @classmethod
     def parse(cls, content: Buffer) -> SnapshotRecord:
         """Read the content of such a file; raises `FormatError`."""
-        for kind in (FolderSnapshotRecord, InheritedRecord):
+        for kind in (RepackedRecord, FolderSnapshotRecord, InheritedRecord):
             try:
                 return decode(kind, content, size_max=INLINE_SIZE_MAX, grows=True)
             except FormatError:
@@ -88,6 +88,13 @@ class FolderSnapshotRecord(InheritedRecord, frozen=True, array_like=True, kw_onl
     """A snapshot that shows what a `run` over a folder found. Its `maker` may be `device` itself."""
 
     run: RunRecord
+
+
+class RepackedRecord(InheritedRecord, frozen=True, array_like=True, kw_only=True):
+    """A snapshot that was written anew, since its files moved to other packs. Its id is still its `first` batch."""
+
+    run: RunRecord | None
+    first: Annotated[bytes, Meta(min_length=BATCH_SIZE, max_length=BATCH_SIZE)]
 
 
 def was_forgotten(maker: bytes, removals: Sequence[RemovalEntry], devices: Container[bytes]) -> bool:

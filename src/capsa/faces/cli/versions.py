@@ -27,7 +27,7 @@ _NAMED_MAX: Final = 3
 
 
 def file_as_json(version: VersionEntry, copies: VersionCopies | None = None) -> dict[str, object]:
-    """Return the fields of a `File` that `ls` and `info` print: those up to `copies`."""
+    """Return the fields of a `File` that `ls` and `info` print: all but `offloaded` and `version`."""
     fields = asdict(file_of(version, copies, with_id=False))
     del fields["offloaded"], fields["version"]
     return fields

@@ -27,6 +27,7 @@ from capsa.node.control.grades import GradeHandlers
 from capsa.node.control.keyring import KeyringHandlers
 from capsa.node.control.last_copies import LastCopyHandlers
 from capsa.node.control.members import MemberHandlers
+from capsa.node.control.packs import PackHandlers
 from capsa.node.control.puts import PutHandlers
 from capsa.node.control.status import StatusHandlers
 from capsa.node.control.verification import Verifier
@@ -99,6 +100,7 @@ class CommandHandlers(Component):
             **KeyringHandlers(context).handlers,
             **LastCopyHandlers(context, peers, replication).handlers,
             **MemberHandlers(context, peers).handlers,
+            **PackHandlers(context, peers).handlers,
             **GradeHandlers(context, peers, replication, maintenance, self._catalog).handlers,
             **StatusHandlers(context, peers, replication, maintenance, self._departure).handlers,
             **Verifier(context, peers, replication).handlers,

@@ -43,6 +43,7 @@ PURPOSES: Final = {
         "rm": "remove files and free their space",
         "offload": "free this disk of files that other nodes keep",
         "bin": "list or restore removed files, or free their space now",
+        "compact": "get back the space of removed files that lie in packs",
         "meant": "say that removing or changing most files was meant",
         "wait": "wait until all copies exist",
         "verify": "check that all copies exist",

@@ -36,7 +36,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         usage = await measure(context, options.prefix, options.depth)
     costs = {
         name: getattr(usage, name)
-        for name in ("here", "elsewhere", "missing", "binned", "removed", "removed_until", "bin_days")
+        for name in ("here", "elsewhere", "missing", "binned", "removed", "removed_until", "bin_days", "compactable")
     }
     screen.document(
         {
@@ -74,6 +74,8 @@ def _as_lines(usage: DiskUsage) -> list[str]:
         lines.append(
             f"At the others, the space of removed files returns after {count_of(usage.bin_days, 'day')} or more."
         )
+    if usage.compactable:
+        lines.append(f"'capsa compact' would free {show_size(usage.compactable)}, and the copies of that.")
     if usage.binned:
         lines.append(f"'capsa bin empty' would free {show_size(usage.binned)} on this computer.")
     return lines

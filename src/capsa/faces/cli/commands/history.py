@@ -53,6 +53,7 @@ def _as_json(version: Version, copies: VersionCopies) -> Json:
         "media_type": file.media_type,
         "mtime": file.mtime,
         "cap": file.cap,
+        "movable": file.movable,
         "blocks": copies.version.blocks,
         "copies": copies_of(copies),
         "retain_until": file.retain_until,

@@ -65,6 +65,8 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.result(f"  stored from {one_line(name)}")
     if version.retain_until:
         screen.result(f"  retained until {show_retention(version)}")
+    if fields["movable"]:
+        screen.result("  movable: its cap may end, unless 'capsa share' gave it")
     blocks, durable = count_of(proof.blocks, "block"), count_of(copies.durable, "copy", "copies")
     each = "each " if proof.blocks > 1 else ""
     screen.result(f"  {blocks}, {each}in {durable} or more; {copies.wanted} wanted{show_offline(copies, '; ')}")

@@ -1,0 +1,132 @@
+"""Get space back from packs that are mostly dead: now, or after a backup when that is worth it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.create import snapshot_service
+from capsa.api.snapshots.notes import HomeNotes
+from capsa.client.copies.offload import ask_room
+from capsa.client.members import ask_forms
+from capsa.client.packs.compactor import Compactor
+from capsa.client.packs.survey import Rules, Survey
+from capsa.client.publications.publisher import read_publications
+from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.core.control.commands import Done
+from capsa.core.control.packs import ForgetPieces
+from capsa.core.control.status import Peers, PeersReply
+from capsa.core.files.pack_usage import Rewrite
+from capsa.core.files.pages import DEFAULT_SHAPE
+from capsa.core.publications import combine
+
+_MOVED_MAX: Final = 256 * 1024 * 1024
+"""Bytes that one round moves, which bounds its memory."""
+_UNASKED_SHARE: Final = 20
+"""Unasked, at most one byte in so many of all that lives is moved at a time, or else one round."""
+_ENTRY_SIZE: Final = 300
+"""About the bytes that are sent for each version of a snapshot that is written anew."""
+_FREED_MIN: Final = 1024 * 1024
+_PAUSE_SECONDS: Final = 7 * 86400
+_NOTE: Final = "compacted"
+
+
+class Compaction(Struct, frozen=True):
+    """The owner's `packs`, their `size`, and how many bytes of that are `alive`: versions or snapshots need them.
+
+    So many were `rewritten`, or would be. That `moved` bytes, and `freed` others in each copy, once the bin is emptied.
+    """
+
+    packs: int
+    size: int
+    alive: int
+    rewritten: int = 0
+    moved: int = 0
+    freed: int = 0
+
+
+async def preview_compaction(connection: HomeConnection, *, puts: bool = False) -> Compaction:
+    """Return what `compact` would do if there is room for it."""
+    survey = await _survey(connection, puts=puts)
+    return _summary(survey, [survey.usage.choose(_alive(survey), DEFAULT_SHAPE)])
+
+
+async def compact(
+    connection: HomeConnection, *, puts: bool = False, progress: Progress = ignore_progress
+) -> Compaction:
+    """Rewrite the packs that are less than half alive, as far as the nodes have room; with `puts`, end their caps.
+
+    Raises `IncompleteError` while the catalog has gaps, `UnreachableError` if the new packs would have fewer copies.
+    """
+    return await _compact(connection, puts=puts, asked=True, progress=progress)
+
+
+async def compact_if_due(connection: HomeConnection) -> None:
+    """Compact once a week, within a budget, and if that frees much more than it sends; raises as `compact`."""
+    notes, now = HomeNotes(connection.home.root), int(connection.clock.now())
+    last = int.from_bytes(notes.read(_NOTE), "big")
+    if last and abs(now - last) < _PAUSE_SECONDS:
+        return
+    notes.write(_NOTE, now.to_bytes(8, "big"))  # first: an attempt that fails must not be repeated every hour
+    if last:
+        await _compact(connection, puts=False, asked=False, progress=ignore_progress)
+
+
+async def _compact(connection: HomeConnection, *, puts: bool, asked: bool, progress: Progress) -> Compaction:
+    done: list[Rewrite] = []
+    async with snapshot_service(connection) as snapshots:
+        first = survey = await _survey(connection, puts=puts)
+        may_pack = (await ask_forms(connection.link)).for_owner
+        left = _alive(first) if asked else max(_MOVED_MAX, _alive(first) // _UNASKED_SHARE)
+        while may_pack and (budget := min(left, _MOVED_MAX, await _room(connection))) > 0:
+            rewrite = survey.usage.choose(budget, DEFAULT_SHAPE)
+            rewritten = _ENTRY_SIZE * sum(count for series, count in survey.entries.items() if series in rewrite.series)
+            is_repeat = any(rewrite.packs & earlier.packs for earlier in done)
+            if is_repeat or rewrite.freed < (1 if asked else _FREED_MIN + 2 * rewritten):
+                break
+            (await connection.contents()).check_whole("No space can be freed now")
+            await Compactor(connection.files(), snapshots, rewrite, progress).run(survey)
+            done.append(rewrite)
+            if 2 * rewrite.moved < budget:  # these were all
+                break
+            left, survey = left - rewrite.moved, await _survey(connection, puts=puts)
+    if may_pack:  # rows of dead pieces go with all others; the next put learns what lives from the catalog
+        await connection.link.ask(ForgetPieces(4 * first.usage.pieces + 100_000), Done)
+    return _summary(first, done)
+
+
+async def _survey(connection: HomeConnection, *, puts: bool) -> Survey:
+    link = connection.link
+    published = combine(await read_publications(link, connection.home.network, own=True)).folders
+    rules = Rules(connection.clock.now(), [folder.key for folder in published], puts)
+    survey = Survey(link, await connection.contents(), rules, DEFAULT_SHAPE)
+    await survey.measure()
+    return survey
+
+
+async def _room(connection: HomeConnection) -> int:
+    """Return the bytes that may be written: the old packs stay in the bins, so half of the free space at most."""
+    others = [one for one in (await connection.link.ask(Peers(), PeersReply)).nodes if one.capacity]
+    others = [one for one in others if one.node != connection.home.node]
+    room = await ask_room(connection.link)
+    free = [room.room if room else 0]
+    if others and (copies := min(connection.facts.copies, len(others))):
+        free.append(sum(one.free for one in others) // copies)
+    return min(free) // 2
+
+
+def _alive(survey: Survey) -> int:
+    return sum(use.alive for use in survey.usage.packs.values())
+
+
+def _summary(survey: Survey, rewrites: list[Rewrite]) -> Compaction:
+    return Compaction(
+        packs=len(survey.usage.packs),
+        size=sum(use.size for use in survey.usage.packs.values()),
+        alive=_alive(survey),
+        rewritten=sum(len(one.packs) for one in rewrites),
+        moved=sum(one.moved for one in rewrites),
+        freed=sum(one.freed for one in rewrites),
+    )

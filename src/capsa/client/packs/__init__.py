@@ -1,0 +1,6 @@
+"""Packs: `writer` stores files in them, with the `index` of what is there already, and an `outbox` for full ones.
+
+`survey` finds those that are mostly dead, and `compactor` moves what lives in them.
+
+May use, of the packages beside it: `catalog`, `copies`, `files`, `puts`, `snapshots`.
+"""

@@ -1,0 +1,183 @@
+"""Move what lives in mostly dead packs into new ones, and let go of the old.
+
+A moved version gets a new claim on all its packs, and only when that has its copies does a new entry replace the old
+one; then snapshots are written anew in the same way. Nothing deletes a pack: it goes with its last claim, by way of the
+bin. So at every moment, all that any entry names is claimed. Chunks are not compressed again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Collection, Sequence
+from functools import partial
+from typing import Final, cast
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.client.catalog.recorder import CatalogTransaction, Replaced
+from capsa.client.files.blocks import entries_of
+from capsa.client.packs.index import PieceIndex
+from capsa.client.packs.outbox import Outbox, PackClaim
+from capsa.client.packs.survey import Need, Series, Survey
+from capsa.client.puts.file_writer import Files
+from capsa.client.puts.jobs import Progress, StoragePolicy
+from capsa.client.snapshots.maker import SnapshotService
+from capsa.core.catalog.entries import MOVED, Dot, Entry, Packing, RemovalEntry, VersionEntry
+from capsa.core.catalog.moves import can_be_renewed
+from capsa.core.catalog.notes import attributes_of, describe, with_packing
+from capsa.core.copies.redundancy import Redundancy
+from capsa.core.files.chunks import open_root
+from capsa.core.files.pack_usage import Rewrite
+from capsa.core.files.packer import Content, PackedTree, Packer, Piece
+from capsa.core.files.packs import cut_out, unseal_piece
+from capsa.core.files.pages import Kind, PackedRoot, PieceRef
+from capsa.core.files.tree import Metadata, WantedChunk
+from capsa.core.ids import BlockId, ClaimId
+from capsa.core.keys import ENTROPY_SIZE, Label
+from capsa.errors import UnreachableError
+from capsa.runtime import flat_task_group
+
+_VERSIONS_MAX: Final = 1000
+"""Versions that are recorded together."""
+
+
+class _Move(Struct, frozen=True):
+    """A version on its way: its new claim, and its new root page."""
+
+    need: Need
+    claim: PackClaim
+    root: Piece
+
+
+class Compactor:
+    """Carries out one `Rewrite`. The caller lets only one command of a home do so, or change snapshots, at a time."""
+
+    def __init__(self, files: Files, snapshots: SnapshotService, rewrite: Rewrite, progress: Progress) -> None:
+        self._recorder = files.recorder
+        self._link = files.recorder.link
+        self._files = files
+        self._snapshots = snapshots
+        self._rewrite = rewrite
+        self._progress = progress
+        self._index = PieceIndex(self._link, files.recorder.owner, files.entropy, files.shape)
+        self._packers: dict[tuple[int, bool], Packer] = {}
+        self._copied: dict[tuple[Packer, BlockId, int], Piece] = {}
+        """The new pieces, by the places of the old ones: files that shared one go on doing so."""
+        self._moved: dict[Dot, VersionEntry] = {}
+        self._claims: list[ClaimId] = []
+
+    async def run(self, survey: Survey) -> None:
+        """Move all that the survey finds in the packs; raises `UnreachableError` if that would cost copies.
+
+        After any error, or a crash, each version and each snapshot is whole in its old packs or in its new ones.
+        """
+        try:
+            async for needs in _in_batches(survey.users_of(self._rewrite.packs)):
+                await self._move(needs)
+            if self._moved and self._rewrite.series:
+                await self._snapshots.follow(self._moved, cast(Collection[Series], self._rewrite.series))
+        finally:  # all that no entry of the catalog has got: snapshots have claims of their own
+            await self._recorder.signer.give_up(self._claims)
+
+    async def _move(self, needs: Sequence[Need]) -> None:
+        claims = await self._files.journal.open_again([(one.version.key, one.version.claim) for one in needs])
+        self._claims += claims
+        async with flat_task_group() as group:
+            outbox = Outbox(self._link, self._index, group, spread=True)
+            moves = [await self._copy(need, claim, outbox) for need, claim in zip(needs, claims, strict=True)]
+            for packer in self._packers.values():
+                packer.finish()
+                await outbox.send(packer)
+        items = [move.claim.take_item() for move in moves]
+        after = max(move.claim.parts for move in moves)
+        counts = await self._recorder.signer.commit_all([item for item, _ in items], number=after)
+        for move, durable in zip(moves, counts, strict=True):
+            if min(durable, move.claim.durable) < min(move.need.durable, Redundancy(move.need.version.copies).wanted):
+                raise UnreachableError(
+                    "Too few nodes take new copies now, so the old packs stay.",
+                    "Run the command again when more nodes are online and have room.",
+                )
+        new = {move.need.version.dot: _moved(move, blocks) for move, (_, blocks) in zip(moves, items, strict=True)}
+        listed = [move.need.version for move in moves if move.need.series is None]
+        recorded = await self._recorder.transact(partial(_record, listed, new)) if listed else {}
+        self._moved |= new | recorded
+        await self._index.note(row for one in new.values() for row in self._index.rows_of(one))
+
+    async def _copy(self, need: Need, claim_id: ClaimId, outbox: Outbox) -> _Move:
+        """Write the pages of a version anew, and those of its chunks that lie in the old packs."""
+        version, shape = need.version, self._files.shape
+        packer = self._packer(version)
+        claim = PackClaim(self._recorder.signer, outbox, claim_id, StoragePolicy(version.copies), wait=True)
+        root = open_root(version.cap, await self._link.fetch(version.root), shape)
+        assert isinstance(root, PackedRoot)
+        if not root.entries:
+            claim.add([piece := packer.add_root(Metadata.of(root), Content.of(root))])
+            claim.add_new(piece)
+            await outbox.send(packer)
+            self._progress(piece.stored)
+            return _Move(need, claim, piece)
+        tree = PackedTree(packer)
+        async for one in entries_of(version.cap, self._link.fetch, shape):
+            if isinstance(one, WantedChunk) and isinstance(one.entry, PieceRef):
+                tree.add(await self._chunk(one.entry, packer, claim, is_named=version.size > shape.inline_max))
+                await claim.add_tree(tree, packer)
+                await claim.claim_above()
+        piece = tree.finish(Metadata.of(root), root.digest)
+        await claim.add_tree(tree, packer)
+        return _Move(need, claim, piece)
+
+    async def _chunk(self, ref: PieceRef, packer: Packer, claim: PackClaim, *, is_named: bool) -> Piece:
+        """Return where a chunk lies from now on."""
+        if ref.id not in self._rewrite.packs:
+            return Piece.of(ref)
+        if (piece := self._copied.get((packer, ref.id, ref.offset))) is None:
+            sealed = cut_out(await self._link.fetch(ref.id, ref.pack_size), ref.offset, ref.stored)
+            piece = packer.add_content(unseal_piece(ref.key, Label.SEAL_PACKED_CHUNK, *sealed), ref.length, ref.digest)
+            self._copied[packer, ref.id, ref.offset] = piece
+            claim.add_new(piece, self._index.chunk_name(ref.digest) if is_named else b"")
+            self._progress(piece.stored)
+        return piece
+
+    def _packer(self, version: VersionEntry) -> Packer:
+        if (group := (version.copies, version.kind is Kind.FILE)) not in self._packers:
+            secret, seed = self._recorder.owner.keys.convergence, self._files.entropy.take(ENTROPY_SIZE)
+            self._packers[group] = Packer(secret, seed, self._files.shape)
+        return self._packers[group]
+
+
+async def _in_batches(needs: AsyncIterator[Need]) -> AsyncIterator[list[Need]]:
+    """Yield versions in the order of their packs, so that each is read once."""
+    found = sorted([need async for need in needs], key=lambda need: (need.version.root, need.version.cap.offset))
+    for start in range(0, len(found), _VERSIONS_MAX):
+        yield found[start : start + _VERSIONS_MAX]
+
+
+def _moved(move: _Move, blocks: int) -> VersionEntry:
+    """Return a version in its new place, under its old dot."""
+    old, root = move.need.version, move.root
+    movable, first = old.packing is not None and old.packing.movable, old.id if move.need.series is None else b""
+    new = replace(old, root=root.pack.id, root_key=root.key, claim=move.claim.id, blocks=blocks)
+    return with_packing(new, Packing(root.offset, root.stored, root.pack.size, move.claim.size, movable, first))
+
+
+async def _record(
+    old: Sequence[VersionEntry], new: dict[Dot, VersionEntry], transaction: CatalogTransaction
+) -> dict[Dot, VersionEntry]:
+    """Replace those versions that are still there, each in its place in its key's history; return the new entries."""
+    views = await transaction.before.look_up_all(version.key for version in old)
+    entries, replaced, recorded = list[Entry](), list[Replaced](), dict[Dot, VersionEntry]()
+    for version in old:
+        view, entry = views[version.key], new[version.dot]
+        there = (*view.versions, *view.metadata)
+        if done := [one for one in there if one.claim == entry.claim]:  # the node went away before it could answer
+            recorded[version.dot] = done[0]
+        elif (now := next((one for one in there if one.dot == version.dot), None)) and can_be_renewed(view, now):
+            recorded[now.dot] = entry = describe(replace(entry, dot=transaction.dot(len(entries))), attributes_of(now))
+            entries += [
+                entry,
+                RemovalEntry(now.key, transaction.dot(len(entries) + 1), transaction.lamport, (MOVED, now.dot)),
+            ]
+            replaced.append(Replaced(now.claim, entry.claim))
+    if entries:
+        await transaction.publish(entries, superseded=replaced)
+    return recorded

@@ -1,0 +1,179 @@
+"""The index of pieces: where a chunk or a small file with a certain digest is stored already, by any computer.
+
+The home's node keeps it, and can read none of it. It only gives hints: it may be deleted or outdated at any time, a
+pack is claimed before it is relied on, and reading needs no index. What it lacks is learnt from the catalog.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final, TypeAlias
+
+import msgspec
+from blake3 import blake3
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from capsa.client.batches import abatched
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.current import Owner
+from capsa.client.files.blocks import entries_of, unless_unreadable
+from capsa.client.link import HomeLink
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import RemovalEntry, VersionEntry
+from capsa.core.catalog.pages import Inner, Leaf, PageRef, fetch_root
+from capsa.core.control.commands import Done
+from capsa.core.control.packs import PIECE_NAME_SIZE, FindPieces, NotePieces, PiecesFound
+from capsa.core.files.caps import Cap
+from capsa.core.files.names import last_part
+from capsa.core.files.packer import Pack, Piece
+from capsa.core.files.pages import Kind, PieceRef, Shape
+from capsa.core.files.tree import WantedChunk
+from capsa.core.ids import BlockId
+from capsa.core.keys import Label, derive
+from capsa.core.messages import LIST_MAX
+from capsa.runtime import Entropy
+
+TWIN_SIZE_MIN: Final = 256
+"""Smaller files are not looked up: their rows would take as much room as they do."""
+_SIMILAR_PACKS: Final = 8
+"""Few files are larger than so many packs: two of about one size may well be versions of each other."""
+_NONCE_SIZE: Final = 12
+_NOTHING: Final = Piece(Pack(), b"", 0, 0)
+_PLACE: Final = msgspec.msgpack.Decoder(tuple[bytes, int, bytes, int, int])
+
+Row: TypeAlias = tuple[bytes, Piece]
+"""A name, and the chunk or root page that it stands for; the root of a file that is not packed is `stored` as 0."""
+
+
+class PieceIndex:
+    """Reads and writes the index through the home's node."""
+
+    def __init__(self, link: HomeLink, owner: Owner, entropy: Entropy, shape: Shape) -> None:
+        self._link = link
+        self._device = owner.device
+        self._entropy = entropy
+        self._shape = shape
+        self._name_key = derive(owner.keys.catalog, Label.PIECE_NAME)
+        self._cipher = AESGCM(derive(owner.keys.catalog, Label.PIECE_PLACE))
+        self._learnt: list[Row] = []
+
+    # --- names
+
+    def chunk_name(self, digest: bytes) -> bytes:
+        """Return the name of the chunk with this digest."""
+        return self._name(b"c" + digest)
+
+    def file_name(self, digest: bytes) -> bytes:
+        """Return the name of the root page of a small file with this digest."""
+        return self._name(b"f" + digest)
+
+    def kin_names(self, key: str, size: int, mtime_ns: int) -> list[bytes]:
+        """Return the names of the roots of large files that may have the same chunks as one that was not read yet.
+
+        The first two stand for files that are probably equal to it.
+        """
+        hints = [f"t{size} {mtime_ns}", f"n{size} {last_part(key)}", f"s{size}"]
+        if size >= _SIMILAR_PACKS * self._shape.pack_size:
+            hints += [f"l{last_part(key)}", f"b{size.bit_length()} {size >> size.bit_length() - 3}"]
+        return [self._name(hint.encode()) for hint in hints]
+
+    def _name(self, subject: bytes) -> bytes:
+        return blake3(subject, key=self._name_key).digest(PIECE_NAME_SIZE)
+
+    # --- rows
+
+    async def find(self, names: Iterable[bytes]) -> dict[bytes, Piece]:
+        """Return what is known of these names. A piece comes without its length and digest."""
+        found: dict[bytes, Piece] = {}
+        for some in batched(dict.fromkeys(names), LIST_MAX):
+            reply = await self._link.ask(FindPieces(tuple(some)), PiecesFound)
+            for name, value in zip(some, reply.values, strict=True):
+                if len(value) > _NONCE_SIZE and (piece := self._open(name, value)) is not None:
+                    found[name] = piece
+        return found
+
+    async def note(self, rows: Iterable[Row]) -> None:
+        """Remember pieces whose packs are sealed, in place of what their names stood for."""
+        for some in batched(rows, LIST_MAX):
+            random = self._entropy.take(_NONCE_SIZE * len(some))
+            values = [self._seal(*row, random[_NONCE_SIZE * at :][:_NONCE_SIZE]) for at, row in enumerate(some)]
+            await self._link.ask(NotePieces(tuple(name for name, _ in some), tuple(values)), Done)
+
+    def _seal(self, name: bytes, piece: Piece, nonce: bytes) -> bytes:
+        place = msgspec.msgpack.encode((piece.pack.id, piece.pack.size, piece.key, piece.offset, piece.stored))
+        return nonce + self._cipher.encrypt(nonce, place, name)
+
+    def _open(self, name: bytes, value: bytes) -> Piece | None:
+        try:
+            pack, size, *rest = _PLACE.decode(self._cipher.decrypt(value[:_NONCE_SIZE], value[_NONCE_SIZE:], name))
+        except (InvalidTag, msgspec.DecodeError):
+            return None
+        return Piece(Pack(BlockId(pack), size), *rest)  # type: ignore[arg-type]
+
+    # --- learning
+
+    def rows_of(self, version: VersionEntry) -> list[Row]:
+        """Return the rows by which a version is found."""
+        if version.kind is not Kind.FILE or version.is_snapshot or version.size < TWIN_SIZE_MIN:
+            return []
+        cap = version.cap
+        root = Piece(
+            Pack(cap.root, version.packing.pack_size if version.packing else 0), cap.key, cap.offset, cap.stored
+        )
+        if version.size <= self._shape.inline_max:
+            return [(self.file_name(version.digest), root)]
+        names = self.kin_names(version.key, version.size, version.mtime_ns)
+        return [(name, root) for name in (names if cap.stored else names[:2])]
+
+    def learnt_row(self, cap: Cap) -> Row:
+        """Return the row which says that the chunks of a packed file are in the index."""
+        return self._name(b"k" + cap.root + cap.key), _NOTHING
+
+    async def learn_chunks(self, cap: Cap) -> None:
+        """Add the chunks of a packed file, once, as far as its pages can be had."""
+        done = self.learnt_row(cap)
+        if await self.find([done[0]]):
+            return
+        with unless_unreadable():
+            async for some in abatched(entries_of(cap, self._link.fetch, self._shape), LIST_MAX):
+                chunks = [one.entry for one in some if isinstance(one, WantedChunk)]
+                pieces = [Piece.of(chunk) for chunk in chunks if isinstance(chunk, PieceRef)]
+                await self.note((self.chunk_name(piece.digest), piece) for piece in pieces)
+            await self.note([done])
+
+    async def learn(self, contents: Contents) -> None:
+        """Add the versions that other computers stored since the last call; this one's, too, if the index is new.
+
+        The chunks of the others' files are learnt only when a file seems related: their pages may have to be fetched.
+        """
+        own = self._name(b"own")
+        has_own = bool(await self.find([own]))
+        for device, root in contents.roots.items():
+            if root is not None and (device != self._device or not has_own):
+                with unless_unreadable():
+                    await self._learn_pages(contents, [root])
+        await self.note([*self._learnt, *(() if has_own else [(own, _NOTHING)])])
+        self._learnt.clear()
+
+    async def _learn_pages(self, contents: Contents, refs: Sequence[PageRef]) -> None:
+        names = [self._name(b"p" + ref.id) for ref in refs]
+        known = await self.find(names)
+        for name, ref in zip(names, refs, strict=True):
+            if name in known:
+                continue
+            if isinstance(page := await contents.drive(fetch_root(ref)), Inner):
+                await self._learn_pages(contents, [child.page for child in page.items])
+            else:
+                await self._learn_leaf(page)
+            self._learnt.append((name, _NOTHING))
+            if len(self._learnt) >= LIST_MAX:
+                await self.note(self._learnt)
+                self._learnt.clear()
+
+    async def _learn_leaf(self, leaf: Leaf) -> None:
+        ended = {dot for one in leaf.items if isinstance(one, RemovalEntry) for dot in one.removes}
+        for version in (one for one in leaf.items if isinstance(one, VersionEntry) and one.dot not in ended):
+            self._learnt += self.rows_of(version)
+            if version.packing and version.size > self._shape.inline_max and version.dot.device == self._device:
+                await self.learn_chunks(version.cap)

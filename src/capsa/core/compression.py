@@ -1,0 +1,63 @@
+"""Compress bytes into one zstd frame, and decompress such a frame within a bound.
+
+Versions of zstd compress differently. So nothing may be derived from plain bytes that must be the same for equal
+compressed ones, such as a key.
+"""
+
+from __future__ import annotations
+
+import sys
+from typing import Final
+
+from capsa.core.ids import Buffer
+from capsa.errors import FormatError
+
+if sys.version_info >= (3, 14):
+    from compression import zstd
+else:
+    from backports import zstd
+
+_LEVEL: Final = 3
+_SHORT_LEVEL: Final = 5
+_SHORT_SIZE_MAX: Final = 64 * 1024
+"""Short texts are worth twice the time, for 5 % less: most of a small file's time goes elsewhere."""
+_WINDOW_LOG_MAX: Final = 21
+"""A frame may ask for a window of 2 MiB."""
+_SAVED_PERCENT_MIN: Final = 3
+_SAMPLE_SIZE: Final = 4096
+_SAMPLES: Final = 3
+
+
+class Compressor:
+    """Compresses many texts with the same memory; for one thread at a time."""
+
+    def __init__(self) -> None:
+        self._long, self._short = zstd.ZstdCompressor(_LEVEL), zstd.ZstdCompressor(_SHORT_LEVEL)
+
+    def shrink(self, plain: Buffer) -> bytes | None:
+        """Return the frame of some bytes; None if it would save too little."""
+        if len(plain) > 4 * _SAMPLES * _SAMPLE_SIZE and not self.may_shrink(plain):
+            return None
+        compressor = self._short if len(plain) <= _SHORT_SIZE_MAX else self._long
+        frame = compressor.compress(plain, zstd.ZstdCompressor.FLUSH_FRAME)
+        return frame if 100 * len(frame) <= (100 - _SAVED_PERCENT_MIN) * len(plain) else None
+
+    def may_shrink(self, plain: Buffer) -> bool:
+        """Whether samples of some bytes shrink. They lie apart from the beginning, where media have their headers."""
+        step, view = len(plain) // (_SAMPLES + 1), memoryview(plain)
+        size = min(step, _SAMPLE_SIZE)
+        return self.shrink(b"".join(view[step * place :][:size] for place in range(1, _SAMPLES + 1))) is not None
+
+
+def decompress(frame: Buffer, size_max: int) -> bytes:
+    """Return the bytes of exactly one frame; `FormatError` if it is malformed, or they are more than `size_max`."""
+    decompressor = zstd.ZstdDecompressor(options={zstd.DecompressionParameter.window_log_max: _WINDOW_LOG_MAX})
+    try:
+        plain = decompressor.decompress(frame, max_length=size_max + 1)
+    except zstd.ZstdError:
+        raise FormatError("Compressed data is malformed.") from None
+    if len(plain) > size_max:
+        raise FormatError("Compressed data is longer than it may be.")
+    if not decompressor.eof or decompressor.unused_data:
+        raise FormatError("Compressed data is not one whole frame.")
+    return plain

@@ -1,0 +1,86 @@
+"""Add up how much of each pack is still needed, and choose the packs that are worth rewriting."""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect_left
+from collections.abc import Hashable
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.files.pages import Shape
+from capsa.core.ids import BlockId
+
+_ALIVE_PERCENT_MAX: Final = 50
+"""Below this a pack is rewritten. Over a year, room is then 1.4 times the live data, for 0.85 times more traffic."""
+_FILLER_PERCENT: Final = 4
+_SHORT_PACKS: Final = 2
+"""A rewrite ends with a short pack of files, and one of folders."""
+
+
+class PackUse:
+    """What is needed of a pack of `size` bytes, and the `series` of snapshots that need some of it.
+
+    It is `pinned` by anything that may not move: rewriting it would then free nothing.
+    """
+
+    __slots__ = ("_offsets", "alive", "pinned", "series", "size")
+
+    def __init__(self, size: int) -> None:
+        self.size = size
+        self.alive = 0
+        self.pinned = False
+        self.series: tuple[Hashable, ...] = ()
+        self._offsets = array("I")
+
+    def add_piece(self, offset: int, stored: int) -> bool:
+        """Count a piece, unless it was counted before; return whether it is new."""
+        place = bisect_left(self._offsets, offset)
+        if place < len(self._offsets) and self._offsets[place] == offset:
+            return False
+        self._offsets.insert(place, offset)
+        self.alive = min(self.size, self.alive + stored)
+        return True
+
+    def add_user(self, series: Hashable | None, *, movable: bool) -> None:
+        """Note who needs some of it: a series of snapshots, or else the catalog."""
+        self.pinned |= not movable
+        if series is not None and series not in self.series:
+            self.series += (series,)
+
+
+class Rewrite(Struct, frozen=True):
+    """Packs to rewrite, the bytes of them that are `moved` and `freed`, and the `series` of snapshots that follow."""
+
+    packs: frozenset[BlockId] = frozenset()
+    moved: int = 0
+    freed: int = 0
+    series: frozenset[Hashable] = frozenset()
+
+
+class PackUsage:
+    """The use of all packs of an owner."""
+
+    def __init__(self) -> None:
+        self.packs: dict[BlockId, PackUse] = {}
+        self.pieces = 0
+
+    def add(self, pack: BlockId, size: int, offset: int, stored: int) -> PackUse:
+        """Count a piece in a pack of this size; return the pack's use."""
+        use = self.packs.get(pack) or self.packs.setdefault(pack, PackUse(size))
+        self.pieces += use.add_piece(offset, stored)
+        return use
+
+    def choose(self, moved_max: int, shape: Shape) -> Rewrite:
+        """Return the emptiest packs, as many as can be rewritten with so many bytes; none if that frees nothing."""
+        sparse = [one for one in self.packs.items() if 100 * one[1].alive < _ALIVE_PERCENT_MAX * one[1].size]
+        chosen: dict[BlockId, PackUse] = {}
+        moved = 0
+        for pack, use in sorted(sparse, key=lambda one: one[1].alive / one[1].size):
+            if not use.pinned and moved + use.alive <= moved_max:
+                chosen[pack], moved = use, moved + use.alive
+        taken = moved + moved * _FILLER_PERCENT // 100 + _SHORT_PACKS * shape.pack_size_min
+        if (freed := sum(use.size for use in chosen.values()) - taken) <= 0:
+            return Rewrite()
+        return Rewrite(frozenset(chosen), moved, freed, frozenset(one for use in chosen.values() for one in use.series))

@@ -1,0 +1,219 @@
+"""Fill packs with the chunks and pages of files. Nothing here does I/O, and all is for one thread at a time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Final
+
+from blake3 import blake3
+from msgspec import Struct
+
+from capsa.core.compression import Compressor
+from capsa.core.encoding import encode
+from capsa.core.encryption import PACK_MARK, TAG_SIZE, padme
+from capsa.core.files.caps import Cap
+from capsa.core.files.packs import COMPRESSED, HEADER_SIZE, NONCE_SIZE, PLAIN, key_of, seal_piece
+from capsa.core.files.pages import (
+    CODEC_PIECE,
+    MODE_MAX,
+    PACKED_VERSION,
+    Kind,
+    PackedPage,
+    PackedRoot,
+    PieceRef,
+    Shape,
+)
+from capsa.core.files.tree import Levels, Metadata
+from capsa.core.ids import BlockId, Buffer, block_id
+from capsa.core.keys import Label, derive
+
+_NO_ID: Final = BlockId(b"")
+_COMPRESSED_SIZE_MIN: Final = 256
+"""Shorter pages consist mostly of keys and digests."""
+
+
+class Pack:
+    """A pack that pieces lie in. Its `id` and `size` are known once it is sealed."""
+
+    __slots__ = ("id", "size")
+
+    def __init__(self, block: BlockId = _NO_ID, size: int = 0) -> None:
+        self.id = block
+        self.size = size
+
+
+class Piece(Struct, frozen=True):
+    """A chunk or a page as its writer knows it; the fields are those of `PieceRef`."""
+
+    pack: Pack
+    key: bytes
+    offset: int
+    stored: int
+    length: int = 0
+    digest: bytes = b""
+
+    @classmethod
+    def of(cls, ref: PieceRef) -> Piece:
+        """Return a piece that was stored before."""
+        return cls(Pack(ref.id, ref.pack_size), ref.key, ref.offset, ref.stored, ref.length, ref.digest)
+
+    @property
+    def cap(self) -> Cap:
+        """Return the cap of the file whose root page this is, once its pack is sealed."""
+        assert self.pack.id
+        return Cap(self.pack.id, self.key, self.offset, self.stored)
+
+    def ref(self, *, with_digest: bool = True) -> PieceRef:
+        """Return its entry for a page in the open pack."""
+        pack, digest = self.pack, self.digest if with_digest else b""
+        return PieceRef(pack.id, self.key, self.length, CODEC_PIECE, self.offset, self.stored, pack.size, digest)
+
+    def __repr__(self) -> str:
+        return f"Piece(pack={self.pack.id.hex()}, offset={self.offset})"
+
+
+class Content(Struct, frozen=True):
+    """What a root page says of a file's content: it is `inline`, or in the tree of this `height` below `entries`."""
+
+    kind: Kind
+    size: int
+    digest: bytes
+    link_target: str = ""
+    inline: bytes = b""
+    height: int = 0
+    entries: Sequence[Piece] = ()
+
+    @classmethod
+    def of(cls, root: PackedRoot) -> Content:
+        """Return what a root page that was stored says."""
+        entries = [Piece.of(ref) for ref in root.entries]
+        return cls(root.kind, root.size, root.digest, root.link_target, root.inline, root.height, entries)
+
+
+class Packer:
+    """Appends pieces to the open pack, and seals that when the next one does not fit."""
+
+    def __init__(self, secret: bytes, seed: bytes, shape: Shape) -> None:
+        """Encrypt under the owner's convergence key. Nonces and filler derive from `seed`: 32 bytes, never reused."""
+        self.shape = shape
+        self._secret = secret
+        self._seed = derive(seed, Label.PACK_FILLER)
+        self._compressor = Compressor()
+        self._count = 0
+        self._sealed: list[tuple[Pack, bytearray]] = []
+        self._begin()
+
+    def _begin(self) -> None:
+        self._count += 1
+        self._stream = blake3(self._count.to_bytes(8, "big"), key=self._seed)
+        self._nonce = self._stream.digest(NONCE_SIZE)
+        self._open = Pack()
+        self._data = bytearray((PACK_MARK,)) + self._nonce
+
+    def may_name(self, piece: Piece) -> bool:
+        """Whether pages of this packer can name a piece: not one in another packer's open pack, which has no id."""
+        return bool(piece.pack.id) or piece.pack is self._open
+
+    def add_chunk(self, plain: Buffer, digest: bytes) -> Piece:
+        """Add a chunk with this BLAKE3 digest, compressed if that is worth it."""
+        return self.add_content(self._content(plain), len(plain), digest)
+
+    def add_content(self, content: bytes, length: int, digest: bytes) -> Piece:
+        """Add a chunk of `length` bytes as it was in another pack."""
+        if not self._fits(content):
+            self._seal(self.shape.pack_size)
+        return self._append(Label.SEAL_PACKED_CHUNK, content, length, digest)
+
+    def add_page(self, height: int, entries: Sequence[Piece]) -> Piece:
+        """Add an inner page."""
+        length = sum(entry.length for entry in entries)
+        return self._add_page(lambda: PackedPage(height, tuple(entry.ref() for entry in entries)), length)
+
+    def add_root(self, metadata: Metadata, content: Content) -> Piece:
+        """Add the root page of a file, a link or a folder."""
+        return self._add_page(partial(self._root, metadata, content), content.size)
+
+    def _root(self, metadata: Metadata, content: Content) -> PackedRoot:
+        return PackedRoot(
+            version=PACKED_VERSION,
+            kind=content.kind,
+            chunk_size=self.shape.cut_size_max,
+            size=content.size,
+            digest=content.digest,
+            name=metadata.name,
+            media_type=metadata.media_type,
+            mtime_ns=metadata.mtime_ns,
+            mode=metadata.mode & MODE_MAX,
+            link_target=content.link_target,
+            inline=content.inline,
+            height=content.height,
+            entries=tuple([entry.ref(with_digest=len(content.entries) > 1) for entry in content.entries]),
+        )
+
+    def _add_page(self, make: Callable[[], Struct], length: int) -> Piece:
+        """Add a page, which is made anew if it needs another pack: then the pieces in this one have an id."""
+        if not self._fits(content := self._content(encode(make()), _COMPRESSED_SIZE_MIN)):
+            self._seal(self.shape.pack_size)
+            content = self._content(encode(make()), _COMPRESSED_SIZE_MIN)
+        return self._append(Label.SEAL_PACKED_PAGE, content, length, b"")
+
+    def _content(self, plain: Buffer, size_min: int = 0) -> bytes:
+        frame = self._compressor.shrink(plain) if len(plain) >= size_min else None
+        return PLAIN + plain if frame is None else COMPRESSED + frame
+
+    def _fits(self, content: bytes) -> bool:
+        return len(self._data) == HEADER_SIZE or len(self._data) + len(content) + TAG_SIZE <= self.shape.pack_size
+
+    def _append(self, label: Label, content: bytes, length: int, digest: bytes) -> Piece:
+        key, offset = key_of(self._secret, label, content), len(self._data)
+        self._data += seal_piece(key, label, self._nonce, content)
+        return Piece(self._open, key, offset, len(self._data) - offset, length, digest)
+
+    def finish(self) -> None:
+        """Seal the open pack, unless it is empty; it is as long as Padmé asks."""
+        if len(self._data) > HEADER_SIZE:
+            self._seal(max(padme(len(self._data)), self.shape.pack_size_min))
+
+    def _seal(self, size: int) -> None:
+        self._data += self._stream.digest(max(0, size - len(self._data)), seek=NONCE_SIZE)
+        self._open.id, self._open.size = block_id(self._data), len(self._data)
+        self._sealed.append((self._open, self._data))
+        self._begin()
+
+    def take_sealed(self) -> list[tuple[Pack, bytearray]]:
+        """Return the packs that were sealed since the last call, with their bytes."""
+        sealed, self._sealed = self._sealed, []
+        return sealed
+
+
+class PackedTree:
+    """Takes the chunks of one file in order, and adds its pages to a packer."""
+
+    def __init__(self, packer: Packer) -> None:
+        self._packer = packer
+        self._levels = Levels(self._add_page, packer.shape.fanout)
+        self._pieces: list[Piece] = []
+        self.size = 0
+
+    def add(self, chunk: Piece) -> None:
+        """Add the next chunk, which may lie in any sealed pack, or in the packer's open one."""
+        self._pieces.append(chunk)
+        self.size += chunk.length
+        self._levels.append(chunk)
+
+    def finish(self, metadata: Metadata, digest: bytes) -> Piece:
+        """Add the remaining pages; return the root."""
+        height, entries = self._levels.finish()
+        root = self._packer.add_root(metadata, Content(Kind.FILE, self.size, digest, height=height, entries=entries))
+        self._pieces.append(root)
+        return root
+
+    def take_pieces(self) -> list[Piece]:
+        """Return the chunks and pages that were added since the last call."""
+        pieces, self._pieces = self._pieces, []
+        return pieces
+
+    def _add_page(self, height: int, entries: Sequence[Piece]) -> Piece:
+        self._pieces.append(page := self._packer.add_page(height, entries))
+        return page

@@ -1,0 +1,69 @@
+"""Packs: blocks that hold the chunks and pages of many files, each as a *piece* under a key of its own.
+
+A pack is a mark, a random nonce, pieces, and filler: nothing shows where a piece begins. A piece is the AEAD of a codec
+byte and the compressed or plain bytes. Its key derives from exactly these, so it never meets a second plaintext; the
+nonce makes equal pieces in two packs look different. `capsa.core.files.packer` writes packs.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import Final
+
+from blake3 import blake3
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from capsa.core.compression import decompress
+from capsa.core.encryption import TAG_SIZE, is_pack
+from capsa.core.ids import Buffer
+from capsa.core.keys import Label, length_prefixed
+from capsa.errors import FormatError, IntegrityError
+
+NONCE_SIZE: Final = 12
+HEADER_SIZE: Final = 1 + NONCE_SIZE
+PLAIN: Final = b"\0"
+COMPRESSED: Final = b"\1"
+"""What the content of a piece begins with."""
+
+
+@cache
+def _key_prefix(label: Label) -> bytes:
+    return length_prefixed(label.encode())
+
+
+def key_of(secret: bytes, label: Label, content: bytes) -> bytes:
+    """Return the key of a piece, given its content: the codec byte, and the bytes behind it."""
+    return blake3(_key_prefix(label), key=secret).update(content).digest()
+
+
+def seal_piece(key: bytes, label: Label, nonce: bytes, content: bytes) -> bytes:
+    """Encrypt a content under its `key_of`, for the pack with this nonce."""
+    return AESGCM(key).encrypt(nonce, content, label.encode())
+
+
+def cut_out(pack: Buffer, offset: int, stored: int) -> tuple[bytes, bytes]:
+    """Return the nonce of a pack, and a copy of one of its pieces; `FormatError` if none can lie there."""
+    if not is_pack(pack) or offset < HEADER_SIZE or stored <= TAG_SIZE or offset + stored > len(pack):
+        raise FormatError("A piece of a file does not lie within a pack.")
+    return bytes(pack[1:HEADER_SIZE]), bytes(pack[offset : offset + stored])
+
+
+def unseal_piece(key: bytes, label: Label, nonce: bytes, piece: bytes) -> bytes:
+    """Return the content of a piece, still compressed; `IntegrityError` if the key is wrong."""
+    try:
+        return AESGCM(key).decrypt(nonce, piece, label.encode())
+    except InvalidTag:
+        raise IntegrityError("A block cannot be decrypted with its key.") from None
+
+
+def expand(content: bytes, size_max: int) -> bytes:
+    """Return the plain bytes of a piece's content; `FormatError` if they are more than `size_max`, or unreadable."""
+    codec, rest = content[:1], memoryview(content)[1:]
+    if codec == COMPRESSED:
+        return decompress(rest, size_max)
+    if codec != PLAIN:
+        raise FormatError("A file is compressed in an unknown way.", "It needs a newer capsa: update this one.")
+    if len(rest) > size_max:
+        raise FormatError("A piece of a file is longer than it may be.")
+    return bytes(rest)

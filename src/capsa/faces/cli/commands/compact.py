@@ -1,0 +1,56 @@
+"""`compact`: get the space of removed files back from packs."""
+
+from __future__ import annotations
+
+import time
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from capsa.api.copies.compaction import Compaction, compact, preview_compaction
+from capsa.core.text.quantities import count_of, show_size
+from capsa.faces.cli.drawing.progress import Progress
+from capsa.faces.cli.options import add_keys
+from capsa.faces.cli.output import Screen
+from capsa.faces.cli.start import at_home
+
+EXPLANATION: Final = (
+    "Small files and the parts of large ones lie together in packs, and a pack stays as long as anything in it is "
+    "needed. This moves what is needed out of packs that are less than half in use; they then go to the bin. Backups "
+    "do so by themselves once a week. A file that is moved gets a new cap, so only what 'capsa backup' stored is "
+    "moved, unless you give --all. What is shared, published, retained or offloaded always stays where it is."
+)
+EXAMPLES: Final = (
+    ("capsa compact --dry-run", "see how much space would come back"),
+    ("capsa compact", "get it back now"),
+    ("capsa compact --all", "also move what 'capsa put' stored: the caps of such files end"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--all", action="store_true", help="also move files that 'put' stored, which ends their caps")
+    parser.add_argument("--dry-run", action="store_true", help="show what would be freed, and do nothing")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Rewrite the packs that are mostly unused."""
+    if options.all:
+        screen.note("Files that are moved get new caps: their old ones end, unless 'capsa share' gave them.")
+    async with at_home(options, keys=True, members=True) as context:
+        if options.dry_run:
+            done = await preview_compaction(context, puts=options.all)
+        else:
+            with Progress(screen, "compact", None, time.monotonic) as progress:
+                done = await compact(context, puts=options.all, progress=progress)
+    screen.document(done)
+    screen.result(_describe(done, dry_run=options.dry_run))
+
+
+def _describe(done: Compaction, *, dry_run: bool) -> str:
+    used = f"{show_size(done.alive)} of {show_size(done.size)} in {count_of(done.packs, 'pack')}"
+    if not done.rewritten:
+        return f"Nothing to free: {used} are in use." if done.packs else "Nothing to free: there are no packs."
+    packs, moved, freed = count_of(done.rewritten, "pack"), show_size(done.moved), show_size(done.freed)
+    if dry_run:
+        return f"{used} are in use. Moving {moved} out of {packs} would free {freed} in each copy."
+    return f"Moved {moved} out of {packs}. That frees {freed} in each copy, once these have left the bins."
