@@ -18,7 +18,7 @@ class Cutter:
         # Here, since few commands cut. Not the package's own name, which falls back to 3 MB/s of pure Python.
         from pyfastcdc.cy import FastCDC
 
-        seed = int.from_bytes(derive(secret, Label.CUTS)[:8], "big")
+        seed = int.from_bytes(derive(secret, Label.CUTS)[:8], "big") >> 1  # the library takes 63 bits
         self._cdc = FastCDC(shape.cut_size, min_size=shape.cut_size // 4, max_size=shape.cut_size_max, seed=seed)
         self._rest = b""
 
