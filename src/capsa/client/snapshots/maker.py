@@ -323,7 +323,8 @@ class _Draft:
     async def write(self, span: KeyRange, leaf: Place | None) -> None:
         """Write what a range of keys holds now, in place of a leaf."""
         before = await self._contents.drive(versions_on(leaf)) if leaf is not None else []
-        claims = {entry.dot: entry.claim for entry in before if entry.claim != UNCLAIMED}
+        # With the root: after a rewrite of packs, one dot may stand for two places.
+        claims = {(entry.dot, entry.root): entry.claim for entry in before if entry.claim != UNCLAIMED}
         for entry in before:
             self._count(entry, -1)
         async for found in current_in(self._contents, self._record.prefix, span):
@@ -334,13 +335,13 @@ class _Draft:
             ]
             for entry in entries:
                 self._count(entry)
-            is_same = len(claims) == len(before) and [entry.dot for entry in entries] == list(claims)
+            is_same = len(claims) == len(before) and [(one.dot, one.root) for one in entries] == list(claims)
             is_same = is_same and [*map(attributes_of, entries)] == [*map(attributes_of, before)]
             if leaf is not None and self._at_cut and is_same:
                 await self._wait(leaf.child)  # a leaf has few, so these are all
                 return
             for entry in entries:
-                claim = claims.get(entry.dot)
+                claim = claims.get((entry.dot, entry.root))
                 if claim is None:
                     claim = self._new_claim()
                     self._requests.append(ClaimRequest(entry, claim))
