@@ -22,8 +22,8 @@ from capsa.client.packs.survey import Need, Series, Survey
 from capsa.client.puts.file_writer import Files
 from capsa.client.puts.jobs import Progress, StoragePolicy
 from capsa.client.snapshots.maker import SnapshotService
-from capsa.core.catalog.entries import MOVED, Dot, Entry, Packing, RemovalEntry, VersionEntry
-from capsa.core.catalog.moves import can_be_renewed
+from capsa.core.catalog.entries import MOVED, Entry, Packing, RemovalEntry, VersionEntry
+from capsa.core.catalog.moves import Identity, can_be_renewed, identity_of
 from capsa.core.catalog.notes import attributes_of, describe, with_packing
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.chunks import open_root
@@ -63,7 +63,7 @@ class Compactor:
         self._packers: dict[tuple[int, bool], Packer] = {}
         self._copied: dict[tuple[Packer, BlockId, int], Piece] = {}
         """The new pieces, by the places of the old ones: files that shared one go on doing so."""
-        self._moved: dict[Dot, VersionEntry] = {}
+        self._moved: dict[Identity, VersionEntry] = {}
         self._claims: list[ClaimId] = []
 
     async def run(self, survey: Survey) -> None:
@@ -97,7 +97,9 @@ class Compactor:
                     "Too few nodes take new copies now, so the old packs stay.",
                     "Run the command again when more nodes are online and have room.",
                 )
-        new = {move.need.version.dot: _moved(move, blocks) for move, (_, blocks) in zip(moves, items, strict=True)}
+        new = {
+            identity_of(move.need.version): _moved(move, blocks) for move, (_, blocks) in zip(moves, items, strict=True)
+        }
         listed = [move.need.version for move in moves if move.need.series is None]
         recorded = await self._recorder.transact(partial(_record, listed, new)) if listed else {}
         self._moved |= new | recorded
@@ -161,18 +163,18 @@ def _moved(move: _Move, blocks: int) -> VersionEntry:
 
 
 async def _record(
-    old: Sequence[VersionEntry], new: dict[Dot, VersionEntry], transaction: CatalogTransaction
-) -> dict[Dot, VersionEntry]:
+    old: Sequence[VersionEntry], new: dict[Identity, VersionEntry], transaction: CatalogTransaction
+) -> dict[Identity, VersionEntry]:
     """Replace those versions that are still there, each in its place in its key's history; return the new entries."""
     views = await transaction.before.look_up_all(version.key for version in old)
-    entries, replaced, recorded = list[Entry](), list[Replaced](), dict[Dot, VersionEntry]()
+    entries, replaced, recorded = list[Entry](), list[Replaced](), dict[Identity, VersionEntry]()
     for version in old:
-        view, entry = views[version.key], new[version.dot]
+        view, entry = views[version.key], new[name := identity_of(version)]
         there = (*view.versions, *view.metadata)
         if done := [one for one in there if one.claim == entry.claim]:  # the node went away before it could answer
-            recorded[version.dot] = done[0]
-        elif (now := next((one for one in there if one.dot == version.dot), None)) and can_be_renewed(view, now):
-            recorded[now.dot] = entry = describe(replace(entry, dot=transaction.dot(len(entries))), attributes_of(now))
+            recorded[name] = done[0]
+        elif (now := next((one for one in there if identity_of(one) == name), None)) and can_be_renewed(view, now):
+            recorded[name] = entry = describe(replace(entry, dot=transaction.dot(len(entries))), attributes_of(now))
             entries += [
                 entry,
                 RemovalEntry(now.key, transaction.dot(len(entries) + 1), transaction.lamport, (MOVED, now.dot)),

@@ -14,8 +14,8 @@ from capsa.client.copies.counts import BATCH_MAX, ask_copies, is_own
 from capsa.client.files.blocks import entries_of, unless_unreadable
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshot, read_snapshots
-from capsa.core.catalog.entries import Dot, VersionEntry
-from capsa.core.catalog.moves import can_be_renewed
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.moves import Identity, can_be_renewed, identity_of
 from capsa.core.catalog.notes import shared_roots
 from capsa.core.catalog.pages import Page
 from capsa.core.files.names import SEPARATOR
@@ -80,10 +80,11 @@ class Survey:
 
     async def users_of(self, packs: Collection[BlockId]) -> AsyncIterator[Need]:
         """Yield each movable version in these packs once, those of the catalog first; only after `measure`."""
-        uses, seen = {self.usage.packs[pack] for pack in packs}, set[Dot]()
+        uses, seen = {self.usage.packs[pack] for pack in packs}, set[Identity]()
         async for need in self.needs():
-            if need.movable and need.version.dot not in seen and not uses.isdisjoint(await self._uses(need)):
-                seen.add(need.version.dot)
+            name = identity_of(need.version)
+            if need.movable and name not in seen and not uses.isdisjoint(await self._uses(need)):
+                seen.add(name)
                 yield need
 
     async def _uses(self, need: Need) -> Sequence[PackUse]:

@@ -31,7 +31,8 @@ from capsa.client.snapshots.listings import (
 )
 from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapshot, read_snapshots, recount
 from capsa.client.snapshots.recorder import SnapshotFiles
-from capsa.core.catalog.entries import Dot, VersionEntry
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.moves import Identity, identity_of
 from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.catalog.pages import Child, PageRef, Place
 from capsa.core.catalog.scan import KeyRange
@@ -55,7 +56,7 @@ from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 _CLAIMED_TOGETHER: Final = 1024
 _WAITING_MAX: Final = 8192
-_NONE_MOVED: Final[Mapping[Dot, VersionEntry]] = MappingProxyType({})
+_NONE_MOVED: Final[Mapping[Identity, VersionEntry]] = MappingProxyType({})
 
 
 class SnapshotService:
@@ -151,8 +152,8 @@ class SnapshotService:
         await self._claim_anew([one for one in found if (one.device, one.prefix) in series], found, keys)
         await self._forgetter.tidy()
 
-    async def follow(self, moved: Mapping[Dot, VersionEntry], series: Collection[tuple[NodeId, str]]) -> None:
-        """Write the snapshots that devices made of folders anew, with versions that were `moved` from their old dots.
+    async def follow(self, moved: Mapping[Identity, VersionEntry], series: Collection[tuple[NodeId, str]]) -> None:
+        """Write the snapshots that devices made of folders anew, with versions that were `moved` to other packs.
 
         Shared ones stay as they are. Raises as `take_out`.
         """
@@ -183,7 +184,7 @@ class SnapshotService:
         changed: ChangedKeys | None,
         without: Sequence[KeyRange] = (),
         shows: Callable[[VersionEntry], bool] | None = None,
-        moved: Mapping[Dot, VersionEntry] = _NONE_MOVED,
+        moved: Mapping[Identity, VersionEntry] = _NONE_MOVED,
     ) -> SnapshotRecord:
         """Write and claim a listing; `changed` keys may differ from the snapshot `before`, by default all."""
         base = before.record if before else None
@@ -205,7 +206,7 @@ class SnapshotService:
         some: Sequence[StoredSnapshot],
         found: Sequence[StoredSnapshot],
         without: Sequence[KeyRange] = (),
-        moved: Mapping[Dot, VersionEntry] = _NONE_MOVED,
+        moved: Mapping[Identity, VersionEntry] = _NONE_MOVED,
     ) -> None:
         """Claim what `some` of all snapshots that were `found` show once more, `without` some keys.
 
@@ -279,13 +280,13 @@ class _Draft:
         base: SnapshotRecord | None,
         without: Sequence[KeyRange],
         shows: Callable[[VersionEntry], bool] | None,
-        moved: Mapping[Dot, VersionEntry],
+        moved: Mapping[Identity, VersionEntry],
         *,
         compact: bool,
     ) -> None:
         """Begin with the `known` pages of the snapshot before it; leave out `without`, and all but what it `shows`.
 
-        The versions that were `moved` to other packs take the places of their old dots.
+        The versions that were `moved` to other packs take the places of their old entries.
         """
         self._moved = moved
         self._counted = counted_claims(new_claim_in(recorder, record.batch)) if compact else None
@@ -349,7 +350,8 @@ class _Draft:
 
     def _followed(self, entry: VersionEntry) -> VersionEntry:
         """Return a version where it lies now, with the attributes that the snapshot has for it."""
-        return describe(self._moved[entry.dot], attributes_of(entry)) if entry.dot in self._moved else entry
+        moved = self._moved.get(identity_of(entry))
+        return entry if moved is None else describe(moved, attributes_of(entry))
 
     def _count(self, entry: VersionEntry, times: int = 1) -> None:
         if not entry.is_folder_metadata:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Final
+from typing import Final, TypeAlias
 
 from msgspec import Struct
 
@@ -21,6 +21,8 @@ from capsa.errors import RefusedError, UsageError
 RENAMES_MAX: Final = REMOVES_MAX
 """Earlier root pages that a version keeps: as many as one note lists."""
 _OTHER_NAME: Final = "Choose another name."
+
+Identity: TypeAlias = tuple[str, Dot, bytes, bytes]
 
 
 class Route(Struct, frozen=True):
@@ -162,6 +164,11 @@ def can_be_renewed(view: KeyView, version: VersionEntry) -> bool:
     """Whether a version can get another cap and dot: not if it is shared, or the dot tells its place in the history."""
     beside = view.metadata if version.is_folder_metadata else view.versions
     return sum(one.lamport == version.lamport for one in beside) == 1 and not is_shared(view, version)
+
+
+def identity_of(version: VersionEntry) -> Identity:
+    """Return what a version has in common with its entries in snapshots. After a fork, a dot may name two."""
+    return version.key, version.dot, version.root, version.root_key
 
 
 def _tag(root: BlockId) -> int:
