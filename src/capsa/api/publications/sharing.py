@@ -43,7 +43,7 @@ async def share(
         version = (await find_view(contents, (key,))).versions[0]
         if (kind := version.kind) is Kind.FILE:
             if version.packing:
-                await connection.files().catalog.pin(version)
+                version = await connection.files().catalog.pin(version)
             return SharedKey(key, format_cap(version.cap), folder=False)
     what = f"{key} is a {kind.name.lower()}"
     if folders:

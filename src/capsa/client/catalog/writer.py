@@ -143,17 +143,23 @@ class Catalog:
 
         await self._recorder.transact(add)
 
-    async def pin(self, version: VersionEntry) -> None:
-        """Record that the cap of a packed version is handed out, so that no computer moves it to another pack."""
+    async def pin(self, version: VersionEntry) -> VersionEntry:
+        """Record that the cap of a packed version is handed out, so that no computer moves it to another pack.
 
-        async def add(transaction: CatalogTransaction) -> None:
-            if not is_shared(await transaction.before.look_up(version.key), version):
-                dots = note_of(version.root, [version.root])
+        Returns the version where it lies now: it may have moved since it was looked up.
+        """
+
+        async def add(transaction: CatalogTransaction) -> VersionEntry:
+            view = await transaction.before.look_up(version.key)
+            now = next((one for one in view.versions if one.id == version.id), version)
+            if not is_shared(view, now):
+                dots = note_of(now.root, [now.root])
                 await transaction.publish(
                     [RemovalEntry(version.key, transaction.dot(0), transaction.lamport, dots)], renewing=True
                 )
+            return now
 
-        await self._recorder.transact(add)
+        return await self._recorder.transact(add)
 
     async def _add(self, versions: Sequence[NewVersion], transaction: CatalogTransaction) -> Added:
         entries, superseded, retired, results = await self._plan(transaction, versions)
