@@ -213,6 +213,8 @@ class Catalog:
                     continue
                 if version.copies < current.copies or version.retain_until < current.retain_until:
                     current = None  # keep both: each is better in one way
+                elif _would_end_cap(current, version):
+                    current = None
             if current is not None and not transaction.before.gaps:  # else it stays as an older version
                 entries.append(
                     RemovalEntry(version.key, transaction.dot(len(entries)), transaction.lamport, (current.dot,))
@@ -246,6 +248,15 @@ class Catalog:
             async for view in transaction.before.scan_all()
             for version in (*view.versions, *view.metadata)
         }
+
+
+def _would_end_cap(old: VersionEntry, new: VersionEntry) -> bool:
+    """Whether a version that replaced another with the same bytes would end a cap that may have been handed out.
+
+    Packs do not converge: the same file may get another cap.
+    """
+    is_packed, is_movable = bool(old.packing or new.packing), old.packing is not None and old.packing.movable
+    return old.kind is Kind.FILE and is_packed and not is_movable and old.cap != new.cap
 
 
 def exists_already(key: str) -> RefusedError:
