@@ -26,7 +26,8 @@ from capsa.client.puts.journal import Journal
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Entry, VersionEntry
 from capsa.core.catalog.lookup import KeyStatus
-from capsa.core.catalog.notes import as_another
+from capsa.core.catalog.moves import is_shared
+from capsa.core.catalog.notes import as_another, with_packing
 from capsa.core.claims import COPIES_MAX, PART_BLOCKS_MAX, ClaimItem
 from capsa.core.control.claims import TAKEN_BACK_MAX, TakeBack, TakenBack
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
@@ -332,7 +333,10 @@ class BinRestorer:
 
 
 async def _reinstate(restoring: Sequence[PendingRestore], transaction: CatalogTransaction) -> list[Stored]:
-    """Add entries with their old Lamport times. Each replaces its twin, whose claim was released or is a repeat's."""
+    """Add entries with their old Lamport times. Each replaces its twin, whose claim was released or is a repeat's.
+
+    A twin that has moved to another pack passes on its id; if it was shared there, it stays.
+    """
     before, keys = transaction.before, [one.key for one in restoring]
     views, key_statuses = await before.look_up_all(keys), await before.survey(keys)
     before.lamport = max(before.lamport, *(one.version.lamport for one in restoring))  # a thief may have set it back
@@ -346,6 +350,9 @@ async def _reinstate(restoring: Sequence[PendingRestore], transaction: CatalogTr
         entry = replace(_as_new(one).entry, dot=transaction.dot(len(entries)))
         there = (*views[one.key].versions, *views[one.key].metadata)
         twins = [other for other in there if other.lamport == entry.lamport and _is_twin(other, entry)]
+        twins = [twin for twin in twins if twin.cap == entry.cap or not is_shared(views[one.key], twin)]
+        if twins and entry.packing and twins[0].id != one.claim:
+            entry = with_packing(entry, replace(entry.packing, first=twins[0].id))
         if all(twin.claim != one.claim for twin in twins):  # else the node went away before it could answer
             entries += [entry, *removal_entries(transaction, len(entries) + 1, one.key, twins)]
             replaced += [Replaced(twin.claim, one.claim) for twin in twins]
