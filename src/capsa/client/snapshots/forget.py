@@ -280,7 +280,8 @@ def _age(snapshot: StoredSnapshot) -> tuple[int, int]:
 
 def superseded(view: KeyView, dots: Collection[Dot], now: float) -> list[VersionEntry]:
     """Return those versions of a key that may go: neither the current one, nor one that is retained."""
-    return [one for one in view.versions[1:] if one.dot in dots and one.retain_until <= now]
+    moved = {one.id for one in view.removed if one.dot in dots}  # to other packs, and the snapshot did not follow
+    return [one for one in view.versions[1:] if (one.dot in dots or one.id in moved) and one.retain_until <= now]
 
 
 async def remove_superseded(recorder: Recorder, versions: Sequence[VersionEntry]) -> None:
