@@ -106,7 +106,7 @@ def _named(view: KeyView, wanted: str, listing: str) -> list[VersionEntry]:
 
 
 def _only(found: list[VersionEntry], view: KeyView, wanted: str) -> VersionEntry:
-    if len(found) > 1:
+    if len({one.id for one in found}) > 1:  # two computers may have moved one version to other packs
         raise UsageError(f"{wanted!r} matches several versions of {view.key}.", "Give more characters of the id.")
     return found[0]
 
