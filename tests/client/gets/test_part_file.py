@@ -247,6 +247,12 @@ def test_long_names_have_part_files_too(tmp_path: Path) -> None:
     assert len(os.fsencode(part_path(target, ROOT).name)) <= 255
 
 
+def test_long_names_in_one_pack_have_different_part_files(tmp_path: Path) -> None:
+    one, other = (tmp_path / (letter * 250) for letter in "ab")
+    with closing(PartFile(one, ROOT)) as first, closing(PartFile(other, ROOT)) as second:
+        assert first.path != second.path
+
+
 def test_what_cannot_fit_is_refused_before_anything_is_fetched(tmp_path: Path) -> None:
     with closing(PartFile(tmp_path / "film.mkv", ROOT)) as part:
         part.expect(1000)

@@ -17,6 +17,8 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
+from blake3 import blake3
+
 from capsa.client.files.disk_paths import hint_on_name
 from capsa.client.files.mount_table import read_mounts
 from capsa.client.gets.attributes import Outfit
@@ -139,9 +141,11 @@ def _without_zeros(data: bytes) -> Iterator[tuple[int, int]]:
 
 
 def part_name(target: str, root: BlockId, tag: str = "") -> str:
-    """Return the name of a part file: after that of its target, or after the root if that would be too long."""
+    """Return the name of a part file: after that of its target, or after a hash if that would be too long."""
     name = f".{target}{tag}{PART_SUFFIX}"
-    return name if len(os.fsencode(name)) <= _NAME_SIZE_MAX else f".{to_base32(root[:10])}{tag}{PART_SUFFIX}"
+    if len(encoded := os.fsencode(name)) <= _NAME_SIZE_MAX:
+        return name
+    return f".{to_base32(blake3(root + encoded).digest(10))}{tag}{PART_SUFFIX}"  # one pack has many roots
 
 
 def part_path(target: Path, root: BlockId, tag: str = "") -> Path:
