@@ -1,0 +1,186 @@
+"""Packs are rewritten beside other commands: versions, snapshots and the caps that were handed out all stay."""
+
+from __future__ import annotations
+
+import asyncio
+from unittest import mock
+
+import pytest
+from msgspec.structs import replace
+
+from capsa.client.bin.rewind import rewind
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.recorder import CatalogTransaction
+from capsa.client.catalog.versions import pick, version_id
+from capsa.client.packs.compactor import Compactor
+from capsa.client.packs.survey import Rules, Survey
+from capsa.client.puts.jobs import PutOptions, ignore_progress
+from capsa.client.snapshots.forget import find_shown_only_by, remove_superseded
+from capsa.client.snapshots.lookup import open_snapshot, read_snapshots
+from capsa.client.snapshots.maker import SnapshotService
+from capsa.core.catalog.view import KeyView
+from capsa.core.control.commands import BinEmptied, EmptyBin
+from capsa.errors import UnreachableError
+from capsa.testing.swarm.contents import content
+from capsa.testing.swarm.snapshots.cast import MemoryNotes
+from capsa.testing.world.members import SHAPE, Circle
+from capsa.testing.world.world import simulate
+
+BACKUP = PutOptions(new_version=True, movable=True)
+DATA = content(0, 200)
+OTHERS = {f"other {number}": content(number, 400) for number in range(1, 5)}
+
+
+def alone(work):
+    """Run a command at a home without other members."""
+
+    async def main(world):
+        circle = Circle(world, ["ann"], copies=0)
+        circle.packs = True
+        await circle.gather()
+        await circle.run("ann", work)
+
+    simulate(main, 0)
+
+
+def snapshots(client):
+    return SnapshotService(client.files, MemoryNotes(), shape=SHAPE)
+
+
+async def view(client, key="file"):
+    return await (await client.files.catalog.contents()).look_up(key)
+
+
+async def remove(client, *keys):
+    assert not any([one.error async for one in client.files.remover.remove(keys)])
+
+
+async def empty_bin(client):
+    await asyncio.sleep(10)  # the command forgets the packs that it has read
+    await client.link.ask(EmptyBin(), BinEmptied)
+
+
+async def store_in_sparse_pack(client):
+    await client.put({"file": DATA, **OTHERS}, BACKUP)
+    await remove(client, *OTHERS)
+    return (await view(client)).current
+
+
+async def compact(client, meanwhile=None, service=None):
+    survey = Survey(client.link, await client.files.catalog.contents(), Rules(client.host.clock.now()), SHAPE)
+    await survey.measure()
+    rewrite = survey.usage.choose(10**9, SHAPE)
+    assert rewrite.packs
+    if meanwhile is not None:
+        await meanwhile()
+    await Compactor(client.files, service or snapshots(client), rewrite, ignore_progress).run(survey)
+
+
+async def shown(client):
+    """What each snapshot has, oldest first."""
+    found = await read_snapshots(client.link, await client.files.catalog.contents())
+    return [
+        {view.key: await client.get(view.current.cap) async for view in open_snapshot(client.link, one).scan("")}
+        for one in found
+    ]
+
+
+def test_snapshot_claims_the_place_that_it_shows_if_the_one_before_has_another():
+    async def work(client):
+        version = await store_in_sparse_pack(client)
+        await snapshots(client).make()
+        await compact(client, lambda: client.files.catalog.pin(version))  # only the snapshot's version moves
+        await client.put({"later": DATA}, BACKUP)
+        await snapshots(client).make()
+        await remove(client, "file")
+        await empty_bin(client)
+        assert await shown(client) == [{"file": DATA}, {"file": DATA, "later": DATA}]
+
+    alone(work)
+
+
+def test_snapshot_keeps_a_file_that_has_the_dot_of_a_moved_one():
+    async def work(client):
+        version = await store_in_sparse_pack(client)
+        with mock.patch.object(CatalogTransaction, "dot", return_value=version.dot):  # as after a fork
+            await client.put({"forked": DATA[::-1]}, PutOptions(private=True))
+        await snapshots(client).make()
+        before = await shown(client)
+        await compact(client)
+        assert await shown(client) == before
+
+    alone(work)
+
+
+def test_sharing_hands_out_the_new_cap_of_a_version_that_moved_meanwhile():
+    async def work(client):
+        version = await store_in_sparse_pack(client)
+        await compact(client)
+        shared = await client.files.catalog.pin(version)
+        await empty_bin(client)
+        assert await client.get(shared.cap) == DATA
+        assert not (await view(client)).current.packing.movable
+
+    alone(work)
+
+
+@pytest.mark.parametrize("is_shared", [True, False])
+def test_cap_that_was_shared_or_put_outlasts_a_retention(is_shared):
+    async def work(client):
+        [stored] = await client.put({"file": DATA}, PutOptions(movable=is_shared))
+        if is_shared:
+            await client.files.catalog.pin((await view(client)).current)
+        await client.put({"file": DATA}, PutOptions(movable=is_shared, retain_until=int(client.host.clock.now()) + 99))
+        await empty_bin(client)
+        assert (await view(client)).current.retain_until
+        assert await client.get(stored.cap) == DATA
+
+    alone(work)
+
+
+@pytest.mark.parametrize("is_shared", [True, False])
+def test_going_back_to_before_a_rewrite_keeps_id_and_shared_cap(is_shared):
+    async def work(client):
+        version = await store_in_sparse_pack(client)
+        past = Contents(client.link, (await client.files.catalog.contents()).roots)
+        await compact(client)
+        moved = (await view(client)).current
+        if is_shared:
+            await client.files.catalog.pin(moved)
+        assert not any([one.error async for one in rewind(client.files, past, "", ignore_progress)])
+        await empty_bin(client)
+        found = pick(await view(client), version_id(version))
+        assert await client.get(moved.cap if is_shared else found.cap) == DATA
+
+    alone(work)
+
+
+def test_forgetting_removes_older_versions_although_snapshots_did_not_follow_them():
+    class Interrupted:
+        async def follow(self, moved, series):
+            raise UnreachableError("Not now.")
+
+    async def work(client):
+        await store_in_sparse_pack(client)
+        first = await snapshots(client).make()
+        with pytest.raises(UnreachableError):
+            await compact(client, service=Interrupted())
+        await client.put({"file": DATA[::-1]}, BACKUP)
+        second = await snapshots(client).make()
+        ended = await find_shown_only_by(client.link, await client.files.catalog.contents(), [first], [second])
+        await remove_superseded(client.files.recorder, ended)
+        assert [await client.get(one.cap) for one in (await view(client)).versions] == [DATA[::-1]]
+
+    alone(work)
+
+
+def test_version_that_two_heirs_moved_at_once_can_be_named():
+    async def work(client):
+        await store_in_sparse_pack(client)
+        await compact(client)
+        one = (await view(client)).current
+        other = replace(one, dot=replace(one.dot, device=bytes(range(32))), claim=bytes(range(16)))
+        both = KeyView.of("file", [one, other])
+        assert pick(both, version_id(one)).digest == pick(both, "1").digest == one.digest
+
+    alone(work)
