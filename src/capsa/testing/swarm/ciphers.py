@@ -18,14 +18,14 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
 
 from capsa.core import encryption, keys
 from capsa.core.catalog import heads
-from capsa.core.files import chunks, private
+from capsa.core.files import chunks, packs, private
 from capsa.core.ids import Buffer
 from capsa.core.wire import records
 from capsa.testing.swarm.violations import Invariant, violated
 
 Aead: TypeAlias = AESGCM | ChaCha20Poly1305
 
-_NAMED_IN: Final[tuple[ModuleType, ...]] = (records, heads, private)
+_NAMED_IN: Final[tuple[ModuleType, ...]] = (records, heads, packs, private)
 
 
 class _Watch:

@@ -99,6 +99,10 @@ class Promises:
         """Return those whose release was never signed."""
         return [promise for promise in self._promises.values() if promise.claim not in self._released]
 
+    def of(self, claim: ClaimId) -> list[Promise]:
+        """Return those of a claim, one for each of its parts."""
+        return [promise for promise in self._promises.values() if promise.claim == claim]
+
     def binned(self, now: float, seconds: float) -> Iterator[Promise]:
         """Return recently released promises, whose blocks must still be in bins at Unix time `now`."""
         for promise in self._promises.values():

@@ -24,6 +24,8 @@ class Invariant(StrEnum):
     REVOKED_OUT = "a revoked owner or device has no session, and gets nothing new"
     OTHERS_STAY = "a revocation puts out nobody else"
     SNAPSHOTS_KEPT = "what a snapshot shows is kept until it is forgotten"
+    PACKS_KEPT = "every pack that a version, a snapshot, a shared cap or the bin needs is kept"
+    PLACES_KEPT = "versions keep their ids and their order, and snapshots their ids"
     NO_STRANGER = "only those are members to whom a chain of invites leads"
     NOTHING_OLD = "what was replaced or revoked never comes back"
     CAN_PUT = "every living computer can put"

@@ -1,4 +1,4 @@
-"""What simulated networks are put through: files amid troubles, memberships, snapshots, or all in one."""
+"""What simulated networks are put through: files amid troubles, memberships, snapshots, packs, or all in one."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ from capsa.testing.swarm.accounts import Account
 from capsa.testing.swarm.life import live
 from capsa.testing.swarm.members.life import live_members
 from capsa.testing.swarm.members.plans import Does, MembersPlan, draw_members
+from capsa.testing.swarm.packs import plans as packs
+from capsa.testing.swarm.packs.life import live_packs
 from capsa.testing.swarm.plans import draw
 from capsa.testing.swarm.reports import format_plan
 from capsa.testing.swarm.shrinking import fewest, shrink
@@ -55,10 +57,12 @@ def _shrink_acts(plan: A, fails: Callable[[A], bool]) -> A:
 FILES: Final = "files"
 MEMBERS: Final = "members"
 SNAPSHOTS: Final = "snapshots"
+PACKS: Final = "packs"
 YEARS: Final = "years"
 WORKLOADS: Final[Mapping[str, Workload[Any]]] = {
     FILES: Workload(draw, live, format_plan, shrink, tuple(Sometimes)),
     MEMBERS: Workload(draw_members, live_members, _describe_members, _shrink_acts, tuple(Does)),
     SNAPSHOTS: Workload(draw_snapshots, live_snapshots, _describe_snapshots, _shrink_acts, tuple(Deed)),
+    PACKS: Workload(packs.draw_packs, live_packs, _describe_snapshots, _shrink_acts, tuple(packs.Deed)),
     YEARS: Workload(draw_years, live_years, describe_years, _shrink_acts, MUST_HAPPEN),
 }

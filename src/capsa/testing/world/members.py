@@ -40,7 +40,7 @@ from capsa.testing.world.world import Host, World
 
 T = TypeVar("T")
 
-SHAPE: Final = Shape(chunk_size=1024, fanout=4, inline_max=512)
+SHAPE: Final = Shape(chunk_size=1024, fanout=4, inline_max=512, pack_size=3072, cut_size=256)
 """Small, so that a tree of several levels has only a few kilobytes."""
 TIMING: Final = Timing(replicate=2.0, transfer=5.0, ask=5.0, dial_retry=0.5, dial_retry_max=4.0)
 PAGE_SIZE: Final = 1000
@@ -161,6 +161,8 @@ class Circle:
         """What the keys of each owner and each device are derived from, by their ids."""
         self.observer: CommandObserver | None = None
         """Sees what commands and their nodes say; set it before they start."""
+        self.packs = False
+        """Whether commands write packs."""
         self._secret = self._entropy.take(32)
         self._founder, *guests = names
         owner, device = self._new_keys()
@@ -323,7 +325,15 @@ class Circle:
             try:
                 facts = await link.ask(Greet(), Greeted)
                 owner = Owner(member.keys, self._network, member.device.node, facts.copies)
-                files = Files(link, owner, workers=host.workers, clock=host.clock, entropy=host.entropy, shape=SHAPE)
+                files = Files(
+                    link,
+                    owner,
+                    workers=host.workers,
+                    clock=host.clock,
+                    entropy=host.entropy,
+                    shape=SHAPE,
+                    packs=self.packs,
+                )
                 await work(SimulatedClient(link, files, FileReader(link, workers=host.workers, shape=SHAPE), host))
             except CapsaError as error:
                 if failed is None:

@@ -62,7 +62,7 @@ class Acts:
 
     async def do(self, act: Act) -> bool:
         """Do one thing; whether it could be done."""
-        return await self._do[act.does](act, random.Random(act.chance))
+        return await self._do[Does(act.does)](act, random.Random(act.chance))
 
     # --- files
 

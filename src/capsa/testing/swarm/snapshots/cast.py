@@ -77,6 +77,15 @@ class Cast(Machines):
         self.was_apart |= len(self.plan.devices) > 1
         self.world.network.partition(away, [home for home in self.homes if home not in away])
 
+    async def heal(self) -> None:
+        """End all troubles, and wait until all nodes have met."""
+        self.world.network.heal()
+        for host in self.hosts():
+            host.clock.offset = 0.0
+            if not host.running:
+                self.start(host.name)
+        await self.circle.met()
+
     def can_lose(self, home: str) -> bool:
         """Whether others have all that lies on this home's disk, promised or not."""
         others = [self.platters.records(host) for host in self.hosts() if host.name != home]

@@ -51,7 +51,7 @@ class SnapshotsLife:
                     acts.create_task(self._do(act, begun + act.at))
                 await asyncio.sleep(SECONDS)
                 cast.world.network.heal()
-            await self._heal()
+            await cast.heal()
             await self._check()
             watching.cancel()
 
@@ -65,15 +65,6 @@ class SnapshotsLife:
         self._world.trace.note("act", act.home, act.does)
         if await self._acts.do(act):
             self._done[act.does] += 1
-
-    async def _heal(self) -> None:
-        cast = self._cast
-        cast.world.network.heal()
-        for host in cast.hosts():
-            host.clock.offset = 0.0
-            if not host.running:
-                cast.start(host.name)
-        await cast.circle.met()
 
     async def _check(self) -> None:
         """Make one more snapshot everywhere, as each night does, and check all that there are."""

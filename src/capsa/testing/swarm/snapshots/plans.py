@@ -70,7 +70,7 @@ class Act(Struct, frozen=True):
     """
 
     at: float
-    does: Does
+    does: StrEnum
     home: str
     chance: int
     steps: int = 0
@@ -84,7 +84,7 @@ class SnapshotsPlan(Struct, frozen=True):
     others: tuple[str, ...]
     acts: tuple[Act, ...]
 
-    def has(self, *kinds: Does) -> bool:
+    def has(self, *kinds: StrEnum) -> bool:
         """Whether all of these kinds of acts are planned."""
         return set(kinds) <= {act.does for act in self.acts}
 

@@ -1,0 +1,112 @@
+"""What commands have promised, and whether the claims of versions keep all that these need."""
+
+from __future__ import annotations
+
+import io
+from collections import defaultdict
+from collections.abc import Mapping
+
+from blake3 import blake3
+from msgspec import Struct
+
+from capsa.client.gets.reader import FileReader
+from capsa.client.snapshots.lookup import StoredSnapshot, read_snapshots
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.caps import Cap
+from capsa.core.ids import BlockId, ClaimId
+from capsa.errors import CapsaError, NotFoundError
+from capsa.testing.swarm.snapshots.book import read_listing
+from capsa.testing.swarm.snapshots.cast import Cast
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.world.members import SHAPE, SimulatedClient
+
+
+class Share(Struct, frozen=True):
+    """A cap that was handed out, and all keys that its version has had since."""
+
+    cap: Cap
+    digest: bytes
+    keys: set[str]
+    since: float
+
+
+class _Claimed(Struct, frozen=True):
+    """A `BlockSource` with the blocks of one claim."""
+
+    blocks: Mapping[BlockId, bytes]
+
+    async def fetch(self, block: BlockId, size: int = 0, /) -> memoryview:
+        if block not in self.blocks:
+            raise NotFoundError("Its claim does not list a block of it.")
+        return memoryview(self.blocks[block])
+
+
+class Book:
+    """Times are those of the loop."""
+
+    def __init__(self, cast: Cast) -> None:
+        self._cast = cast
+        self._places: dict[object, object] = {}
+        self._checked: set[tuple[ClaimId, Cap]] = set()
+        self.stored: dict[str, tuple[str, float]] = {}
+        """By the id of a version: its key, and when the command began that stored it."""
+        self.ended: defaultdict[str, float] = defaultdict(float)
+        """By key: when a command last ended that may have taken versions from it."""
+        self.removed: defaultdict[str, float] = defaultdict(float)
+        """The same, for removals alone."""
+        self.shares: list[Share] = []
+        self.snapshots: dict[str, bool] = {}
+        """By name: whether it must be there, since it was made, and no command began to forget it."""
+        self.emptied = 0.0
+
+    async def check(self, client: SimulatedClient) -> list[tuple[VersionEntry, StoredSnapshot | None]]:
+        """Check all versions that a home knows, and return them, each with the snapshot that shows it."""
+        contents, found = await client.files.catalog.contents(), list[tuple[VersionEntry, StoredSnapshot | None]]()
+        async for view in contents.scan_all():
+            if len({one.id for one in view.versions}) < len(view.versions):
+                violated(Invariant.PLACES_KEPT, f"{view.key} has a version twice")
+            for one in view.versions:
+                self._stays(one.key, one.id, (one.key, one.lamport, one.digest))
+                self._check_copies(one, [old for old in view.removed if old.id == one.id])
+                found.append((one, None))
+        for snapshot in await read_snapshots(client.link, contents):
+            shown = (await read_listing(client, snapshot))[0]
+            self._stays(snapshot.name, snapshot.name, (snapshot.id, [(one.key, one.digest) for one in shown]))
+            found += [(one, snapshot) for one in shown if not snapshot.record.lacking]
+        for one, snapshot in found:
+            await self._check_claim(client, one, f"{one.key} of {snapshot.name if snapshot else 'the catalog'}")
+        return found
+
+    def _stays(self, what: str, name: object, place: object) -> None:
+        if self._places.setdefault(name, place) != place:
+            violated(Invariant.PLACES_KEPT, f"{what} has changed")
+
+    def _check_copies(self, version: VersionEntry, before: list[VersionEntry]) -> None:
+        """Check, when a rewritten version is first seen, that it has not lost copies with its old claim."""
+        promises = self._cast.promises
+        if not before or (version.claim, version.cap) in self._checked or self._cast.restored:
+            return
+        disks = [self._cast.platters.records(host) for host in self._cast.hosts()]
+        now = min(sum(block in disk for disk in disks) for one in promises.of(version.claim) for block in one.blocks)
+        if promises.is_released(old := before[0].claim) and now < min(one.copies for one in promises.of(old)):
+            violated(Invariant.NOTHING_DROPPED, f"the old packs of {version.key} were released with {now} new copies")
+
+    async def _check_claim(self, client: SimulatedClient, version: VersionEntry, what: str) -> None:
+        if (version.claim, version.cap) in self._checked:
+            return
+        self._checked.add((version.claim, version.cap))
+        blocks = {block for one in self._cast.promises.of(version.claim) for block in one.blocks}
+        source = _Claimed({block: self._cast.platters.payloads[block] for block in blocks})
+        await read_back(FileReader(source, workers=client.host.workers, shape=SHAPE), version.cap, version.digest, what)
+        if version.packing and len(blocks) < version.blocks:
+            violated(Invariant.PACKS_KEPT, f"{what} counts {version.blocks} packs, and its claim {len(blocks)}")
+
+
+async def read_back(reader: FileReader, cap: Cap, digest: bytes, what: str) -> None:
+    """Check that a cap gives the bytes with this digest."""
+    try:
+        await reader.read(await reader.open(cap), out := io.BytesIO())
+    except CapsaError as error:
+        violated(Invariant.PACKS_KEPT, f"{what} cannot be read: {error!r}")
+    if blake3(out.getvalue()).digest() != digest:
+        violated(Invariant.RIGHT_BYTES, what)

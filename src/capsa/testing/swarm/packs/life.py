@@ -1,0 +1,111 @@
+"""One run: devices store, remove and rewrite packed files as planned, all is healed, and checked."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from functools import partial
+from typing import Final
+
+from capsa.client.catalog.versions import version_id
+from capsa.client.snapshots.lookup import read_snapshots
+from capsa.core.claims import PAGE_MARK
+from capsa.testing.swarm.accounts import Account, account_for
+from capsa.testing.swarm.contents import look_for_plaintext
+from capsa.testing.swarm.packs.acts import Acts
+from capsa.testing.swarm.packs.book import Book, read_back
+from capsa.testing.swarm.packs.plans import Deed
+from capsa.testing.swarm.snapshots import acts as machines
+from capsa.testing.swarm.snapshots.book import Book as Unused
+from capsa.testing.swarm.snapshots.book import read_listing
+from capsa.testing.swarm.snapshots.cast import Cast
+from capsa.testing.swarm.snapshots.plans import Act, SnapshotsPlan
+from capsa.testing.swarm.sometimes import Reached
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.world.members import SimulatedClient
+from capsa.testing.world.world import World
+
+_SETTLING_SECONDS: Final = 20.0
+_STALE_SECONDS: Final = 65.0
+"""After so long, the claims of a command that died are released."""
+
+
+class PacksLife:
+    """A plan, carried out in a world."""
+
+    def __init__(self, world: World, plan: SnapshotsPlan, done: Counter[str]) -> None:
+        self._done = done
+        self._failed = -_STALE_SECONDS
+        self._cast = cast = Cast(world, plan)
+        self._book = Book(cast)
+        self._acts = Acts(cast, self._book)
+        self._troubles = machines.Acts(cast, Unused())
+        cast.circle.packs = True
+        world.network.tap = look_for_plaintext
+
+    async def live(self) -> None:
+        """Run everything; raise a `ViolationError` if an invariant does not hold."""
+        cast, devices = self._cast, self._cast.plan.devices
+        await cast.gather()
+        async with asyncio.TaskGroup() as acts:
+            for act in cast.plan.acts:
+                acts.create_task(self._do(act))
+        await cast.heal()
+        await asyncio.sleep(max(_SETTLING_SECONDS, self._failed + _STALE_SECONDS - asyncio.get_running_loop().time()))
+        for home in devices:
+            if not isinstance(outcome := await self._acts.do(Act(0, Deed.COMPACT, home, 1)), bool):
+                violated(Invariant.ALIVE, f"{home} cannot rewrite packs: {outcome!r}")
+        for home in devices:
+            await cast.circle.run(home, partial(self._tidy, home))
+        await asyncio.sleep(_SETTLING_SECONDS)
+        await self._acts.do(Act(0, Deed.EMPTY, devices[0], 0))
+        for home in devices:
+            await cast.circle.run(home, partial(self._check, home))
+
+    async def _do(self, act: Act) -> None:
+        await asyncio.sleep(act.at)
+        self._cast.world.trace.note("act", act.home, act.does)
+        outcome = await (self._acts if isinstance(act.does, Deed) else self._troubles).do(act)
+        if outcome is True:
+            self._done[act.does] += 1
+        elif outcome is not False:
+            self._failed = asyncio.get_running_loop().time()
+
+    async def _tidy(self, home: str, client: SimulatedClient) -> None:
+        """Do what each put and each snapshot begins with."""
+        await client.files.catalog.release_stale()
+        await self._cast.snapshots(home, client).forget([])
+
+    async def _check(self, home: str, client: SimulatedClient) -> None:
+        book, promises = self._book, self._cast.promises
+        found, contents = await book.check(client), await client.files.catalog.contents()
+        snapshots = await read_snapshots(client.link, contents)
+        ids, names = {version_id(one) for one, shown in found if shown is None}, Counter(one.name for one in snapshots)
+        for version, (key, begun) in book.stored.items():
+            if version not in ids and book.ended[key] < begun:
+                violated(Invariant.PLACES_KEPT, f"{home} does not find a version of {key}")
+        for name, is_kept in book.snapshots.items():
+            if is_kept and names[name] != 1:
+                violated(Invariant.PLACES_KEPT, f"{home} finds {name} {names[name]} times")
+        caps = {one.cap: (one.digest, one.key) for one, _ in found}
+        for share in book.shares:
+            if all(book.removed[key] < share.since for key in share.keys):
+                caps[share.cap] = share.digest, f"a shared cap of {min(share.keys)}"
+        for cap, (digest, what) in caps.items():
+            await read_back(client.reader, cap, digest, what)
+        named = {one.claim for one, _ in found} | {one.entry.claim for one in snapshots}
+        if any(map(promises.is_released, named)):
+            violated(Invariant.PACKS_KEPT, f"{home} has a version whose claim was released")
+        named = named.union(*[(await read_listing(client, one))[1] for one in snapshots])
+        left = {one.claim for one in promises.claimed() if not one.claim.startswith(PAGE_MARK)} - named
+        if left and not self._cast.restored:  # a home that lost its store may not know what it has claimed
+            violated(Invariant.REPLICATED, f"{len(left)} claims that nothing names were never released")
+
+
+def live_packs(plan: SnapshotsPlan) -> Account:
+    """Live a plan of packs from its beginning to its end."""
+
+    async def main(world: World, reached: Reached, done: Counter[str]) -> None:
+        await PacksLife(world, plan, done).live()
+
+    return account_for(plan.seed, len(plan.devices), (str(act.does) for act in plan.acts), main)
