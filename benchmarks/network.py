@@ -6,7 +6,7 @@ import asyncio
 import sys
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -19,9 +19,10 @@ HOLDERS = 3
 """On how many nodes beside its home a file is durable, and how many there are unless somebody asks for more."""
 THROUGH_CLIENT = (sys.executable, "-m", "benchmarks.through_client")
 """The words that start it; more follow."""
+IDLE_SECONDS = 2.0
+"""How long nodes that have met are left alone before they are measured."""
 _MEET_SECONDS = 30.0
 _LOOK_SECONDS = 0.2
-_IDLE_SECONDS = 2.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,27 +100,45 @@ def network(
     Another `module` may be run in place of capsa.
     """
     with ExitStack() as stack:
-        first = Home("home", folder / "home", home_at)
-        first.run("--quiet", "init", "--no-passphrase")
-        home = stack.enter_context(node(first, module=module))
-
-        def join(name: str, *options: str) -> Node:
-            joining = Home(name, folder / name, others_at)
-            joining.run("--quiet", "join", str(first.ask("--quiet", "invite")["invite"]), "--no-passphrase")
-            return stack.enter_context(node(joining, *options, module=module))
-
-        holding = tuple(join(f"holder{number}") for number in range(1, holders + 1))
-        first.run("kit", "--no-passphrase", "-o", kit := folder / "kit.txt")
-        device = Home("fetcher", folder / "fetcher", others_at)
-        device.run("--quiet", "recover", "--kit", kit, "--no-passphrase")
-        fetcher = stack.enter_context(node(device, "--capacity", "0", module=module))
+        home = stack.enter_context(founder(folder, home_at, module))
+        holding = stack.enter_context(members(home.home, holders, others_at, module))
+        fetcher = stack.enter_context(new_device(home.home, others_at, module))
         nodes = (home, *holding, fetcher)
-        _meet(nodes)
-        time.sleep(_IDLE_SECONDS)
+        meet(nodes)
+        time.sleep(IDLE_SECONDS)
         yield Network(home, holding, fetcher, max(one.resident_bytes for one in nodes))
 
 
-def _meet(nodes: tuple[Node, ...]) -> None:
+def founder(folder: Path, place: Place, module: str = "capsa") -> AbstractContextManager[Node]:
+    """Start a network with a home in `folder`, and run its node."""
+    first = Home("home", folder / "home", place)
+    first.run("--quiet", "init", "--no-passphrase")
+    return node(first, module=module)
+
+
+@contextmanager
+def members(first: Home, count: int, place: Place, module: str = "capsa") -> Iterator[tuple[Node, ...]]:
+    """Invite `count` other owners, with homes beside the `first`, and run their nodes."""
+    with ExitStack() as stack:
+
+        def join(name: str) -> Node:
+            joining = Home(name, first.root.with_name(name), place)
+            joining.run("--quiet", "join", str(first.ask("--quiet", "invite")["invite"]), "--no-passphrase")
+            return stack.enter_context(node(joining, module=module))
+
+        yield tuple(join(f"holder{number}") for number in range(1, count + 1))
+
+
+def new_device(first: Home, place: Place, module: str = "capsa") -> AbstractContextManager[Node]:
+    """Recover the owner of the `first` home in a new one beside it, and run a node there that stores nothing."""
+    first.run("kit", "--no-passphrase", "-o", kit := first.root.with_name("kit.txt"))
+    device = Home("fetcher", first.root.with_name("fetcher"), place)
+    device.run("--quiet", "recover", "--kit", kit, "--no-passphrase")
+    return node(device, "--capacity", "0", module=module)
+
+
+def meet(nodes: tuple[Node, ...]) -> None:
+    """Wait until all nodes see each other alive; `FailedError` if they do not."""
     give_up = time.monotonic() + _MEET_SECONDS
     for one in nodes:
         while sum(line["state"] == "alive" for line in one.home.ask("peers")["nodes"]) < len(nodes):

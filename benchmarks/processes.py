@@ -120,13 +120,15 @@ def run(words: Sequence[str | Path], *, said: bytes = b"", check: Check | None =
 class Place:
     """Where processes run: the address that they listen on, and the words that run something in that network.
 
-    Nodes there listen by the transport `scheme`, with these `settings` in their `capsa.toml`.
+    Nodes there listen by the transport `scheme`, with these `settings` in their `capsa.toml`. A `program` runs there
+    in place of this checkout's capsa.
     """
 
     address: str = "127.0.0.1"
     within: tuple[str, ...] = ()
     scheme: str = "tcp"
     settings: str = ""
+    program: tuple[str, ...] = ()
 
 
 HERE = Place()
@@ -140,14 +142,19 @@ class Home:
     root: Path
     place: Place = HERE
 
+    def words(self, *arguments: str | Path, module: str = "capsa") -> list[str]:
+        """Return the command line of a capsa command in this home."""
+        words = command(self.root, *map(str, arguments), module=module)
+        start = words.index("--home")
+        return [*self.place.within, *(self.place.program or words[:start]), *words[start:]]
+
     def run(self, *arguments: str | Path, check: Check | None = None) -> Finished:
         """Run a capsa command in this home."""
-        return run([*self.place.within, *command(self.root, *map(str, arguments))], check=check)
+        return run(self.words(*arguments), check=check)
 
     def run_quietly(self, *arguments: str | Path) -> Finished:
         """The same without JSON, and with no words but results."""
-        words = command(self.root, "--quiet", *map(str, arguments))
-        return run([*self.place.within, *(word for word in words if word != "--json")])
+        return run([word for word in self.words("--quiet", *arguments) if word != "--json"])
 
     def ask(self, *arguments: str | Path) -> dict[str, Any]:
         """The one JSON document that a command answers with."""
@@ -201,7 +208,7 @@ def node(home: Home, *options: str, module: str = "capsa") -> Iterator[Node]:
     listen = ("--listen", f"{home.place.scheme}://{home.place.address}:0")
     if home.place.settings:
         (home.root / "capsa.toml").write_text(home.place.settings)
-    words = [*home.place.within, *command(home.root, "up", *listen, *options, module=module)]
+    words = home.words("up", *listen, *options, module=module)
     began = time.perf_counter()
     with home.root.with_name(f"{home.name}.log").open("ab") as log:
         # A session of its own: Ctrl-C at the terminal is for the benchmark, which then stops it in order.
