@@ -15,7 +15,7 @@ COMPILE = .venv/bin/python -m compileall -q src/capsa
 export PYTHONDONTWRITEBYTECODE =
 
 .PHONY: demo test gate steady test-all check big big-machines big-torture big-faces long \
-	torture mutants bench curves bench-store deb single-file program clean
+	torture mutants bench curves bench-real bench-store deb single-file program clean
 
 demo: .venv/.installed
 	@.venv/bin/capsa demo
@@ -70,6 +70,9 @@ bench: .venv/.installed-dev
 curves: .venv/.installed-dev
 	@.venv/bin/python -m pip install --quiet --disable-pip-version-check --editable '.[bench]'
 	@.venv/bin/python -m benchmarks.curves $(FLAGS)
+
+bench-real: .venv/.installed-dev
+	@.venv/bin/python -m benchmarks.real $(FLAGS)
 
 bench-store: .venv/.installed-dev
 	@.venv/bin/python -m benchmarks.store

@@ -1,0 +1,1 @@
+"""What real data costs in capsa, beside restic and Borg: `python -m benchmarks.real`."""

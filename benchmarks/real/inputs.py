@@ -1,0 +1,159 @@
+"""The data: Linux's source and a generated dump, their changes, and a digest of a folder.
+
+All of it is streamed: the system counts this process's largest memory as that of each command that it starts.
+"""
+
+from __future__ import annotations
+
+import lzma
+import os
+import random
+import shutil
+import string
+import subprocess
+from collections.abc import Iterator, Sequence
+from itertools import count
+from pathlib import Path
+
+from blake3 import blake3
+
+from benchmarks import ground
+from benchmarks.processes import FailedError
+
+FOLDERS = ("Documentation", "fs", "include", "kernel", "net")
+_CHANGED_SHARE = 0.01
+_TABLES = 8
+_TABLE_GROWTH = 0.005
+_INSERTED_ROWS = 20
+_BUFFER_SIZE = 1024 * 1024
+
+
+def source_tar(archive: Path, cache: Path) -> Path:
+    """Return the decompressed archive, which is made once in `cache`."""
+    if not (tar := cache / archive.stem).exists():
+        if not archive.exists():
+            raise FailedError(f"{archive} is missing. Install Debian's linux-source-6.1, or use --source.")
+        cache.mkdir(parents=True, exist_ok=True)
+        with lzma.open(archive) as packed, (partial := cache / "partial.tar").open("wb") as plain:
+            shutil.copyfileobj(packed, plain)
+        partial.rename(tar)
+    return tar
+
+
+def source_tree(archive: Path, cache: Path) -> Path:
+    """Return the archive's top folder, which is unpacked once in `cache`."""
+    tar = source_tar(archive, cache)
+    if not (tree := tar.with_suffix("")).exists():
+        (partial := cache / "partial").mkdir(exist_ok=True)
+        subprocess.run(["tar", "-xf", tar, "-C", partial, "--strip-components=1"], check=True)
+        partial.rename(tree)
+    return tree
+
+
+def walk(folder: Path) -> Iterator[Path]:
+    """Yield all below a folder, in the order of names, without following links."""
+    for path in sorted(folder.iterdir()):
+        yield path
+        if path.is_dir() and not path.is_symlink():
+            yield from walk(path)
+
+
+def copy_tree(source: Path, folders: Sequence[str], target: Path, share: float, shift: int = 0) -> None:
+    """Copy a `share` of the files in these `folders`, with small letters rotated by `shift`.
+
+    Copies with different shifts have no content in common, and compress equally well.
+    """
+    letters = string.ascii_lowercase.encode()
+    rotation = bytes.maketrans(letters, letters[shift:] + letters[:shift])
+    chance = random.Random(0)
+    for path in (path for name in folders for path in walk(source / name)):
+        if (path.is_dir() and not path.is_symlink()) or chance.random() >= share:
+            continue
+        (copy := target / path.relative_to(source)).parent.mkdir(parents=True, exist_ok=True)
+        if path.is_symlink():
+            copy.symlink_to(path.readlink())
+            continue
+        with path.open("rb") as original, copy.open("wb") as file:
+            while piece := original.read(_BUFFER_SIZE):
+                file.write(piece.translate(rotation))
+        shutil.copystat(path, copy)
+
+
+def change_tree(tree: Path, night: int) -> None:
+    """Insert a line into 1 % of the files. The same `night` makes the same changes."""
+    chance = random.Random(f"night {night}")
+    for path in walk(tree):
+        if chance.random() < _CHANGED_SHARE and path.is_file() and not path.is_symlink():
+            line = f"/* {chance.getrandbits(128):032x} */\n".encode()
+            insert(path, chance.randint(0, path.stat().st_size), line)
+
+
+def insert(path: Path, offset: int, inserted: bytes) -> None:
+    """Insert bytes into a file, in place."""
+    with path.open("r+b") as file:
+        end = file.seek(0, os.SEEK_END)
+        while end > offset:
+            start = max(offset, end - _BUFFER_SIZE)
+            os.pwrite(file.fileno(), os.pread(file.fileno(), end - start, start), start + len(inserted))
+            end = start
+        os.pwrite(file.fileno(), inserted, offset)
+
+
+def copy_start(source: Path, target: Path, size: int) -> None:
+    """Copy the first `size` bytes of a file."""
+    with source.open("rb") as original, target.open("wb") as file:
+        while piece := original.read(min(_BUFFER_SIZE, size - file.tell())):
+            file.write(piece)
+
+
+def dumps(scratch: Path, target: Path, size: int) -> Iterator[int]:
+    """Write a dump of about `size` bytes to `target`, then that of each further night; yield the night's number."""
+    chance = random.Random(0)
+    words = ["".join(chance.choices(string.ascii_lowercase, k=chance.randint(3, 9))) for _ in range(500)]
+    ids = count(1)
+
+    def row(table: Path) -> bytes:
+        name, city, *note = chance.choices(words, k=6)
+        day = f"2026-{chance.randint(1, 12):02}-{chance.randint(1, 28):02}"
+        values = f"{next(ids)}, '{name}@example.org', '{city}', '{day}', {chance.random() * 1000:.2f}"
+        token = f"{chance.getrandbits(96):024x}"  # with it, zstd leaves three tenths of the dump
+        return f"INSERT INTO {table.name} VALUES ({values}, '{token}', '{' '.join(note)}');\n".encode()
+
+    tables = [scratch / f"table{number}" for number in range(_TABLES)]
+    for night in count(1):
+        for table in tables:
+            with table.open("ab") as file:
+                end = file.tell() * (1 + _TABLE_GROWTH) or size / _TABLES
+                while file.tell() < end:
+                    file.write(row(table))
+        for table in chance.choices(tables, k=_INSERTED_ROWS if night > 1 else 0):
+            with table.open("rb") as file:
+                offset = file.seek(chance.randrange(table.stat().st_size)) + len(file.readline())
+            insert(table, offset, row(table))
+        with target.open("wb") as dump:
+            for table in tables:
+                with table.open("rb") as file:
+                    shutil.copyfileobj(file, dump)
+        yield night
+
+
+def make_media(folder: Path, files: int) -> Path:
+    """Make a folder of photos: random bytes, 2 to 4 MB each."""
+    folder.mkdir()
+    chance = random.Random(0)
+    for number in range(files):
+        ground.make_file(folder / f"{number:03}.jpg", chance.randint(2_000_000, 4_000_000))
+    return folder
+
+
+def digest(folder: Path) -> bytes:
+    """Hash all names and permissions, the targets of links, and the contents and times of files."""
+    hasher = blake3()
+    for path in walk(folder):
+        status = path.lstat()
+        hasher.update(repr((str(path.relative_to(folder)), status.st_mode)).encode())
+        if path.is_symlink():
+            hasher.update(bytes(path.readlink()))
+        elif path.is_file():
+            hasher.update(ground.digest(path) + str(status.st_mtime_ns).encode())
+    return hasher.digest()
