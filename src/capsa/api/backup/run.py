@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.backup.hooks import run_hook
+from capsa.api.backup.rest import Rest
 from capsa.api.backup.settled import SettledSources, check_folder
 from capsa.api.copies.compaction import compact_if_due
 from capsa.api.copies.local_copy import wants_local_copy
@@ -26,7 +27,7 @@ from capsa.api.files.sources import make_sources
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_status
 from capsa.api.home.places import note_place
-from capsa.api.results import Copies, FailedFile, RemovedFile
+from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot
@@ -173,23 +174,44 @@ class _Run:
             await self._store()
             return done
         snapshot = await RunSnapshot.open(self._connection, self._sources, rule.folder)
+        rest = None if order.dry_run else await Rest.look(self._connection, rule, self._all)
+        if rest is not None and not order.meant and await self._repeat(snapshot, rest):
+            await self._tidy(snapshot, rest)
+            return done
         if order.meant:
             snapshot.away = []
         elif order.by_hand or rule.mirror:
             await snapshot.check_not_emptied()
-        await self._store()
+        await self._store(rest.tree.size if rest else None)
         try:
             await self._finish(snapshot)
+            if not order.dry_run:
+                await self._tidy(snapshot, rest)
         except CapsaError as error:
             if order.by_hand:
                 raise
             done.left_undone = error.message  # all files are stored: the rest is left to a later run
         return done
 
-    async def _store(self) -> None:
+    async def _repeat(self, snapshot: RunSnapshot, rest: Rest) -> bool:
+        """Do all that a run does over a folder in which nothing has changed; return whether this is one."""
+        order, done = self._order, self._done
+        if (before := snapshot.before) is None or not await rest.holds(before.id):
+            return False
+        if order.by_hand and (made := await snapshot.repeat()) is None:
+            return False
+        done.files, done.copies, done.snapshot = before.record.files, rest.copies, made if order.by_hand else None
+        done.unmatched = tuple(self._sources.exclusions.idle)
+        order.progress(before.record.size)
+        for skipped in sorted(rest.tree.skipped, key=lambda one: one.key):
+            order.report(SkippedFile(skipped.key, skipped.what))
+        note_place(self._connection.home.root, self._rule.folder, self._rule.key)
+        return True
+
+    async def _store(self, size: int | None = None) -> None:
         connection, rule, order, done = self._connection, self._rule, self._order, self._done
         options = make_put_options(connection.clock.now(), {"retain": rule.retain or None, "new_version": True})
-        local_copy = order.dry_run or await wants_local_copy(connection, self._all, rule.local_copy)
+        local_copy = order.dry_run or await wants_local_copy(connection, self._all, rule.local_copy, size)
         options = replace(
             options,
             copies=rule.copies,
@@ -263,10 +285,18 @@ class _Run:
             await wait_for_copies(connection, (), min(_COPIES_S, rule.every / _WAITING_SHARE))
         if tally.is_upheaval and not order.meant:
             done.pinned = await snapshot.pin_before()
-        if rule.mirror:
+        if rule.mirror and tally.unshown:
             await self._follow_deletions()
         if order.by_hand or self._has_shown or not snapshot.is_as_before(tally, partial=bool(failed)):
             done.snapshot = await snapshot.make(owns=True)
+
+    async def _tidy(self, snapshot: RunSnapshot, rest: Rest | None) -> None:
+        """Forget by the rules, and compact; note it if the next run may find nothing to do."""
+        connection, rule, order, done = self._connection, self._rule, self._order, self._done
+        last = done.snapshot or snapshot.before
+        is_left = done.failed or done.busy or done.away or done.remote or done.left_undone
+        if rest is not None and last is not None and done.copies == rest.copies and not is_left:
+            await rest.note(last.id)
         if rule.forget and done.snapshot:
             with suppress(CapsaError):  # the next snapshot is another chance
                 forgotten = await forget_snapshots(

@@ -19,11 +19,13 @@ _SAMPLE: Final = 64
 """The first files of a folder tell how it is kept: a run sheds all of them, or none."""
 
 
-async def wants_local_copy(connection: HomeConnection, sources: PutSources, choice: str) -> bool:
+async def wants_local_copy(
+    connection: HomeConnection, sources: PutSources, choice: str, size: int | None = None
+) -> bool:
     """Return the value for `PutOptions.local_copy`; the `choice` is auto, yes or no.
 
     With `auto` it is false if a folder is kept without one already, or if its new and changed files would take over
-    half of the room on the home's disk.
+    half of the room on the home's disk. `size` is that of all its files, if it is known.
     """
     if choice != "auto":
         return choice == "yes"
@@ -33,7 +35,8 @@ async def wants_local_copy(connection: HomeConnection, sources: PutSources, choi
     if room is None or room.shed:
         return room is None
     # Most folders fit as a whole, which needs no look into the catalog.
-    return await _fits(sources, room.room // 2) or await _fits(sources, room.room // 2, contents)
+    fits = await _fits(sources, room.room // 2) if size is None else size <= room.room // 2
+    return fits or await _fits(sources, room.room // 2, contents)
 
 
 async def _first_claims(contents: Contents, key: str) -> list[ClaimId]:

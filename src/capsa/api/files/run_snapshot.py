@@ -7,6 +7,8 @@ from contextlib import suppress
 from itertools import islice
 from shlex import quote
 
+from msgspec.structs import replace
+
 from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.places import portable
@@ -105,6 +107,15 @@ class RunSnapshot:
         """Make the snapshot, after `compare`."""
         async with snapshot_service(self._connection) as service:
             return Snapshot.of(await service.make(self.key, run=self.record(owns=owns), shows=self._shows))
+
+    async def repeat(self) -> Snapshot | None:
+        """Make the snapshot of a run that finds all as the one before did; None if that one cannot be built on."""
+        if (before := self.before) is None or before.run is None:
+            return None
+        run = replace(before.run, lamport=(await self._connection.contents()).lamport)
+        async with snapshot_service(self._connection) as service:
+            made = await service.repeat(before, run)
+        return None if made is None else Snapshot.of(made)
 
     def record(self, *, owns: bool) -> RunRecord:
         """Return what the snapshot is to say of its run."""

@@ -20,6 +20,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import counted_claims
 from capsa.core.control.commands import Done, ForgetFiles, ForgetPuts, OpenPuts, PutsOpened, Recall, Recalled, Remember
+from capsa.core.files.names import folders_of
 from capsa.core.files.private import SECRET_SIZE, open_secret, seal_secret
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 from capsa.core.keys import Label, OwnerKeys, derive, length_prefixed
@@ -33,6 +34,7 @@ _ORIGIN_MARK: Final = length_prefixed(b"", b"origin")
 """Follows a key, which has no zero byte, in the name of the line that says where its file was found."""
 _PRIVATE_MARK: Final = length_prefixed(b"", _PRIVATE)
 """The same for the line that says that its version is private."""
+_FOLDER_MARK: Final = length_prefixed(b"", b"folder")
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,8 +155,22 @@ class Journal:
         """Remember where files were found, in place of what was known of these keys."""
         await self._remember(origins, self._origin_line)
 
+    async def recall_folder(self, key: str, mark: bytes) -> bool:
+        """Whether this is the mark that was remembered last for a folder."""
+        recalled = await self._link.ask(Recall((self._folder_name(key),), (self._hash(mark),)), Recalled)
+        return bool(recalled.indexes)
+
+    async def remember_folder(self, key: str, mark: bytes) -> None:
+        """Remember a mark for a folder, until the fingerprint of a file in it is forgotten."""
+        await self._link.ask(Remember((self._folder_name(key),), (self._hash(mark),)), Done)
+
+    def _folder_name(self, key: str) -> bytes:
+        return self._hash(key.encode() + _FOLDER_MARK)
+
     async def forget_fingerprints(self, keys: Sequence[str]) -> None:
         """Have the next put read the files of these keys, and look for their copies."""
+        for some in batched(sorted({folder for key in keys for folder in (key, *folders_of(key))}), LIST_MAX):
+            await self._link.ask(ForgetFiles(tuple(map(self._folder_name, some))), Done)
         await self._link.ask(ForgetFiles(tuple(self._hash(key.encode()) for key in keys)), Done)
 
     async def forget_origins(self, keys: Sequence[str]) -> None:

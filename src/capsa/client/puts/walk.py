@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
@@ -151,7 +151,7 @@ class _Walk:
         """Return the entries to store of a folder, in order; raise `CapsaError` if it cannot be listed."""
         with open_folder(here.path, here.rules, plain(here.key[self._start :]), follow=follow) as listing:
             entries, here.rules, status = listing
-            if not (follow or self._borders.caches) and _CACHE_TAG in entries and _is_cache(here.path):
+            if not (follow or self._borders.caches) and is_cache(here.path, entries):
                 reported.append(Skipped(here.key, "cache"))
                 return []
             here.fingerprint, here.attributes = self._attributes.read(here.path_of("."), status)
@@ -180,22 +180,26 @@ class _Walk:
                 failure = from_os_error(error, f"{shown(here.path_of(found.name))} cannot be read")
                 reported.append(Stored(key, error=failure))
                 continue
-            if (what := self._reason(found.name, status)) is not None:
+            if (what := reason_to_skip(found.name, status, self._borders)) is not None:
                 reported.append(Skipped(key, what))
                 continue
             order = name + SEPARATOR if stat.S_ISDIR(status.st_mode) else name
             yield _DirEntry(order, found.name, status.st_mode, *self._attributes.read(here.path_of(found.name), status))
 
-    def _reason(self, name: str, status: os.stat_result) -> str | None:
-        """Return why something is skipped; None if it is not."""
-        if name.startswith(".") and name.endswith(PART_SUFFIX):
-            return "part"
-        if stat.S_ISDIR(status.st_mode):
-            return self._borders.reason(status)
-        return None if self._borders.specials else SPECIAL_KINDS.get(stat.S_IFMT(status.st_mode))
+
+def reason_to_skip(name: str, status: os.stat_result, borders: Borders) -> str | None:
+    """Return why something is skipped; None if it is not."""
+    if name.startswith(".") and name.endswith(PART_SUFFIX):
+        return "part"
+    if stat.S_ISDIR(status.st_mode):
+        return borders.reason(status)
+    return None if borders.specials else SPECIAL_KINDS.get(stat.S_IFMT(status.st_mode))
 
 
-def _is_cache(folder: str) -> bool:
+def is_cache(folder: str, names: Container[str]) -> bool:
+    """Whether a folder with these entries is tagged as a cache."""
+    if _CACHE_TAG not in names:
+        return False
     try:
         with os.fdopen(os.open(Path(folder, _CACHE_TAG), _READING), "rb", buffering=0) as file:
             return (

@@ -138,6 +138,19 @@ class SnapshotService:
             self._notes.write(note_name(self._recorder, prefix), record.batch + now_seen)
         return made
 
+    async def repeat(self, last: StoredSnapshot, run: RunRecord) -> StoredSnapshot | None:
+        """Make a snapshot that shows the same as the `last` one of its folder, and shares all of its claims.
+
+        Returns None, and makes none, unless that is this device's last one, and has all its claims and copies.
+        """
+        await self._forgetter.tidy()
+        found = await self._find_own(await self._recorder.contents())
+        is_released = any(one.record.state is SnapshotState.RELEASED for one in found)
+        if is_released or (old := last.record).lacking or _last_of(found, last.prefix) != last:
+            return None
+        new = replace(self._begin(last.prefix, "", found), listing=old.listing, files=old.files, size=old.size)
+        return await self._files.write(replace(new, state=SnapshotState.WHOLE).made_by(new.device, run))
+
     async def take_out(self, keys: Sequence[KeyRange], snapshots: Sequence[StoredSnapshot]) -> None:
         """Write these snapshots anew without some keys, and the others that their devices made of the same folders.
 

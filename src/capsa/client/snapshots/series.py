@@ -31,7 +31,10 @@ async def count_changes(before: Contents, now: Contents, folder: str, shows: Cal
         tally.gone += is_gone and not old.is_folder_metadata
         old = await anext(olds, None)
 
-    async for new in (one async for one in _in_order(now, folder) if shows(one)):
+    async for new in _in_order(now, folder):
+        if not shows(new):
+            tally.unshown += 1
+            continue
         while old is not None and _place(old) < _place(new):
             await pass_old(is_gone=True)
         if old is None or _place(old) != _place(new):

@@ -5,7 +5,8 @@ Entries of a later capsa keep their place in the order, and are written back byt
 
 from __future__ import annotations
 
-from itertools import pairwise
+from collections.abc import Sequence
+from operator import ge
 from typing import Annotated, Any, Final, TypeAlias, TypeVar
 
 import msgspec
@@ -249,9 +250,15 @@ def check_entry(entry: Entry) -> None:
     The key may be in another normal form: that depends on the Unicode tables of the Python that stored it, and a
     removal names it as it is stored.
     """
-    if not is_sound(entry.key):
+    check_entries((entry,))
+
+
+def check_entries(entries: Sequence[Entry]) -> None:
+    """Check many entries as `check_entry` does; neighbours have much in common."""
+    if not all(map(is_sound, {entry.key for entry in entries})):
         raise FormatError("A catalog entry has an invalid key.")
-    if isinstance(entry, VersionEntry):
-        check_media_type(entry.media_type)
-    elif any(a >= b for a, b in pairwise(entry.removes)):
-        raise FormatError("A catalog removal names its versions out of order.")
+    for media_type in {entry.media_type for entry in entries if isinstance(entry, VersionEntry)}:
+        check_media_type(media_type)
+    for entry in entries:
+        if isinstance(entry, RemovalEntry) and len(dots := entry.removes) > 1 and any(map(ge, dots, dots[1:])):
+            raise FormatError("A catalog removal names its versions out of order.")

@@ -103,7 +103,8 @@ def with_notes(version: VersionEntry, notes: Iterable[RemovalEntry]) -> VersionE
     mark = b"\0" + _mark(version)
     for note in notes:
         if note.removes[0].device.startswith(mark):
-            data = b"".join([dot.device[1:] for dot in note.removes])
+            dots = note.removes
+            data = dots[0].device[1:] if len(dots) == 1 else b"".join([dot.device[1:] for dot in dots])
             return describe(version, data[_START : _START + int.from_bytes(data[_MARK_SIZE:_START], "big")])
     return version
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Generator
 from dataclasses import dataclass, field
-from itertools import pairwise
+from operator import ge
 from typing import Annotated, Any, Final, TypeAlias, TypeVar, cast
 
 import msgspec
@@ -24,7 +24,7 @@ from capsa.core.catalog.entries import (
     PackedVersion,
     RemovalEntry,
     StoredEntry,
-    check_entry,
+    check_entries,
     encode_entry,
     order_of,
     read_entry,
@@ -167,8 +167,8 @@ def parse_page(padded: Buffer) -> Page:
 
 def _parse(encoded: bytes) -> Page:
     page = _parse_known(encoded) or _parse_any(encoded)  # entry by entry, which takes far longer
-    places = [item.first if isinstance(item, Child) else order_of(item) for item in page.items]
-    if any(a >= b for a, b in pairwise(places)):
+    places = [(item.key, item.dot) for item in page.items]
+    if any(map(ge, places, places[1:])):
         raise FormatError("The entries of a catalog page are out of order.")
     return page
 
@@ -179,8 +179,7 @@ def _parse_known(encoded: bytes) -> Page | None:
         page: Page | _KnownLeaf = _DECODER.decode(encoded).page
         if isinstance(page, _KnownLeaf):
             entries = [unless_packed(one) if isinstance(one, PackedVersion) else one for one in page.items]
-            for entry in entries:
-                check_entry(entry)
+            check_entries(entries)
             page = Leaf(tuple(entries))
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, FormatError):
         return None

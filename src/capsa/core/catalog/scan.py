@@ -79,3 +79,19 @@ class Cursor:
         self._keys = KeyRange(max(self._keys.low, key), self._keys.high)
         while self._ahead and isinstance(place := self._ahead[-1], Place) and not self._keys.may_reach(place):
             self._ahead.pop()
+
+
+def count_entries(root: PageRef | None, keys: KeyRange) -> Steps[int]:
+    """Return how many entries of a tree lie in a range; reads only the pages at its ends."""
+    count, ahead = 0, list[Place | PageRef]([] if root is None else [root])
+    while ahead:
+        page, below = yield from fetch_at(ahead.pop())
+        if not isinstance(page, Inner):
+            count += sum(entry.key in keys for entry in page.items)
+            continue
+        for place in filter(keys.may_reach, places_in(page, below)):
+            if place.child.key in keys and place.below is not None and place.below[0] in keys:
+                count += place.child.entries
+            else:
+                ahead.append(place)
+    return count

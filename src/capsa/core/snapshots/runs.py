@@ -52,7 +52,8 @@ def first_few(texts: Iterable[str]) -> tuple[str, ...]:
 class Tally(Struct):
     """How a folder differs from its last snapshot, which showed so many `files`.
 
-    `touched` ones have the same content, but other attributes or, if they are files, another time.
+    `touched` ones have the same content, but other attributes or, if they are files, another time. So many versions are
+    current in the catalog, but `unshown` by the next snapshot.
     """
 
     files: int = 0
@@ -60,6 +61,7 @@ class Tally(Struct):
     changed: int = 0
     gone: int = 0
     touched: int = 0
+    unshown: int = 0
 
     @property
     def differs(self) -> bool:
