@@ -388,7 +388,7 @@ def rewritten_in_secret(ann):
         lambda ann: (ann.docs / "sub").chmod(0o700),
         lambda ann: (ann.docs / "build/CACHEDIR.TAG").unlink(),
         lambda ann: ann("rm", "docs/sub/c"),
-        lambda ann: ann("forget", ann.snapshots()[0]["id"]),
+        lambda ann: ann("forget", ann.snapshots()[-1]["id"]),
     ],
     ids=["content", "permissions", "no cache any more", "removed from the catalog", "snapshot forgotten"],
 )
