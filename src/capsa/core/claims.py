@@ -7,7 +7,8 @@ decides whether a claim still keeps a block; this module has formats, bounds and
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Annotated, Final, TypeAlias
@@ -106,22 +107,31 @@ class ClaimPart:
         verbatim = bytes(signed)
         envelope = _open(verbatim, _KIND_CLAIM, network)
         body = decode(_PartBody, envelope.body, size_max=SIGNED_SIZE_MAX, grows=True)
-        items = tuple(_item(item) for item in body.items)
-        _check_items(items)
+        items = tuple([_item(item) for item in body.items])
+        _check_counts(items)
         digest = blake3(verbatim).digest()
         return cls(OwnerId(envelope.signer), NodeId(body.home), body.number, items, verbatim, digest)
 
     @cached_property
     def blocks(self) -> tuple[tuple[BlockId, int, ClaimItem], ...]:
         """Return (id, size in bytes, item) of every block. Messages name blocks by their index here."""
-        return tuple(
-            (block, size, item) for item in self.items for block, size in zip(item.ids, item.sizes, strict=True)
-        )
+        sizes = [size for item in self.items for size in item.sizes]
+        return tuple(zip(self.ids, sizes, [item for item in self.items for _ in item.ids], strict=True))
 
     @cached_property
     def ids(self) -> tuple[BlockId, ...]:
         """Return the id of every block, by the same index."""
-        return tuple(block for item in self.items for block in item.ids)
+        return tuple([block for item in self.items for block in item.ids])
+
+    @cached_property
+    def sizes(self) -> Mapping[BlockId, int]:
+        """Return each block once, with its size in bytes."""
+        return dict(zip(self.ids, [size for item in self.items for size in item.sizes], strict=True))
+
+    @cached_property
+    def shared(self) -> frozenset[BlockId]:
+        """Return the blocks that it names more than once, such as packs: other parts are likely to name them, too."""
+        return frozenset(block for block, times in Counter(self.ids).items() if times > 1)
 
     @property
     def is_of_pages(self) -> bool:
@@ -216,23 +226,20 @@ def ids_digest(ids: Sequence[BlockId]) -> bytes:
 
 
 def _unpack(packed: bytes, size: int) -> list[bytes]:
-    if len(packed) == size:  # as of most small files: this is called a million times for as many
-        return [packed]
     if len(packed) % size:
         raise FormatError("A packed list of ids ends with an incomplete id.")
     return [packed[start : start + size] for start in range(0, len(packed), size)]
 
 
 def _item(body: _ItemBody) -> ClaimItem:
-    ids = tuple(map(BlockId, _unpack(body.ids, ID_SIZE)))
+    # Most files have one block, and this is called a million times for as many.
+    ids = (BlockId(body.ids),) if len(body.ids) == ID_SIZE else tuple(map(BlockId, _unpack(body.ids, ID_SIZE)))
+    if len(ids) != len(body.sizes):
+        raise FormatError("A claim has no blocks, or not one size for each.")
     return ClaimItem(ClaimId(body.claim), body.copies, body.retain_until, ids, body.sizes)
 
 
 def _check_items(items: Sequence[ClaimItem]) -> None:
-    if not 1 <= len(items) <= PART_ITEMS_MAX:
-        raise FormatError(f"A claim part has {len(items)} claims where 1 to {PART_ITEMS_MAX} are allowed.")
-    if len({item.claim for item in items}) != len(items):
-        raise FormatError("A claim part names the same claim twice.")
     for item in items:
         if not item.ids or len(item.ids) != len(item.sizes):
             raise FormatError("A claim has no blocks, or not one size for each.")
@@ -240,6 +247,13 @@ def _check_items(items: Sequence[ClaimItem]) -> None:
             raise FormatError("A claim has a block of invalid size.")
         if not 0 <= item.copies <= COPIES_MAX or not 0 <= item.retain_until <= RETAIN_UNTIL_MAX:
             raise FormatError("A claim has an invalid number of copies or an invalid retention.")
-    blocks = sum(len(item.ids) for item in items)
-    if blocks > PART_BLOCKS_MAX:
+    _check_counts(items)
+
+
+def _check_counts(items: Sequence[ClaimItem]) -> None:
+    if not 1 <= len(items) <= PART_ITEMS_MAX:
+        raise FormatError(f"A claim part has {len(items)} claims where 1 to {PART_ITEMS_MAX} are allowed.")
+    if len({item.claim for item in items}) != len(items):
+        raise FormatError("A claim part names the same claim twice.")
+    if (blocks := sum([len(item.ids) for item in items])) > PART_BLOCKS_MAX:
         raise FormatError(f"A claim part has {blocks} blocks where at most {PART_BLOCKS_MAX} are allowed.")
