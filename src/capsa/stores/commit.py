@@ -186,7 +186,7 @@ class Committer:
                 case PutBlocks():
                     blocks += (block for block, _ in request.blocks)
                 case KeepSigned(ClaimPart() as part):
-                    blocks += (block for item in part.items for block in item.ids)
+                    blocks += part.sizes
                     places.append(self._index.part_place(part.digest))
                 case KeepSigned(ReleaseNote() as note):
                     places.append(self._index.note_place(note.digest))

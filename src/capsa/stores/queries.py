@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from array import array
+from bisect import bisect_left
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final, TypeVar
@@ -15,7 +16,7 @@ from capsa.core.store.segments import RecordKind
 from capsa.stores.base import PENDING_RENEWED_SECONDS, PENDING_SECONDS, StoreStats
 from capsa.stores.tables.coverage import Coverage
 from capsa.stores.tables.id_map import NUMBER_MAX, IdMap, range_of
-from capsa.stores.tables.schema import ID_TIERS
+from capsa.stores.tables.schema import ID_TIERS, is_covered
 from capsa.stores.tables.sums import SumRows
 
 _Id = TypeVar("_Id", bound=bytes)
@@ -28,8 +29,7 @@ SELECT segment, offset, length FROM blocks
 """
 # A block is kept by a claim that is not released, by a released one until its retain-until, and by being pending.
 _KEPT: Final = f"""(
-    EXISTS (SELECT 1 FROM cover CROSS JOIN items USING (item)
-            WHERE cover.number = blocks.number AND (items.released = 0 OR items.retain_until > :now))
+    {is_covered("released = 0 OR retain_until > :now")}
     OR EXISTS (SELECT 1 FROM pending WHERE pending.number = blocks.number AND pending.came + {PENDING_SECONDS} > :now)
 )"""
 _RETAINED: Final = """
@@ -39,11 +39,11 @@ _RETAINED: Final = """
 _BINNED: Final = "EXISTS (SELECT 1 FROM bin WHERE bin.number = blocks.number)"
 # Where to look: `capsa.stores.tables.candidates` says why nothing else can be collectable.
 _COLLECTABLE: Final = f"""
-SELECT DISTINCT blocks.id FROM (
+SELECT blocks.id FROM (SELECT DISTINCT number FROM (
     SELECT number FROM candidates CROSS JOIN items USING (item) CROSS JOIN cover USING (item)
         WHERE items.retain_until <= :now AND (:retained OR items.retain_until = 0)
     UNION ALL SELECT number FROM pending WHERE came <= :now - {PENDING_SECONDS - 1}
-) AS candidate CROSS JOIN blocks USING (number)
+)) AS candidate CROSS JOIN blocks USING (number)
 WHERE blocks.segment <> 0 AND NOT {_BINNED} AND NOT {_KEPT} AND (:retained OR NOT {_RETAINED}) LIMIT :limit
 """
 _LYING: Final = """
@@ -52,8 +52,8 @@ SELECT blocks.number, offset, length FROM loads
     WHERE loads.segment = ?1 AND blocks.segment = ?1 ORDER BY blocks.number LIMIT ?3
 """
 _COVERED_BY_CLAIM: Final = """
-    EXISTS (SELECT 1 FROM cover CROSS JOIN items USING (item)
-            WHERE cover.number = blocks.number AND items.claim = :claim)
+    EXISTS (SELECT 1 FROM cover WHERE cover.number = blocks.number
+            AND item IN (SELECT item FROM owners CROSS JOIN items USING (owner) WHERE claim = :claim))
 """
 # Positions in a listing: blocks by number, then claim parts, then releases.
 _PARTS_FROM: Final = 1 << 61
@@ -183,11 +183,7 @@ class Queries:
 
     def claimed(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         """Those of `blocks` that are here and covered by a claim that is not released."""
-        claimed = self._those(
-            blocks,
-            """segment <> 0 AND EXISTS (SELECT 1 FROM cover CROSS JOIN items USING (item)
-                                        WHERE cover.number = blocks.number AND items.released = 0)""",
-        )
+        claimed = self._those(blocks, f"segment <> 0 AND {is_covered('released = 0')}")
         return [block for block in blocks if block in claimed]
 
     def parts(self, owner: OwnerId | None) -> list[bytes]:
@@ -208,13 +204,15 @@ class Queries:
         """Digests of the same owner's other claim parts, here or lost, that keep any of these blocks."""
         with self._snapshot():
             numbers = array("q", self._ids.find(blocks).values())
-            sql = """SELECT DISTINCT digest FROM (
-                    SELECT DISTINCT cover.item AS item, mine.owner AS owner FROM parts AS mine CROSS JOIN
-                        carray(?2) AS asked CROSS JOIN cover ON cover.number = asked.value
-                        WHERE mine.digest = ?1 AND (cover.item < mine.item OR cover.item >= mine.item + mine.items)
-                ) CROSS JOIN items USING (item, owner) CROSS JOIN parts USING (owner)
-                WHERE released = 0 AND items.item >= parts.item AND items.item < parts.item + parts.items"""
-            return self._column(sql, digest, apsw.carray(numbers)) if numbers else []
+            sql = """SELECT DISTINCT cover.item FROM parts AS mine CROSS JOIN carray(?2) AS asked
+                CROSS JOIN cover ON cover.number = asked.value CROSS JOIN items ON items.item = cover.item
+                WHERE mine.digest = ?1 AND (cover.item < mine.item OR cover.item >= mine.item + mine.items)
+                AND items.owner = mine.owner AND released = 0 ORDER BY 1"""
+            items = [row[0] for row in self._db.execute(sql, (digest, apsw.carray(numbers)))] if numbers else []
+            sql = """SELECT digest, item, item + items FROM parts
+                WHERE owner = (SELECT owner FROM parts WHERE digest = ?) AND item <= ? AND item + items > ?"""
+            parts = self._db.execute(sql, (digest, items[-1], items[0])) if items else ()
+            return [other for other, first, end in parts if bisect_left(items, first) < bisect_left(items, end)]
 
     def lost_parts(self) -> list[bytes]:
         """Digests of the claim parts whose records are lost or damaged."""

@@ -57,10 +57,10 @@ DISK: Final[tuple[Mutant, ...]] = (
         Edit(
             "stores/tables/claims.py",
             """
-            [(numbers[block], number) for number, item in items for block in item.ids],
+        cover = [numbers[block] * PART_ITEMS_MAX + at for at, item in enumerate(part.items) for block in item.ids]
 """,
             """
-            [(numbers[item.ids[0]], number) for number, item in items],
+        cover = [numbers[item.ids[0]] * PART_ITEMS_MAX + at for at, item in enumerate(part.items)]
 """,
         ),
     ),

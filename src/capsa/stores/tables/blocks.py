@@ -25,7 +25,8 @@ from capsa.stores.tables.tallies import Tallies
 _ASKED: Final = "carray(?1) AS asked"
 _PUT_PENDING: Final = f"""
 INSERT INTO pending SELECT value, ?2, ?3 FROM {_ASKED} WHERE NOT EXISTS (
-    SELECT 1 FROM cover CROSS JOIN items USING (item) WHERE cover.number = asked.value AND items.claim = ?2)
+    SELECT 1 FROM cover WHERE cover.number = asked.value
+    AND item IN (SELECT item FROM owners CROSS JOIN items USING (owner) WHERE claim = ?2))
 ON CONFLICT DO UPDATE SET came = excluded.came WHERE excluded.came > pending.came
 """
 _PLACES: Final = f"SELECT number, segment, offset, length FROM {_ASKED} CROSS JOIN blocks ON number = asked.value"
@@ -82,14 +83,14 @@ _NO_ORPHANS: Final = f"""
 DELETE FROM pending WHERE claim = ?2 AND number IN (SELECT value FROM {_ASKED})
 """
 # Items are numbered in the order in which they came. An earlier claim of the block does not count: a large file that is
-# put again waits for its next part.
+# put again waits for its next part. The search begins at the claim, since thousands of items may cover the block.
 _SUPERSEDED: Final = """
-SELECT number, claim FROM pending WHERE number >= ?1 AND EXISTS (
-    SELECT 1 FROM cover CROSS JOIN items AS covering USING (item) WHERE cover.number = pending.number AND (
-        pending.claim = ?2
-        OR EXISTS (SELECT 1 FROM items WHERE items.owner = covering.owner AND items.claim = pending.claim
-                   AND items.item < covering.item)
-        OR EXISTS (SELECT 1 FROM releases WHERE releases.owner = covering.owner AND releases.claim = pending.claim)))
+SELECT number, claim FROM pending WHERE number >= ?1
+    AND EXISTS (SELECT 1 FROM cover WHERE cover.number = pending.number) AND (claim = ?2 OR EXISTS (
+        SELECT 1 FROM owners CROSS JOIN cover CROSS JOIN items AS covering USING (item)
+        WHERE cover.number = pending.number AND covering.owner = owners.owner AND cover.item > coalesce(
+            (SELECT 0 FROM releases WHERE releases.owner = owners.owner AND releases.claim = pending.claim),
+            (SELECT min(item) FROM items WHERE items.owner = owners.owner AND items.claim = pending.claim))))
 ORDER BY number LIMIT ?3
 """
 

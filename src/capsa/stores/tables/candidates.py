@@ -1,10 +1,10 @@
 """The index table of released claims that may leave blocks unclaimed: garbage collection need not search all blocks.
 
 A block that is here and outside the bin has a claim that covers it or one under which it is pending. If all that
-cover it are released, at least one of them, an item of a part, is among the candidates. They are added where that may
-become so, and taken away where it turns out that none of an item's blocks depends on it any more: each has gone, lies
-in the bin, or is covered by a claim that is not released. Time plays no part in this: a retention that ends changes
-no row.
+cover it are released, at least one of them, an item of a part, is among the candidates. Where that may become so, one
+is added for the block: thousands may cover it. They are taken away where it turns out that none of an item's blocks
+depends on it any more: each has gone, lies in the bin, or is covered by a claim that is not released. Time plays no
+part in this: a retention that ends changes no row.
 """
 
 from __future__ import annotations
@@ -15,22 +15,25 @@ from typing import Final
 
 import apsw
 
+from capsa.stores.tables.schema import is_covered
+
 _ROUND: Final = 4
-_ADD: Final = "INSERT OR IGNORE INTO candidates VALUES (?)"
+_ADD: Final = """
+INSERT OR IGNORE INTO candidates SELECT max(item) FROM carray(?) AS asked CROSS JOIN cover ON cover.item = asked.value
+    GROUP BY number
+"""
 _COVERING: Final = """
-INSERT OR IGNORE INTO candidates SELECT item FROM carray(?) AS asked CROSS JOIN cover ON cover.number = asked.value
-    CROSS JOIN items USING (item) WHERE released = 1
+INSERT OR IGNORE INTO candidates SELECT item FROM carray(?) AS asked CROSS JOIN items ON items.item = (
+    SELECT item FROM cover CROSS JOIN items USING (item) WHERE number = asked.value AND released = 1)
 """
 _AFFECTED: Final = """
 SELECT DISTINCT item FROM carray(?) AS asked CROSS JOIN cover ON cover.number = asked.value
     CROSS JOIN candidates USING (item)
 """
-_PRUNE: Final = """
+_PRUNE: Final = f"""
 DELETE FROM candidates WHERE item IN (SELECT value FROM carray(?)) AND NOT EXISTS (
     SELECT 1 FROM cover CROSS JOIN blocks USING (number) WHERE cover.item = candidates.item AND blocks.segment <> 0
-    AND NOT EXISTS (SELECT 1 FROM bin WHERE bin.number = cover.number)
-    AND NOT EXISTS (SELECT 1 FROM cover AS other CROSS JOIN items ON items.item = other.item
-                    WHERE other.number = cover.number AND items.released = 0))
+    AND NOT EXISTS (SELECT 1 FROM bin WHERE bin.number = cover.number) AND NOT {is_covered("released = 0")})
 """
 
 
@@ -44,7 +47,8 @@ class Candidates:
 
     def add(self, items: Iterable[int]) -> None:
         """Items were released."""
-        self._db.executemany(_ADD, [(item,) for item in items])
+        if released := array("q", items):
+            self._db.execute(_ADD, (apsw.carray(released),))
 
     def remove(self, items: Iterable[int]) -> None:
         """Items have gone, or are released no more."""

@@ -11,11 +11,13 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Sequence
+from itertools import groupby
+from operator import attrgetter
 from typing import Final
 
 import apsw
 
-from capsa.core.claims import ClaimPart, ReleaseNote
+from capsa.core.claims import PART_ITEMS_MAX, ClaimPart, ReleaseNote
 from capsa.core.ids import ClaimId, OwnerId
 from capsa.core.store.segments import RecordKind
 from capsa.stores.queries import Place
@@ -24,9 +26,22 @@ from capsa.stores.tables.candidates import Candidates
 from capsa.stores.tables.tallies import Tallies
 
 _POINTING: Final = {RecordKind.CLAIM: "parts", RecordKind.RELEASE: "notes"}
-_CLAIMS: Final = """
-SELECT value, EXISTS (SELECT 1 FROM items WHERE owner = ?2 AND claim = asked.value),
-    EXISTS (SELECT 1 FROM releases WHERE owner = ?2 AND claim = asked.value) FROM carray(?1) AS asked
+_UNKNOWN: Final = """
+SELECT count(*) FROM carray(?1) AS asked WHERE NOT EXISTS (SELECT 1 FROM items WHERE owner = ?2 AND claim = asked.value)
+    AND NOT EXISTS (SELECT 1 FROM releases WHERE owner = ?2 AND claim = asked.value)
+"""
+_PUT_ITEMS: Final = """
+INSERT INTO items SELECT NULL, ?2, value, ?3, EXISTS (SELECT 1 FROM releases WHERE owner = ?2 AND claim = asked.value)
+    FROM carray(?1) AS asked
+"""
+# Each value has a block's number, and the place of an item in its part.
+_PUT_COVER: Final = f"""
+INSERT OR IGNORE INTO cover SELECT value / {PART_ITEMS_MAX}, ?2 + value % {PART_ITEMS_MAX} FROM carray(?1)
+"""
+_END_PENDING: Final = """
+DELETE FROM pending WHERE number IN (SELECT value FROM carray(?1)) AND EXISTS (
+    SELECT 1 FROM items CROSS JOIN cover USING (item)
+    WHERE owner = ?2 AND items.claim = pending.claim AND items.item >= ?3 AND cover.number = pending.number)
 """
 _NOT_THEIRS: Final = """
 SELECT count(*), coalesce(sum(length), 0) FROM carray(?1) AS asked CROSS JOIN blocks ON number = asked.value
@@ -78,16 +93,15 @@ class ClaimRows:
             if not segment:
                 self._point("parts", "part", number, place)
                 self._tallies.owner(owner).parts_size += place.length
-                blocks = self._blocks.numbers(block for item in part.items for block in item.ids)
+                blocks = self._blocks.numbers(part.ids)
                 self._candidates.add_covering(self._blocks.keep(array("q", blocks.values())))
 
     def _put_new(self, part: ClaimPart, place: Place) -> None:
         owner = self._owner(part.owner)
-        numbers = self._blocks.numbers(block for item in part.items for block in item.ids)
+        numbers = self._blocks.numbers(part.ids)
         distinct = array("q", numbers.values())
         new_blocks, new_size = self._not_theirs(distinct, owner)
-        claims = tuple(item.claim for item in part.items)
-        known = {row[0]: row[1:] for row in self._db.execute(_CLAIMS, (apsw.carray(claims), owner))}
+        new_claims = self._count_unknown([item.claim for item in part.items], owner)
         first = self._next("item", "items")
         self._db.execute(
             "INSERT INTO parts VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
@@ -102,25 +116,18 @@ class ClaimRows:
                 len(part.items),
             ),
         )
-        items = list(enumerate(part.items, first))
-        self._db.executemany(
-            "INSERT INTO items VALUES (?, ?, ?, ?, ?)",
-            [(number, owner, item.claim, item.retain_until, known[item.claim][1]) for number, item in items],
-        )
-        self._db.executemany(
-            "INSERT OR IGNORE INTO cover VALUES (?, ?)",
-            [(numbers[block], number) for number, item in items for block in item.ids],
-        )
-        self._db.executemany(
-            "DELETE FROM pending WHERE number = ? AND claim = ?",
-            [(numbers[block], item.claim) for item in part.items for block in item.ids],
-        )
+        for retain_until, some in groupby(part.items, attrgetter("retain_until")):
+            self._db.execute(_PUT_ITEMS, (apsw.carray(tuple([item.claim for item in some])), owner, retain_until))
+        cover = [numbers[block] * PART_ITEMS_MAX + at for at, item in enumerate(part.items) for block in item.ids]
+        self._db.execute(_PUT_COVER, (apsw.carray(array("q", cover)), first))
+        self._db.execute(_END_PENDING, (apsw.carray(distinct), owner, first))
         self._blocks.keep(distinct)
-        self._candidates.add(number for number, item in items if known[item.claim][1])
+        released = self._db.execute("SELECT item FROM items WHERE item >= ? AND released = 1", (first,))
+        self._candidates.add(item for (item,) in released)
         change = self._tallies.owner(owner)
         change.blocks += new_blocks
         change.size += new_size
-        change.claims += sum(not here and not released for here, released in known.values())
+        change.claims += new_claims
         change.parts_size += place.length
         self._tallies.landed(place)
 
@@ -188,12 +195,11 @@ class ClaimRows:
             for table in ("cover", "items", "candidates"):
                 self._db.execute(f"DELETE FROM {table} WHERE item >= ? AND item < ?", among)
             self._db.execute("DELETE FROM parts WHERE part = ?", (part,))
-            left = list(self._db.execute(_CLAIMS, (apsw.carray(tuple(row[0] for row in claims)), owner)))
             blocks, size = self._not_theirs(numbers, owner)
             change = self._tallies.owner(owner)
             change.blocks -= blocks
             change.size -= size
-            change.claims -= sum(not here and not released for _, here, released in left)
+            change.claims -= self._count_unknown([row[0] for row in claims], owner)
             if segment:
                 change.parts_size -= length
                 self._tallies.left(Place(segment, offset, length))
@@ -231,6 +237,11 @@ class ClaimRows:
         """Of the blocks that are here, those that no part of the owner covers: how many, and their bytes."""
         ((blocks, size),) = list(self._db.execute(_NOT_THEIRS, (apsw.carray(numbers), owner)))
         return blocks, size
+
+    def _count_unknown(self, claims: Sequence[bytes], owner: int) -> int:
+        """Return of how many of an owner's claims neither a part nor a release is here."""
+        ((count,),) = list(self._db.execute(_UNKNOWN, (apsw.carray(tuple(claims)), owner)))
+        return int(count)
 
     def _owner(self, owner: OwnerId) -> int:
         if owner not in self._owners:

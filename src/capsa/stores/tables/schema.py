@@ -73,6 +73,15 @@ INSERT INTO doubts VALUES (1, 0);
 """ + "".join(f"CREATE TABLE {name} (key INTEGER PRIMARY KEY);\n" for name in ID_TIERS)
 
 
+def is_covered(condition: str) -> str:
+    """Return SQL for whether an item that meets a condition covers a row of `blocks`.
+
+    The newest item is tried first: thousands of older ones may be released.
+    """
+    return f"""((SELECT 1 FROM cover CROSS JOIN items USING (item) WHERE cover.number = blocks.number AND ({condition})
+                 ORDER BY cover.item DESC LIMIT 1) IS NOT NULL)"""
+
+
 def check_version(connection: apsw.Connection) -> bool:
     """Whether the database has the tables; `HomeError` if a newer capsa made them, `FormatError` if an older one."""
     version = int(connection.pragma("user_version"))
