@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from itertools import takewhile
 
 from capsa.core.batches import pack, unpack
 from capsa.core.claims import ClaimPart, ReleaseNote, make_receipt
@@ -205,29 +206,29 @@ class PeerHandlers(Component):
     async def _have(self, session: Session, message: Have, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
         held = await self._held(blocks)
-        proofs = [await self._prove(block, message.nonce) if block in held else b"" for block in blocks]
-        return Held(tuple(proofs)), ()
+        proofs = {block: await self._prove(block, message.nonce) for block in dict.fromkeys(blocks) if block in held}
+        return Held(tuple(proofs.get(block, b"") for block in blocks)), ()
 
     async def _have_whole(self, session: Session, message: HaveWhole, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
         held = await self._held(blocks)
-        proofs: list[bytes] = []
-        damaged: list[int] = []
-        size = 0
+        proofs, damaged, size = dict[BlockId, bytes](), set[BlockId](), 0
         async with self._reading_whole:  # a small request costs much: others keep their share of the disk
-            for index, block in enumerate(blocks):
+            for block in dict.fromkeys(blocks):
                 data: Buffer = b""
                 try:
                     data = await self._store.get(block) if block in held else b""
                 except IntegrityError:
-                    damaged.append(index)
+                    damaged.add(block)
                 except NotFoundError:
                     pass
-                proofs.append(proof(message.nonce, self._config.node, block, data, len(data)) if data else b"")
+                proofs[block] = proof(message.nonce, self._config.node, block, data, len(data)) if data else b""
                 size += len(data)
                 if size >= WHOLE_SIZE_MAX:
                     break
-        return HeldWhole(tuple(proofs), tuple(damaged)), ()
+        read = list(takewhile(proofs.__contains__, blocks))
+        indexes = tuple(index for index, block in enumerate(read) if block in damaged)
+        return HeldWhole(tuple(proofs[block] for block in read), indexes), ()
 
     async def _held(self, blocks: Sequence[BlockId]) -> set[BlockId]:
         """Return those of the blocks that stay here: their claims are not released, or still retained."""
@@ -251,16 +252,16 @@ class PeerHandlers(Component):
         self._rebalancer.check_welcome(part.owner)
         if not self._members.roster.is_member(part.owner):
             raise NotMemberError("The owner of this claim is not a member of the network.")
-        if any(index >= len(part.blocks) for index in message.indexes):
+        if max(message.indexes, default=0) >= len(part.ids):
             raise ProtocolError("A claim names blocks that its part does not have.")
-        asked = [part.blocks[index][0] for index in message.indexes]
+        asked = [part.ids[index] for index in message.indexes]
         try:
             await self._limits.check_claim(part, asked)
             await self._guests.claim(part)
         except NoSpaceError as refusal:
             await self._allowance.claim(part, refusal)
         held = await self._held(asked)
-        missing = tuple(index for index in message.indexes if part.blocks[index][0] not in held)
+        missing = tuple([index for index in message.indexes if part.ids[index] not in held])
         promised = [block for block in asked if block in held]
         self._limits.claimed(part, self._owner_of(session), [block for block in asked if block not in held])
         receipt = make_receipt(self._config.device, self._config.network, part.digest, promised, message.nonce)

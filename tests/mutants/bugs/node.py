@@ -62,10 +62,10 @@ NODE: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/copies/survey.py",
             """
-                (held if await self._holds(proof, node, block, here, nonce) else differing).append(index)
+                (held if await self._holds(proof, node, block, here, nonce) else differing).append(block)
 """,
             """
-                held.append(index)
+                held.append(block)
 """,
         ),
         needs=any_of(Lie.FALSE_HAVE),

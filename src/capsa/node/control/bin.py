@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
-from typing import TypeAlias
+from typing import Final, TypeAlias
+from weakref import WeakValueDictionary
 
 from msgspec import Struct
 
@@ -31,6 +33,9 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peers.stack import PeerStack
 from capsa.runtime import concurrently, flat_task_group
 
+_RECENT_SECONDS: Final = 1.0
+_RECENT_MAX: Final = 8
+
 
 class _Had(Struct, frozen=True):
     """A block's right bytes, and whether another node had to give them."""
@@ -52,6 +57,8 @@ class BinHandlers(Component):
         self._links = peers.links
         self._fetcher = replication.fetcher
         self._returning = replication.replicator.returning
+        self._recent: dict[BlockId, Buffer] = {}
+        self._turns = WeakValueDictionary[BlockId, asyncio.Lock]()
         self.handlers: Handlers = {
             Whereabouts: self._whereabouts,
             BinHolders: self._holders,
@@ -120,16 +127,28 @@ class BinHandlers(Component):
         if message.claim not in self._returning:
             self._returning.append(message.claim)
         async with flat_task_group() as group:
-            tasks = {block: group.create_task(self._have(block)) for block in blocks}
+            tasks = {block: group.create_task(self._have_recent(block)) for block in dict.fromkeys(blocks)}
         outcomes = {block: task.result() for block, task in tasks.items()}
         had = {block: one for block, one in outcomes.items() if isinstance(one, _Had)}
         if had:  # with their bytes, even of those at home: what is discarded meanwhile is stored anew
-            await self._store.put(ClaimId(message.claim), [(block, one.data) for block, one in had.items()])
+            # All were checked. If none is to be written, they are not hashed again.
+            store = self._store if await self._store.missing(list(had)) else self._storage.segments
+            await store.put(ClaimId(message.claim), [(block, one.data) for block, one in had.items()])
         return TakenBack(
             sizes=tuple(len(had[block].data) if block in had else 0 for block in blocks),
             lost=tuple(index for index, block in enumerate(blocks) if isinstance(outcomes[block], NotFoundError)),
             fetched=tuple(index for index, block in enumerate(blocks) if block in had and had[block].fetched),
         ), ()
+
+    async def _have_recent(self, block: BlockId) -> _Outcome:
+        """Do as `_have`, but once for the requests of a moment: each file of a pack asks for it."""
+        async with self._turns.setdefault(block, asyncio.Lock()):
+            if (data := self._recent.get(block)) is not None:
+                return _Had(data, fetched=False)
+            if isinstance(outcome := await self._have(block), _Had):
+                self._recent = dict([*self._recent.items(), (block, outcome.data)][-_RECENT_MAX:])
+                asyncio.get_running_loop().call_later(_RECENT_SECONDS, lambda: self._recent.pop(block, None))
+            return outcome
 
     async def _have(self, block: BlockId) -> _Outcome:
         """Read a block here if it is intact, else from a node that has it."""

@@ -6,6 +6,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from itertools import takewhile
 from typing import Final
 
 from msgspec import Struct, field
@@ -116,7 +117,9 @@ class Verifier(Component):
             for index, (block, size, item) in enumerate(run.blocks, run.first)
         ]
         size_max = _DEEP_SIZE_MAX if message.deep else LIST_MAX * BLOCK_SIZE_MAX
-        blocks = next(batched(known, LIST_MAX, size_max=size_max, size=lambda block: block.size), [])
+        sizes = {block.id: block.size for block in known}
+        fitting = set(next(batched(sizes, LIST_MAX, size_max=size_max, size=sizes.__getitem__), []))
+        blocks = list(takewhile(lambda block: block.id in fitting, known))
         if len(blocks) < len(known):
             rest = known[len(blocks)].number, known[len(blocks)].index
         asked = await self._holders(blocks)
@@ -219,20 +222,24 @@ class Verifier(Component):
         """Look everywhere for blocks that no holder has. With `repair`, fetch also what this home alone lacks."""
         slots = asyncio.Semaphore(_SOUGHT_AT_ONCE)
 
-        async def seek(block: _Block) -> None:
+        async def seek(equal: Sequence[_Block]) -> None:
             async with slots:
                 try:
-                    await self._fetcher.fetch(block.id, keep=repair and block.redundancy.at_home)
+                    await self._fetcher.fetch(equal[0].id, keep=repair and any(one.redundancy.at_home for one in equal))
                 except NotFoundError:
-                    block.lost = not block.offline
+                    for block in equal:
+                        block.lost = not block.offline
                 except CapsaError:
                     return  # it may be on a node that does not answer
 
-        sought = [block for block in blocks if not block.held or (repair and self._is_missing_here(block))]
+        sought: dict[BlockId, list[_Block]] = {}
+        for block in blocks:
+            if not block.held or (repair and self._is_missing_here(block)):
+                sought.setdefault(block.id, []).append(block)
         with suppress(TimeoutError):
             async with asyncio.timeout(_SEEK_SECONDS), asyncio.TaskGroup() as group:
-                for block in sought:
-                    group.create_task(seek(block))
+                for equal in sought.values():
+                    group.create_task(seek(equal))
 
     def _reply(
         self,
@@ -250,7 +257,7 @@ class Verifier(Component):
             (*findings, *unreadable)[:LIST_MAX],
             part,
             index,
-            size=sum(block.size for block in blocks),
+            size=sum({block.id: block.size for block in blocks}.values()),
             away=tuple(self._liveness.away({node for block in blocks for node in block.offline})),
             sampled=tuple(self._liveness.away(sampled)),
         )

@@ -17,7 +17,7 @@ from typing import Final
 from capsa.core.batches import batched
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus, bits_of, indexes_of
-from capsa.core.ids import ClaimId, NodeId
+from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.errors import CapsaError
 from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
@@ -292,7 +292,7 @@ class Auditor(Component):
 
         Returns how many of those it had confirmed, and for how many of these it is to blame.
         """
-        lost = missing = 0
+        lost, missing = set[BlockId](), set[BlockId]()
         for known in parts:
             if (part := await self._storage.readable_part(known.digest)) is None:
                 continue
@@ -307,11 +307,11 @@ class Auditor(Component):
                     await self._note(part.digest, node, HeldBlocks(known.held, held, asking))
             if held != known.held and known.confirmed:
                 released = set(await self._storage.segments.released_in(part.digest))
-                claims = [part.blocks[index][2].claim for index in indexes_of(known.held & ~held)]
-                blamed = await self._blamed(part, set(claims) - released)
-                lost += sum(claim not in released for claim in claims)
-                missing += sum(claim in blamed for claim in claims)
-        return lost, missing
+                lacking = [part.blocks[index] for index in indexes_of(known.held & ~held)]
+                blamed = await self._blamed(part, {item.claim for _, _, item in lacking} - released)
+                lost |= {block for block, _, item in lacking if item.claim not in released}
+                missing |= {block for block, _, item in lacking if item.claim in blamed}
+        return len(lost), len(missing)
 
     async def _blamed(self, part: ClaimPart, claims: set[ClaimId]) -> set[ClaimId]:
         """Return those claims for which a holder that lacks blocks has failed.
@@ -329,13 +329,14 @@ class Auditor(Component):
             if (part := await self._storage.readable_part(known.digest)) is None:
                 continue
             ended = set(await self._storage.segments.released_in(part.digest))
-            asked = {part.ids[i]: i for i in indexes_of(known.held) if part.blocks[i][2].claim not in ended}
+            asked = dict.fromkeys(part.ids[i] for i in indexes_of(known.held) if part.blocks[i][2].claim not in ended)
             if elsewhere := await self._storage.store.missing(list(asked)):
                 block = elsewhere[self._draw(len(elsewhere))]
                 with self._copies.asking() as asking:
                     if await self._survey.sends(node, block):
                         return 0
-                    await self._note(part.digest, node, HeldBlocks(1 << asked[block], 0, asking))
+                    everywhere = bits_of(index for index, one in enumerate(part.ids) if one == block)
+                    await self._note(part.digest, node, HeldBlocks(everywhere, 0, asking))
                 return int(known.confirmed > 0)
         return 0
 

@@ -66,7 +66,7 @@ class Layout:
         self._heirs = [node for node in sorted(self.present) if node in heirs]
         self._part = part
         self._preferring = preferring
-        self._orders: dict[int, list[NodeId]] = {}
+        self._orders: dict[BlockId, list[NodeId]] = {}
 
     def wanted(self, index: int) -> int:
         """Return how many holders a block should have: they make up for the copy of a lost home."""
@@ -74,9 +74,9 @@ class Layout:
 
     def order(self, index: int) -> list[NodeId]:
         """Return all nodes that may hold a block, full ones included, its picks first."""
-        if index not in self._orders:
-            self._orders[index] = self._preferring(self._part.ids[index], self.statuses)
-        return self._orders[index]
+        if (block := self._part.ids[index]) not in self._orders:
+            self._orders[block] = self._preferring(block, self.statuses)
+        return self._orders[block]
 
     def picks(self, index: int) -> list[NodeId]:
         """Return the nodes that should hold a block."""
@@ -234,19 +234,18 @@ class Survey(Component):
         Its word alone counts for blocks that are not `here` to check the proof against; a block that cannot be read is
         taken out of `here`. Where the samples differ, both nodes read the whole block: either copy may be damaged.
         """
-        nonce = self._entropy.take(NONCE_SIZE)
-        reply = await self._peers.links.ask(node, Have(tuple(blocks), nonce))
-        if not isinstance(reply, Held) or len(reply.proofs) != len(blocks):
+        nonce, asked = self._entropy.take(NONCE_SIZE), tuple(dict.fromkeys(blocks))
+        reply = await self._peers.links.ask(node, Have(asked, nonce))
+        if not isinstance(reply, Held) or len(reply.proofs) != len(asked):
             raise ProtocolError("A node sent an unexpected answer when asked for proofs.")
-        held: list[int] = []
-        differing: list[int] = []
-        for index, (block, proof) in enumerate(zip(blocks, reply.proofs, strict=True)):
+        held: list[BlockId] = []
+        differing: list[BlockId] = []
+        for block, proof in zip(asked, reply.proofs, strict=True):
             if proof:
-                (held if await self._holds(proof, node, block, here, nonce) else differing).append(index)
+                (held if await self._holds(proof, node, block, here, nonce) else differing).append(block)
         if differing:
-            whole = await self._read_both(node, [blocks[index] for index in differing], here)
-            held += [differing[place] for place in whole]
-        return set(held)
+            held += [differing[place] for place in await self._read_both(node, differing, here)]
+        return _places(blocks, set(held))
 
     async def _read_both(self, node: NodeId, blocks: Sequence[BlockId], here: set[BlockId]) -> set[int]:
         """Read blocks here and have the node read them, too; return the indexes of those that it has.
@@ -271,19 +270,19 @@ class Survey(Component):
         cannot be read here.
         """
         session = await self._peers.links.session(node)
-        held, damaged = set[int](), set[int]()
-        first = 0
-        while first < len(blocks):
-            nonce, asked = self._entropy.take(NONCE_SIZE), blocks[first:]
-            reply = await session.call(HaveWhole(tuple(asked), nonce), timeout=self._timing.transfer)
+        held, damaged = set[BlockId](), set[BlockId]()
+        asked = tuple(dict.fromkeys(blocks))
+        while asked:
+            nonce = self._entropy.take(NONCE_SIZE)
+            reply = await session.call(HaveWhole(asked, nonce), timeout=self._timing.transfer)
             if not isinstance(reply.body, HeldWhole) or not 0 < len(reply.body.proofs) <= len(asked):
                 raise ProtocolError("A node sent an unexpected answer when asked to read blocks.")
-            damaged |= {first + index for index in reply.body.damaged if index < len(reply.body.proofs)}
-            for index, (block, proof) in enumerate(zip(asked, reply.body.proofs, strict=False), first):
-                if proof and index not in damaged:
-                    (held if await self._proves_whole(proof, node, block, nonce) else damaged).add(index)
-            first += len(reply.body.proofs)
-        return held, damaged
+            damaged |= {asked[index] for index in reply.body.damaged if index < len(reply.body.proofs)}
+            for block, proof in zip(asked, reply.body.proofs, strict=False):
+                if proof and block not in damaged:
+                    (held if await self._proves_whole(proof, node, block, nonce) else damaged).add(block)
+            asked = asked[len(reply.body.proofs) :]
+        return _places(blocks, held), _places(blocks, damaged)
 
     async def sends(self, node: NodeId, block: BlockId) -> bool:
         """Whether a node can send a block, which proves that it has one that is not here. Raises as `held_by`."""
@@ -317,6 +316,10 @@ async def in_turns(indexes: Iterable[int]) -> AsyncIterator[int]:
         if not index % _PLACED_AT_ONCE:
             await asyncio.sleep(0)
         yield index
+
+
+def _places(blocks: Sequence[BlockId], some: Container[BlockId]) -> set[int]:
+    return {index for index, block in enumerate(blocks) if block in some}
 
 
 def _by_node(asked: Mapping[_K, Iterable[NodeId]]) -> dict[NodeId, list[_K]]:

@@ -198,18 +198,18 @@ class OwnerLimits(Component):
         """
         if part.owner == self._config.owner:
             return
-        sizes = {block: size for block, size, _ in part.blocks}
+        sizes = part.sizes
         if await self._has_room(part.owner, sum(sizes.values())):
             return
         came = {block: self._unclaimed[block] for block in sizes if block in self._unclaimed}
         self._check(part.owner, sum(size for owner, size in came.values() if owner != part.owner))
         missing = await self._store.missing(list(asked))
         if len(missing) == len(asked):
-            self._check(part.owner, min(PAYLOAD_SIZE_MAX, sum(sizes[block] for block in missing)))
+            self._check(part.owner, min(PAYLOAD_SIZE_MAX, sum(sizes[block] for block in set(missing))))
 
     def claimed(self, part: ClaimPart, sender: OwnerId, missing: Sequence[BlockId]) -> None:
         """Note that a claim part was stored, and which blocks its sender was told are missing."""
-        for block, _, _ in part.blocks:
+        for block in part.sizes:
             if block in self._unclaimed:
                 before, size = self._unclaimed.pop(block)
                 self._sizes[before] -= size
