@@ -99,6 +99,12 @@ def freed_blocks(part: ClaimPart, offloaded: Set[ClaimId], page_size: int) -> di
     return {block: size for block, size, item in part.blocks if item.claim in offloaded and size > page_size}
 
 
+def freed_sizes(part: ClaimPart, offloaded: Set[ClaimId], page_size: int) -> dict[ClaimId, list[int]]:
+    """Return the sizes of `freed_blocks` by claim. A block counts for the first claim that names it."""
+    left, items = freed_blocks(part, offloaded, page_size), (item for item in part.items if item.claim in offloaded)
+    return {item.claim: [left.pop(block) for block in item.ids if block in left] for item in items}
+
+
 def strictest(claims: Set[ClaimId], offloaded: Mapping[ClaimId, Redundancy]) -> Redundancy | None:
     """Return the redundancy that a block with these claims must have before it is deleted at home.
 

@@ -21,7 +21,7 @@ from capsa.core.control.claims import (
     TellBlocks,
 )
 from capsa.core.control.commands import Committed
-from capsa.core.copies.offload import freed_blocks
+from capsa.core.copies.offload import freed_sizes
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import ProtocolError, RefusedError
@@ -106,7 +106,7 @@ class ClaimHandlers(Component):
             batches = {item.claim[:BATCH_SIZE] for item in part.items}
             await self._on_disk(self._offloaded.add_batches, batches)
         await self._store.claim(part)  # from now on nothing of it is deleted here
-        missing = set(await self._store.missing([block for block, _, _ in part.blocks]))
+        missing = set(await self._store.missing(list(part.sizes)))
         lacking = {item.claim for item in part.items if not missing.isdisjoint(item.ids)}
         elsewhere = {part.items[index].claim for index in message.elsewhere}
         if not message.listed:
@@ -121,7 +121,7 @@ class ClaimHandlers(Component):
         durable = await replicate(part, elsewhere)
         if message.listed and (elsewhere := elsewhere - await self._replicator.shed_claims(part.digest)):
             # unlike a snapshot's, these come home if too few others have them
-            sizes = {claim: tuple(freed_blocks(part, {claim}, self._config.page_size).values()) for claim in elsewhere}
+            sizes = freed_sizes(part, elsewhere, self._config.page_size)
             await self._on_disk(self._offloaded.add, part.digest, sizes, self._liveness.holders())
         found = [count - (item.claim in damaged) for item, count in zip(part.items, durable, strict=True)]
         # Commands count a copy at home: that of a shed file is in its folder.

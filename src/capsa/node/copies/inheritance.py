@@ -102,7 +102,7 @@ class Inheritance(Component):
         chosen = await self._fitting(part, claims)
         ids = [block for item in chosen for block in item.ids]
         missing = set(await self._store.missing(ids))
-        sizes = {block: size for block, size, _ in part.blocks if block in missing}
+        sizes = {block: size for block, size in part.sizes.items() if block in missing}
         small = dict.fromkeys(block for block, size in sizes.items() if size <= self._config.page_size)
         await self._fetcher.gather(list(small))  # many in one message, and with one sync
         blocks = [(block, item.claim) for item in chosen for block in item.ids if block in sizes and block not in small]
@@ -119,10 +119,11 @@ class Inheritance(Component):
             return []
         missing, spare, chosen = set(await self._store.missing(part.ids)), await self._store.room_to_spare(), []
         for item in (item for item in part.items if item.claim in due):
-            size = sum(size for block, size in zip(item.ids, item.sizes, strict=True) if block in missing)
+            size = sum(part.sizes[block] for block in missing.intersection(item.ids))
             if size <= spare:
                 chosen.append(item)
                 spare -= size
+                missing.difference_update(item.ids)
         return chosen
 
     async def _wanted_here(self, digest: bytes) -> set[ClaimId]:

@@ -188,9 +188,7 @@ class Offloader(Component):
             proven = await self._prove(part, indexes)
             short = {index: proven[index] for index in indexes if not _offloaded(part, index).may_drop(proven[index])}
             ready = wanted - {part.blocks[index][2].claim for index in short}
-            sizes: dict[ClaimId, Sequence[int]] = {
-                claim: tuple(freed_blocks(part, {claim}, self._config.page_size).values()) for claim in ready
-            }
+            sizes = offload.freed_sizes(part, ready, self._config.page_size)
             await self._on_disk(self._offloaded.add, part.digest, sizes, self._liveness.holders())
         finally:
             self._relied_on = b""
@@ -220,10 +218,13 @@ class Offloader(Component):
         wanted, keeping = await self._unneeded(list(sizes), waiting=True)
         if not wanted:
             return 0, {}
-        places = {block: index for index, block in enumerate(part.ids) if block in wanted}
+        indexes = [index for index, block in enumerate(part.ids) if block in wanted]
         self._relied_on, self.in_doubt = part.digest, frozenset(wanted)
         try:
-            proven = await self._prove(part, list(places.values()))
+            proven = await self._prove(part, indexes)
+            # Claims that were released, or want fewer copies, have fewer receipts for the same block.
+            indexes.sort(key=lambda index: (proven[index], part.blocks[index][2].claim in claims))
+            places = {part.ids[index]: index for index in indexes}
             free = [block for block, index in places.items() if wanted[block].may_drop(proven[index])]
             await self._segments.give_up(free, self._config.owner, sorted(keeping))
         finally:
