@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from capsa.core.copies.held_sizes import HeldSizes
-from capsa.core.copies.plan import distinct_size, missing_size
+from capsa.core.copies.plan import missing_size
 from capsa.core.ids import NodeId
 from capsa.testing.store_cast import claim_id, claim_part, make_blocks
 
@@ -35,5 +35,4 @@ def test_beyond_its_bounds_it_estimates(bounds):
 def test_equal_blocks_of_a_part_are_to_be_sent_once():
     small, large = make_blocks(10, 1000)
     part = claim_part(claim_id(1), [large, small, large])
-    assert distinct_size(part, range(3)) == 1010
     assert missing_size(part, {claim_id(1)}, [], takers=2) == 2020

@@ -38,7 +38,7 @@ class Scarce:
     async def find(self, digest: bytes, *, as_first: bool) -> Shortage:
         """Nothing can be sent."""
         self.asked += 1
-        part: Any = SimpleNamespace(digest=digest, owner=bytes(32), blocks=())
+        part: Any = SimpleNamespace(digest=digest, owner=bytes(32), blocks=(), shared=frozenset())
         receivers = dict.fromkeys(self.takers, ()) if digest in self.left else {}
         return Shortage(part, receivers, self.left.get(digest, 2), {}, unsure=False, waiting=self.waiting)
 
@@ -50,6 +50,9 @@ class Scarce:
     async def parts(self) -> list[bytes]:
         """All claim parts."""
         return PARTS
+
+    async def parts_sharing(self, digest: bytes, blocks: object) -> list[bytes]:
+        return []
 
 
 def orphan_repair(scarce: Scarce, state: State) -> OrphanRepair:
@@ -65,7 +68,7 @@ def orphan_repair(scarce: Scarce, state: State) -> OrphanRepair:
     sender: Any = SimpleNamespace(takers=lambda refusals: set(scarce.takers), send=scarce.send)
     config = SimpleNamespace(node=None, timing=Timing(), repair_share=0.2, serving=True)
     entropy, workers = SeededEntropy(0, "orphans"), InlineWorkers()
-    context = stub_context(config, store=scarce, segments=None, state=state, entropy=entropy, workers=workers)
+    context = stub_context(config, store=scarce, segments=scarce, state=state, entropy=entropy, workers=workers)
     repair = OrphanRepair(context, peers, survey=None, sender=sender, releases=None)
     repair._find = scarce.find
     return repair

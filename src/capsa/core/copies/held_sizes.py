@@ -7,13 +7,14 @@ from collections.abc import Container, Mapping
 from typing import Final
 
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.holder_status import indexes_of
 from capsa.core.ids import ClaimId, NodeId
 
 REMEMBERED: Final = 65_536
 """Copies that are told apart. Of more, a sample by id is: equal blocks are all in it, or none is."""
 READ_MAX: Final = 1 << 20
 """Copies after which the parts that were added stand for the others."""
+_REPEATS_PER_COPY: Final = 8
+"""So many further claims on a block of a part count as one such copy."""
 
 
 class HeldSizes:
@@ -22,25 +23,34 @@ class HeldSizes:
     def __init__(self, receipts: Mapping[NodeId, int], remembered: int = REMEMBERED, read_max: int = READ_MAX) -> None:
         self._receipts = receipts
         self._read_max = read_max
-        self._one_in = max(1, -(-min(sum(receipts.values()), read_max) // remembered))
+        self._remembered = remembered
+        self._one_in = 1
+        self._work = 0
         self._read = Counter[NodeId]()
         self._sampled: dict[NodeId, dict[bytes, int]] = {}
 
     @property
     def has_enough(self) -> bool:
         """Whether further parts need not be added."""
-        return self._read.total() >= self._read_max
+        return self._work >= self._read_max
 
     def add(self, part: ClaimPart, held: Mapping[NodeId, int], released: Container[ClaimId]) -> None:
         """Add a part; `held` has the blocks of each node, as bits by index."""
-        sample = sum(
-            1 << index
-            for index, (block, _, item) in enumerate(part.blocks)
-            if item.claim not in released and int.from_bytes(block[:4], "big") % self._one_in == 0
-        )
+        places = dict.fromkeys(part.sizes, 0)
+        for index, (block, _, item) in enumerate(part.blocks):
+            places[block] |= (item.claim not in released) << index
+        sample = list(filter(self._is_sampled, places))
         for node, bits in held.items():
             self._read[node] += bits.bit_count()
-            self._sampled.setdefault(node, {}).update(part.blocks[index][:2] for index in indexes_of(bits & sample))
+            self._work += max(min(len(places), bits.bit_count()), bits.bit_count() // _REPEATS_PER_COPY)
+            self._sampled.setdefault(node, {}).update({one: part.sizes[one] for one in sample if bits & places[one]})
+        while sum(map(len, self._sampled.values())) > self._remembered:
+            self._one_in *= 2
+            for node, sizes in self._sampled.items():
+                self._sampled[node] = {block: size for block, size in sizes.items() if self._is_sampled(block)}
+
+    def _is_sampled(self, block: bytes) -> bool:
+        return int.from_bytes(block[:4], "big") % self._one_in == 0
 
     def result(self) -> dict[NodeId, int]:
         """Return the bytes of each node. One that holds nothing of the added parts is taken to be like the others."""

@@ -7,7 +7,7 @@ to prove is struck from its receipt there.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from enum import StrEnum
 from typing import Final
 
@@ -29,7 +29,7 @@ class HolderStatus(StrEnum):
     """The node is silent for too long, no longer a member's, or keeps losing blocks: its copies are replaced."""
 
 
-class ClaimRange(Struct, frozen=True):
+class ClaimRange(Struct, frozen=True, gc=False):
     """The blocks of one claim within a claim part: `blocks` of them from index `first` on, each wanted on `copies`
     nodes besides the home. If they are `offloaded`, one more node has them in the home's place, unless `shed`."""
 
@@ -89,7 +89,7 @@ def counting_holders(
 
 
 def count_copies(
-    claims: Iterable[ClaimRange], held: Mapping[NodeId, int], statuses: Mapping[NodeId, HolderStatus]
+    claims: Collection[ClaimRange], held: Mapping[NodeId, int], statuses: Mapping[NodeId, HolderStatus]
 ) -> dict[ClaimId, CopyStatus]:
     """Return the copies of each claim of a part.
 
@@ -99,13 +99,23 @@ def count_copies(
     present = [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.PRESENT]
     left = present + [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.OFFLINE]
     away = [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.AWAY]
+    changes = 0  # the indexes that have other holders than the one before
+    for bits in held.values():
+        changes |= bits ^ bits << 1
     found: dict[ClaimId, CopyStatus] = {}
+    kind, alike, status = None, range(0), CopyStatus(0, 0)
     for claim in claims:
-        redundancy = claim.redundancy
-        counting = left + away if away and _least(left, claim) + redundancy.at_home >= _LEFT_MIN else left
-        holders = _least(counting, claim)
-        online = holders if len(present) == len(counting) else _least(present, claim)
-        found[claim.claim] = redundancy.status(holders, online)
+        last = claim.first + claim.blocks - 1
+        if kind != (claim.copies, claim.offloaded, claim.shed) or claim.first not in alike or last not in alike:
+            redundancy = claim.redundancy
+            counting = left + away if away and _least(left, claim) + redundancy.at_home >= _LEFT_MIN else left
+            holders = _least(counting, claim)
+            online = holders if len(present) == len(counting) else _least(present, claim)
+            kind, status = (claim.copies, claim.offloaded, claim.shed), redundancy.status(holders, online)
+            later = changes >> claim.first + 1 or 1 << len(claims)
+            end = claim.first + (later & -later).bit_length()
+            alike = range(claim.first, end if last < end else 0)
+        found[claim.claim] = status
     return found
 
 

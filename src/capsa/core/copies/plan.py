@@ -6,7 +6,8 @@ Facts go in (how many nodes should hold a block, who does, who takes blocks), a 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Iterable, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Container, Mapping, Sequence, Set
 from itertools import islice
 from typing import TypeAlias
 
@@ -49,6 +50,21 @@ def plan(needs: Mapping[int, Need], takers: Container[NodeId], *, hand_off: bool
     return planned
 
 
+def group_alike(
+    part: ClaimPart, claims: Container[ClaimId], offloaded: Set[ClaimId], shed: Set[ClaimId], holders: Collection[int]
+) -> dict[int, list[int]]:
+    """Group the indexes of these claims for which one decision holds, under the first of each group.
+
+    They name one block, want the same copies of it, and have the same `holders`, which are as for `missing_size`.
+    """
+    groups: defaultdict[object, list[int]] = defaultdict(list)
+    for index, (block, _, item) in enumerate(part.blocks):
+        if item.claim in claims:
+            held = tuple([bits >> index & 1 for bits in holders]) if holders else ()
+            groups[block, item.copies, item.claim in offloaded, item.claim in shed, held].append(index)
+    return {indexes[0]: indexes for indexes in groups.values()}
+
+
 def holders_first(preferred: Sequence[NodeId], having: Container[NodeId]) -> list[NodeId]:
     """Put the nodes that have a block before those that would have to get it, each in the order of placement."""
     return sorted(preferred, key=lambda node: node not in having)
@@ -66,11 +82,12 @@ def missing_size(
     *,
     takers: int,
     offloaded: Container[ClaimId] = (),
+    seen: set[BlockId] | None = None,
 ) -> int:
     """Return the bytes to send until the blocks of these claims have their copies, or one on each of the `takers`.
 
     `holders` has, for each node that counts, the blocks that it holds, as set bits by index. Of `offloaded` claims, one
-    more node gets a copy. Equal blocks are sent once.
+    more node gets a copy. Equal blocks are sent once; `seen` is as for `sum_once`.
     """
     missing: dict[BlockId, int] = {}
     for index, (block, size, item) in enumerate(part.blocks):
@@ -78,9 +95,11 @@ def missing_size(
             wanted = Redundancy(item.copies, at_home=item.claim not in offloaded).elsewhere
             copies = min(wanted, takers) - sum(bits >> index & 1 for bits in holders)
             missing[block] = max(missing.get(block, 0), size * copies)
-    return sum(missing.values())
+    return sum_once(part, missing, set() if seen is None else seen)
 
 
-def distinct_size(part: ClaimPart, indexes: Iterable[int]) -> int:
-    """Return the bytes of the blocks at these indexes; equal blocks count once."""
-    return sum(dict(part.blocks[index][:2] for index in indexes).values())
+def sum_once(part: ClaimPart, sizes: Mapping[BlockId, int], seen: set[BlockId]) -> int:
+    """Add up sizes of a part's blocks, but not those `seen` before. Only shared ones are added: all are too many."""
+    new = {block: size for block, size in sizes.items() if size and block not in seen}
+    seen |= part.shared & new.keys()
+    return sum(new.values())

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Set
 from contextlib import contextmanager
 from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.ids import Buffer, NodeId
+from capsa.core.claims import ClaimPart
+from capsa.core.ids import BlockId, Buffer, NodeId
 
 NODES_MAX: Final = 1024
 """Nodes that are told apart; what further ones send and get is not counted."""
+_PACKS_MAX: Final = 8192
 
 
 class PeerTotals(Struct):
@@ -40,6 +42,7 @@ class TransferTotals:
 
     def __init__(self) -> None:
         self._tallies: dict[NodeId, PeerTotals] = {}
+        self._packs: dict[tuple[NodeId, BlockId], None] = {}
 
     def tallies(self) -> dict[NodeId, PeerTotals]:
         """Return all of them, as they are now."""
@@ -68,8 +71,12 @@ class TransferTotals:
         tally.copies += len(blocks)
         tally.copies_size += sum(len(data) for _, data in blocks)
 
-    def promised(self, node: NodeId, sizes: Collection[int]) -> None:
-        """Count blocks of these sizes that a node gave a receipt for."""
+    def promised(self, node: NodeId, part: ClaimPart, blocks: Set[BlockId]) -> None:
+        """Count blocks of a part that a node gave a receipt for; a pack only with the first of its parts."""
+        sizes = [part.sizes[block] for block in blocks if (node, block) not in self._packs]
+        self._packs |= {(node, block): None for block in part.shared & blocks}
+        while len(self._packs) > _PACKS_MAX:
+            del self._packs[next(iter(self._packs))]
         tally = self._of(node)
         tally.promised += len(sizes)
         tally.promised_size += sum(sizes)

@@ -109,10 +109,13 @@ class CopySender(Component):
 
     # --- as the home
 
-    async def send_own(self, delivery: Delivery, needs: Mapping[int, Need], takers: Container[NodeId]) -> Plan:
+    async def send_own(
+        self, delivery: Delivery, needs: Mapping[int, Need], takers: Container[NodeId], alike: Mapping[int, list[int]]
+    ) -> Plan:
         """Choose nodes for blocks of this home, and send to all of them at once; return what was planned.
 
-        Blocks that are not here are fetched. A pick gets its block even if another node stood in for it.
+        Blocks that are not here are fetched. A pick gets its block even if another node stood in for it. Each need
+        stands for the indexes that are `alike`.
         """
 
         async def deliver(node: NodeId, indexes: Sequence[int]) -> None:
@@ -122,7 +125,7 @@ class CopySender(Component):
         planned = plan(needs, takers, hand_off=True)
         async with asyncio.TaskGroup() as group:
             for node, indexes in planned.items():
-                group.create_task(deliver(node, indexes))
+                group.create_task(deliver(node, sorted([index for first in indexes for index in alike[first]])))
         return planned
 
     # --- to one node
@@ -138,7 +141,7 @@ class CopySender(Component):
             delivery.asked[node] |= bits_of(indexes)
             delivery.held[node] |= bits_of(held)
             if as_home:
-                self._transfers.promised(node, [part.blocks[index][1] for index in held])
+                self._transfers.promised(node, part, {part.ids[index] for index in held})
             return lacking
 
         try:

@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence, Set
 from functools import partial
 from itertools import takewhile
@@ -23,8 +23,8 @@ from msgspec import Struct
 
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus, bits_of, counting_holders
-from capsa.core.copies.plan import Need, Plan, distinct_size
-from capsa.core.ids import ID_SIZE, NodeId, OwnerId
+from capsa.core.copies.plan import Need, Plan, sum_once
+from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
 from capsa.core.members.features import GROWTH, REPAIR
 from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
 from capsa.node.blocks.sender import Refusals
@@ -60,10 +60,10 @@ class Shortage(Struct, frozen=True):
     unsure: bool
     waiting: bool
 
-    @property
-    def size(self) -> int:
-        """Return the bytes to send."""
-        return sum(distinct_size(self.part, indexes) for indexes in self.planned.values())
+    def size(self, seen: defaultdict[NodeId, set[BlockId]]) -> int:
+        """Return the bytes to send, without the packs that each node gets with other parts (`sum_once`)."""
+        part, planned = self.part, self.planned.items()
+        return sum(sum_once(part, dict(part.blocks[i][:2] for i in indexes), seen[node]) for node, indexes in planned)
 
 
 class OrphanRepair(Component):
@@ -230,13 +230,13 @@ class OrphanRepair(Component):
         """Make the missing copies of these parts, those of the rarest blocks first; whether nothing is missing now."""
         async with self._repairing:
             due: list[tuple[int, int, bytes]] = []
-            whole = True
+            whole, seen = True, defaultdict[NodeId, set[BlockId]](set)
             for digest in parts:
                 if (shortage := await self._examine(digest, as_first=as_first)) is not None:
                     whole &= not shortage.unsure
                     self._waiting |= shortage.waiting
                     if shortage.planned:
-                        due.append((shortage.least, shortage.size, digest))
+                        due.append((shortage.least, shortage.size(seen), digest))
             whole &= not due  # whether the copies were kept is checked next time
             if self._peers.liveness.vanished() and not self._in_a_hurry:  # if it is cut off, the others have theirs
                 due = [line for line in due if line[0] == 1]

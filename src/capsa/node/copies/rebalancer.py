@@ -20,7 +20,7 @@ from msgspec import Struct, field
 from capsa.core.claims import ClaimPart
 from capsa.core.control.copies import Evict, Evicted, OwnerSize
 from capsa.core.copies.holder_status import HolderStatus
-from capsa.core.copies.plan import Need, distinct_size
+from capsa.core.copies.plan import Need
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
 from capsa.core.members.features import REPAIR
@@ -289,8 +289,7 @@ class Rebalancer(Component):
         """Delete a part's blocks that other nodes hold, unless another claim needs them; return the bytes freed."""
         if surplus and not self._can_tell(part.home):
             return 0
-        sizes = {block: size for block, size, _ in part.blocks}
-        find = partial(self._find_elsewhere, part, sizes, surplus=surplus)
+        find = partial(self._find_elsewhere, part, part.sizes, surplus=surplus)
         async with self._handed_over(part, find, send=not surplus) as found:
             free = _blocks_at(part, found.ready) - _blocks_at(part, found.needed)
             parts = [(part, found)]
@@ -309,7 +308,7 @@ class Rebalancer(Component):
                     )
                 claims = [item.claim for each, _ in parts for item in each.items]
                 await self._storage.segments.give_up(sorted(free), part.owner, claims)
-            return sum(sizes[block] for block in free)
+            return sum(part.sizes[block] for block in free)
 
     async def _leave_behind(self, part: ClaimPart, departure: Backlog) -> set[int]:
         """Have others hold what is not deleted here, such as retained blocks; return the indexes that too few hold."""
@@ -368,9 +367,9 @@ def _staying() -> Iterator[None]:
 
 def _size_of_new(part: ClaimPart, indexes: Iterable[int], seen: set[BlockId]) -> int:
     """Return the bytes of those blocks that were not `seen`, and add them: a snapshot's are also a file's."""
-    new = [index for index in indexes if part.ids[index] not in seen]
-    seen |= _blocks_at(part, new)
-    return distinct_size(part, new)
+    new = _blocks_at(part, indexes) - seen
+    seen |= new
+    return sum(part.sizes[block] for block in new)
 
 
 def _blocks_at(part: ClaimPart, indexes: Iterable[int]) -> set[BlockId]:

@@ -12,10 +12,10 @@ from collections.abc import Callable, Collection, Container, Iterable, Iterator,
 from typing import Final
 
 from capsa.core.claims import ClaimPart
-from capsa.core.copies.holder_status import HolderStatus, bits_of, counting_holders, indexes_of
-from capsa.core.copies.plan import Need, holders_first, missing_size, room_first
+from capsa.core.copies.holder_status import HolderStatus, bits_of, counting_holders
+from capsa.core.copies.plan import Need, group_alike, holders_first, missing_size, room_first
 from capsa.core.copies.redundancy import CopyStatus, Redundancy
-from capsa.core.ids import ClaimId, NodeId
+from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import (
     IntegrityError,
@@ -210,7 +210,7 @@ class Replicator(Component):
         if digest in self._asked:  # else copies were lost meanwhile: all nodes are asked again
             self._asked[digest] = (there & asked & still_there) - delivery.failed
         self._gave[digest] = self._gave.get(digest, set()) | delivery.holders
-        return {item.claim: copies.get(item.claim, Redundancy(item.copies).status(0, 0)) for item in part.items}
+        return {item.claim: copies.get(item.claim) or Redundancy(item.copies).status(0, 0) for item in part.items}
 
     async def _collect_receipts(
         self, delivery: Delivery, claims: Container[ClaimId], held: Mapping[NodeId, int], offloaded: Collection[ClaimId]
@@ -221,10 +221,10 @@ class Replicator(Component):
         """
         part, statuses = delivery.part, self._liveness.holders()
         shed = await self.shed_claims(part.digest)
+        alike = group_alike(part, claims, set(offloaded), shed, held.values())
         wanted = {
             index: Redundancy(item.copies, at_home=item.claim not in offloaded, shed=item.claim in shed)
-            for index, (_, _, item) in enumerate(part.blocks)
-            if item.claim in claims
+            for index, item in ((index, part.blocks[index][2]) for index in alike)
         }
         holders = {
             index: counting_holders((n for n, bits in held.items() if bits >> index & 1), statuses, at_home=one.at_home)
@@ -236,7 +236,7 @@ class Replicator(Component):
         owner_of, by_command = self._members.roster.owner_of, part.digest in self._replicating
         heirs = {node for node in statuses if owner_of(node) == part.owner} if self._members.is_inherited(part) else ()
 
-        returns = not set(self.returning).isdisjoint(item.claim for item in part.items)
+        returns = self.returning and not set(self.returning).isdisjoint(item.claim for item in part.items)
         with_bins = self._placement.full() if returns else set()
 
         def needs() -> Iterator[tuple[int, Need]]:
@@ -263,11 +263,12 @@ class Replicator(Component):
             len(holders[index]) < redundancy.elsewhere for index, redundancy in wanted.items()
         ):
             asked = takers
-            if not (planned := await self._sender.send_own(delivery, dict(needs()), takers)):
+            if not (planned := await self._sender.send_own(delivery, dict(needs()), takers, alike)):
                 break
             for node, indexes in planned.items():
-                for index in indexes_of(delivery.held[node] & bits_of(indexes)):
-                    holders[index].add(node)
+                for index in indexes:
+                    if not bits_of(alike[index]) & ~delivery.held[node]:
+                        holders[index].add(node)
         return asked
 
     def _without_lost(self, held: Mapping[NodeId, int]) -> dict[NodeId, int]:
@@ -295,7 +296,8 @@ class Replicator(Component):
         self._gave_up.clear(but=set(parts))
         for digest in hurried.keys() - set(parts):
             self._attended(digest, hurried[digest])
-        self.progress.begin(sum([await self._missing_size(digest) for digest in parts if self._can_gain(digest)]))
+        seen = set[BlockId]()
+        self.progress.begin(sum([await self._missing_size(digest, seen) for digest in parts if self._can_gain(digest)]))
         try:
             for digest in sorted(parts, key=lambda digest: digest not in self._hurried):
                 if self._hurried and digest not in self._hurried:
@@ -309,14 +311,16 @@ class Replicator(Component):
         finally:
             self.progress.begin(0)
 
-    async def _missing_size(self, digest: bytes) -> int:
-        """Return how much is to be sent for a part; 0 if that cannot be told."""
+    async def _missing_size(self, digest: bytes, seen: set[BlockId]) -> int:
+        """Return how much is to be sent for a part; 0 if that cannot be told. `seen` is as for `missing_size`."""
         if (part := await self._storage.readable_part(digest)) is None:
             return 0
         claims = await self._on_disk(self._copies.under_replicated_claims, digest)
         counting = self._without_lost(await self._on_disk(self._copies.held, digest)).values()
         offloaded = await self._on_disk(self._offloaded.of_part, digest) - await self.shed_claims(digest)
-        return missing_size(part, claims, counting, takers=len(self._placement.takers()), offloaded=offloaded)
+        return missing_size(
+            part, claims, counting, takers=len(self._placement.takers()), offloaded=offloaded, seen=seen
+        )
 
     def _attended(self, digest: bytes, times: int) -> None:
         """Forget that a part was hurried, unless `hurry` was called for it again meanwhile."""

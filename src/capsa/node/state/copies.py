@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import Final
+from itertools import groupby
+from typing import Final, cast
 
 import apsw
 from msgspec import Struct
@@ -392,17 +393,17 @@ class CopyRecords:
     ) -> dict[ClaimId, CopyStatus]:
         ranges = [_range(line) for line in self.database.rows(_CLAIMS_OF, number)]
         found = count_copies(ranges, self._held(number), statuses)
-        lines = [(claim, digest, one.durable, one.wanted) for claim, one in found.items() if one.under_replicated]
         self.database.rows("DELETE FROM short WHERE part=?", digest)
-        self.database.each("INSERT INTO short VALUES(?,?,?,?)", lines)
+        for status, some in groupby(found, found.__getitem__):
+            if status.under_replicated:
+                sql = "INSERT INTO short SELECT value, ?2, ?3, ?4 FROM carray(?1)"
+                self.database.among(sql, sorted(some), digest, status.durable, status.wanted)
         return found
 
 
 def _range(line: Sequence[apsw.SQLiteValue]) -> ClaimRange:
-    claim, first, blocks, copies, size = line
-    offloaded = size not in (None, WAITING)
-    assert isinstance(claim, bytes)
-    return ClaimRange(ClaimId(claim), int(str(first)), int(str(blocks)), int(str(copies)), offloaded, size == SHED)
+    claim, first, blocks, copies, size = cast("tuple[ClaimId, int, int, int, int | None]", line)
+    return ClaimRange(claim, first, blocks, copies, size not in (None, WAITING), size == SHED)
 
 
 def _packed(bits: int) -> bytes:
