@@ -166,10 +166,15 @@ class OrphanRepair(Component):
         for owner in sorted(self._peers.members.roster.owners_without({self._config.node, *there})):
             parts = await self._store.parts(owner)
             for node in present if parts else ():
+                check = partial(self._complete, node)
                 try:
-                    await self._comparer.compare(node, owner, parts, partial(self._expected_on, node), self._repair)
+                    await self._comparer.compare(node, owner, parts, partial(self._expected_on, node), check)
                 except CapsaError as error:
                     _log.debug("node %s did not say what it holds: %s", node.hex()[:8], error.message)
+
+    async def _complete(self, node: NodeId, parts: Sequence[bytes]) -> bool:
+        await self._give_parts(node, parts)
+        return await self._repair(parts)
 
     async def _expected_on(self, node: NodeId, part: ClaimPart) -> list[int] | None:
         """Return which blocks of a part, by index, a node should hold; None unless the part's home is gone."""
@@ -269,6 +274,8 @@ class OrphanRepair(Component):
         await self._sender.send(delivery, shortage.planned, self._refusals)
         for node in shortage.planned.keys() - delivery.failed:
             self._sent.setdefault(part.digest, {})[node] = bits_of(shortage.planned[node])
+            blocks = [part.ids[index] for index in shortage.planned[node]]
+            await self._give_parts(node, await self._storage.segments.parts_sharing(part.digest, blocks))
         if delivery.size:
             self.sent_for[part.owner] += delivery.size
         if delivery.unread is not None:
@@ -280,3 +287,15 @@ class OrphanRepair(Component):
             elif not isinstance(error, NoSpaceError | RefusedError):  # the sender has noted these
                 self._refusals.add(node)
         return not delivery.errors
+
+    async def _give_parts(self, node: NodeId, digests: Sequence[bytes]) -> None:
+        """Give a node those of these parts of which it proves blocks.
+
+        It may have them under another part alone. Nothing would seem to lack, and it would delete them with that one.
+        """
+        for digest in digests:
+            if (part := await self._storage.readable_part(digest)) is not None:
+                here = await self._survey.claimed_here(part)
+                found = await self._survey.prove(part.ids, dict.fromkeys(here, (node,)))
+                if held := [index for index in here if found.holders[index]]:
+                    await self._sender.send(Delivery(part), {node: held}, self._refusals)
