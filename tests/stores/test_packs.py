@@ -35,8 +35,10 @@ class Store:
     def commit(self, kind: RecordKind, name: bytes, value: Value, claim: bytes = NO_CLAIM) -> None:
         self.index.commit([(RecordHeader(kind, 100, name, claim, NOW), Place(1, 100, 100), value)], [])
 
-    def claim(self, numbers: Iterable[int], block=PACK, key=ALICE) -> ClaimPart:
-        items = [ClaimItem(claim_of(number), 2, 0, (block,), (100,)) for number in numbers]
+    def claim(self, numbers: Iterable[int], others=(), key=ALICE) -> ClaimPart:
+        items = [
+            ClaimItem(claim_of(number), 2, 0, (OTHER if number in others else PACK,), (100,)) for number in numbers
+        ]
         part = make_part(key, NETWORK, HOME, 0, items)
         self.commit(RecordKind.CLAIM, part.digest, part)
         return part
@@ -67,9 +69,9 @@ def test_a_pack_goes_with_its_last_claim_and_counts_once():
     assert store.index.size_of(ALICE.public) == 100
     assert store.index.stats(None).claims == 2 * MANY
     store.release(range(MANY, 2 * MANY))
-    store.release(range(1, MANY))
+    store.release(set(range(MANY)) - {7})
     assert store.collectable() == []
-    store.release([0])
+    store.release([7])
     assert store.collectable() == [PACK]
     assert store.index.bin_shares(NOW) == [(ALICE.public, 100, NOW)]
 
@@ -116,8 +118,7 @@ def test_a_pack_is_pending_under_each_claim_until_a_part_of_that_claim_covers_it
     store = Store()
     store.hold(1)
     store.hold(2)
-    store.claim([1], OTHER)
-    store.claim([3, 0, 4])
+    store.claim([1, 3, 0, 4], others={1})
     assert [bool(store.index.held(claim_of(number), [PACK])) for number in range(3)] == [False, True, True]
     store.index.settle_pending(0, 9)
     assert [bool(store.index.held(claim_of(number), [PACK])) for number in range(3)] == [False, False, True]
@@ -127,7 +128,7 @@ def test_parts_that_share_a_pack_are_found_without_a_search_for_each_claim():
     store = Store()
     first = store.claim([0])
     for number in range(50):
-        store.claim([9000 + number], OTHER)
+        store.claim([9000 + number], others={9000 + number})
     second = store.claim(range(1, MANY))
     store.claim([7000])
     store.claim([7001], key=Ed25519Key(b"o" * 32))

@@ -35,7 +35,7 @@ from tests.node.control.test_claims import release
 from tests.node.copies.test_liars import KeepsNothing, gone
 from tests.node.copies.test_offload import timed
 from tests.node.liar import lying
-from tests.node.network import live, noise, until
+from tests.node.network import PATIENCE_SECONDS, live, noise, until
 from tests.node.packs import claim_of, claims_of, commit, part_on
 from tests.node.stubs import stub_context
 from tests.stores.rigs import InlineWorkers
@@ -67,16 +67,19 @@ def calls(monkeypatch) -> Counter[str]:
 
 
 async def test_a_pack_travels_once_and_is_promised_once(tmp_path):
-    async with live(tmp_path, "ann bob cid") as network, network.client("ann") as ann:
+    async with live(tmp_path, "bob cid") as network:
+        await network.up("ann", timing=timed(transfer=PATIENCE_SECONDS))
+        await network.acquainted("ann", "bob", "cid")
         first, second = (part_on(network, "ann", [PACK], range(at, at + 1024), 2) for at in (0, 1024))
-        await commit(ann, first, PACK, wait=False)
+        async with network.client("ann") as ann:
+            await commit(ann, first, PACK, wait=False)
 
-        async def copied() -> bool:
-            return set((await ann.link.ask(Copies(claims_of(first)), CopiesReply)).durable) == {3}
+            async def copied() -> bool:
+                return set((await ann.link.ask(Copies(claims_of(first)), CopiesReply)).durable) == {3}
 
-        await until(copied)
-        assert await commit(ann, second) == {3}
-        lines = (await ann.link.ask(Transfers(), TransfersReply)).nodes
+            await until(copied)
+            assert await commit(ann, second) == {3}
+            lines = (await ann.link.ask(Transfers(), TransfersReply)).nodes
         others = [(one.copies_size, one.promised_size) for one in lines if one.node != network.node("ann")]
         assert others == [(len(PACK), len(PACK))] * 2
 

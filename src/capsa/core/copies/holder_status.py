@@ -113,8 +113,7 @@ def count_copies(
             online = holders if len(present) == len(counting) else _least(present, claim)
             kind, status = (claim.copies, claim.offloaded, claim.shed), redundancy.status(holders, online)
             later = changes >> claim.first + 1 or 1 << len(claims)
-            end = claim.first + (later & -later).bit_length()
-            alike = range(claim.first, end if last < end else 0)
+            alike = range(claim.first, claim.first + (later & -later).bit_length())
         found[claim.claim] = status
     return found
 
