@@ -30,6 +30,7 @@ from capsa.core.copies.offload import (
 from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import ClaimId, NodeId
+from capsa.core.messages import LIST_MAX
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, NotFoundError, UnknownKindError, UnreachableError
 
@@ -174,9 +175,13 @@ class FileOffloader:
         with suppress(UnknownKindError):  # a node that is too old to make snapshots has none
             for some in batched(versions, _TOGETHER):
                 asked = SnapshotClaims(tuple(one.claim for one, _ in some), tuple(one.root for one, _ in some))
-                reply = await self._link.ask(asked, ClaimsOfBatch)
-                for claim, place in zip(reply.claims, reply.places, strict=True):
-                    found[some[place][1]].add(ClaimId(claim))
+                while True:
+                    reply = await self._link.ask(asked, ClaimsOfBatch)
+                    for claim, place in zip(reply.claims, reply.places, strict=True):
+                        found[some[place][1]].add(ClaimId(claim))
+                    if len(reply.claims) < LIST_MAX or reply.claims[-1] <= asked.after:  # an older node has no more
+                        break
+                    asked = replace(asked, after=reply.claims[-1])
         return [replace(file, in_snapshots=frozenset(found[file.key])) for file in files]
 
     async def _nothing(self, key: str) -> NotFoundError:

@@ -357,7 +357,9 @@ class Files:
         if not drafts:
             return []
         after = max(draft.parts for draft in drafts)
-        durable = await self._signer.commit_all([draft.item for draft in drafts], number=after, wait=options.wait)
+        has_old_holders = any(draft.packing for draft in drafts) and not (await self.recorder.forms()).for_members
+        commit = self._signer.commit_leads_first if has_old_holders else self._signer.commit_all
+        durable = await commit([draft.item for draft in drafts], number=after, wait=options.wait)
         versions = [
             NewVersion(
                 draft.entry,

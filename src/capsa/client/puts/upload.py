@@ -85,6 +85,19 @@ class Signer:
             durable += await self.commit(number, part, wait=wait)
         return durable
 
+    async def commit_leads_first(self, items: Sequence[ClaimItem], *, number: int, wait: bool) -> list[int]:
+        """As `commit_all`, with the first claim on each pack in a small part of its own.
+
+        When capsa 0.2.0 repairs a part, it sends a block once for each claim on it; but it takes small parts first.
+        """
+        leads = dict.fromkeys({block: item for item in reversed(items) for block in item.ids}.values())
+        others = [item for item in items if item not in leads]
+        counts = [
+            count for some in (list(leads), others) for count in await self.commit_all(some, number=number, wait=wait)
+        ]
+        durable = dict(zip((*leads, *others), counts, strict=True))
+        return [durable[item] for item in items]
+
     async def commit(self, number: int, items: Sequence[ClaimItem], *, wait: bool = True) -> list[int]:
         """Claim the items' blocks, which the home holds; return the durable copies of each item, including the home's.
 

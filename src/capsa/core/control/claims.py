@@ -97,12 +97,14 @@ class ClaimsOfBatch(Message, frozen=True, array_like=True):
 class SnapshotClaims(Message, frozen=True, array_like=True):
     """Ask which claims of this home's snapshots keep the same versions as these `claims` of its catalog.
 
-    `roots` has the block id of each version's root page. The reply is `ClaimsOfBatch`.
+    `roots` has the block id of each version's root page; of a pack, the claims on all its versions are meant. The
+    reply is `ClaimsOfBatch`, with those behind `after`.
     """
 
     code = 235
     claims: Claims16
     roots: Ids
+    after: Annotated[bytes, Meta(max_length=16)] = b""
 
 
 # --- the bin

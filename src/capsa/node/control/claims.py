@@ -147,5 +147,5 @@ class ClaimHandlers(Component):
                 for item in part.items:  # which of the inherited claims are those of snapshots is not known
                     if item.claim[:BATCH_SIZE] in batches or self._members.is_inherited(part):
                         found.update((item.claim, places[block]) for block in item.ids if block in places)
-        page = list(found.items())[:LIST_MAX]
+        page = sorted(one for one in found.items() if one[0] > message.after)[:LIST_MAX]
         return ClaimsOfBatch(tuple(claim for claim, _ in page), tuple(place for _, place in page)), ()

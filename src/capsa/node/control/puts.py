@@ -92,11 +92,11 @@ class PutHandlers(Component):
         part = ClaimPart.parse(message.part, self._config.network)
         if part.owner != self._config.owner:
             raise RefusedError("This home stores only claims of its own owner.")
-        missing = await self._store.missing([block for block, _, _ in part.blocks])
+        missing = await self._store.missing(list(part.sizes))
         if missing and not await self._offloader.complete(part, missing):
             raise ChangedError(f"{len(missing)} blocks of this claim did not reach the home.", "Put the file again.")
         await self._store.claim(part)
-        if await self._store.missing([block for block, _, _ in part.blocks]):  # before the claim kept them, none was
+        if await self._store.missing(list(part.sizes)):  # before the claim kept them, none was
             raise ChangedError("Blocks of this claim were deleted while it was signed.", "Put the file again.")
         claims = [item.claim for item in part.items]
         await self._on_disk(self._claims.touch, claims, self._clock.now())
