@@ -14,10 +14,11 @@ from capsa.core.catalog.heads import Head, open_root
 from capsa.core.catalog.pages import Page, PageRef, Steps, open_page
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, UnionCursor
-from capsa.core.encryption import unseal
-from capsa.core.files.pages import Root, parse_root
+from capsa.core.files.caps import Cap
+from capsa.core.files.chunks import open_root as open_root_page
+from capsa.core.files.pages import DEFAULT_SHAPE, Root
 from capsa.core.ids import NodeId
-from capsa.core.keys import Label, OwnerKeys
+from capsa.core.keys import OwnerKeys
 from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
 
 T = TypeVar("T")
@@ -43,7 +44,7 @@ class Oracle:
         self.keys = keys
         self._payloads = payloads
         self._pages: dict[bytes, Page] = {}
-        self._roots: dict[bytes, Root] = {}
+        self._roots: dict[Cap, Root] = {}
 
     def look(self, computers: Iterable[Knowledge], heads: Iterable[Head] | None = None) -> Look:
         """Return what can be read from some computers together, by their own heads or by these."""
@@ -59,13 +60,12 @@ class Oracle:
 
     def root(self, version: VersionEntry) -> Root:
         """Return the root page of a file."""
-        if version.root not in self._roots:
-            page = unseal(version.root_key, Label.SEAL_PAGE, self._payloads[version.root])
-            self._roots[version.root] = parse_root(page)
-        return self._roots[version.root]
+        if (cap := version.cap) not in self._roots:
+            self._roots[cap] = open_root_page(cap, self._payloads[cap.root], DEFAULT_SHAPE)
+        return self._roots[cap]
 
     def blocks_of(self, version: VersionEntry) -> list[bytes]:
-        """Return the blocks of a file whose root page is on some disk."""
+        """Return the blocks or packs of a file whose root page is on some disk."""
         root = self.root(version)
         assert root.height == 0, "files have few chunks here"
         return [version.root, *(chunk.id for chunk in root.entries)]
