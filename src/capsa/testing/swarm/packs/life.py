@@ -27,7 +27,7 @@ from capsa.testing.world.world import World
 
 _SETTLING_SECONDS: Final = 20.0
 _STALE_SECONDS: Final = 65.0
-"""After so long, the claims of a command that died are released."""
+"""After so long, the claims of a command that died, or lost a race, are released."""
 
 
 class PacksLife:
@@ -35,7 +35,6 @@ class PacksLife:
 
     def __init__(self, world: World, plan: SnapshotsPlan, done: Counter[str]) -> None:
         self._done = done
-        self._failed = -_STALE_SECONDS
         self._cast = cast = Cast(world, plan)
         self._book = Book(cast)
         self._acts = Acts(cast, self._book)
@@ -51,7 +50,7 @@ class PacksLife:
             for act in cast.plan.acts:
                 acts.create_task(self._do(act))
         await cast.heal()
-        await asyncio.sleep(max(_SETTLING_SECONDS, self._failed + _STALE_SECONDS - asyncio.get_running_loop().time()))
+        await asyncio.sleep(_STALE_SECONDS)
         for home in devices:
             if not isinstance(outcome := await self._acts.do(Act(0, Deed.COMPACT, home, 1)), bool):
                 violated(Invariant.ALIVE, f"{home} cannot rewrite packs: {outcome!r}")
@@ -65,11 +64,8 @@ class PacksLife:
     async def _do(self, act: Act) -> None:
         await asyncio.sleep(act.at)
         self._cast.world.trace.note("act", act.home, act.does)
-        outcome = await (self._acts if isinstance(act.does, Deed) else self._troubles).do(act)
-        if outcome is True:
+        if await (self._acts if isinstance(act.does, Deed) else self._troubles).do(act) is True:
             self._done[act.does] += 1
-        elif outcome is not False:
-            self._failed = asyncio.get_running_loop().time()
 
     async def _tidy(self, home: str, client: SimulatedClient) -> None:
         """Do what each put and each snapshot begins with."""

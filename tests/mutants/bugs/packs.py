@@ -1,0 +1,96 @@
+"""Bugs in what keeps the packs that versions, snapshots and shared caps need."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import StrEnum
+from typing import Final
+
+from capsa.testing.swarm.packs.plans import Deed
+from capsa.testing.swarm.snapshots.plans import Does, SnapshotsPlan
+from capsa.testing.swarm.violations import Invariant
+from capsa.testing.swarm.workloads import PACKS as WORKLOAD
+from tests.mutants.mutant import Edit, Mutant, mutant
+
+
+def _rewrites_after(does: StrEnum, seconds: float) -> Callable[[SnapshotsPlan], bool]:
+    """Whether the first device rewrites packs within so many seconds after such an act."""
+
+    def needs(plan: SnapshotsPlan) -> bool:
+        whole = [act for act in plan.acts if not act.steps]
+        rewrites = [act.at for act in whole if act.does is Deed.COMPACT and act.home == plan.devices[0]]
+        return any(0.5 < at - act.at < seconds for act in whole if act.does is does for at in rewrites)
+
+    return needs
+
+
+PACKS: Final[tuple[Mutant, ...]] = (
+    mutant(
+        "a claim omits a pack that is used again",
+        {Invariant.PACKS_KEPT},
+        Edit(
+            "client/packs/writer.py",
+            """
+            claim.add([root, *chunks])
+""",
+            """
+            claim.add(new or [root])
+""",
+        ),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "old packs are released before the new ones have their copies",
+        {Invariant.NOTHING_DROPPED},
+        Edit(
+            "client/packs/compactor.py",
+            """
+            if min(durable, move.claim.durable) < min(move.need.durable, Redundancy(move.need.version.copies).wanted):
+""",
+            """
+            if not durable:
+""",
+        ),
+        Edit(
+            "client/packs/compactor.py",
+            """
+        await transaction.publish(entries, superseded=replaced)
+""",
+            """
+        await transaction.publish(entries, ended=[one.claim for one in replaced])
+""",
+        ),
+        needs=_rewrites_after(Does.HALVES, 10),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a rewrite overlooks shared caps",
+        {Invariant.PACKS_KEPT},
+        Edit(
+            "core/catalog/moves.py",
+            """
+    return sum(one.lamport == version.lamport for one in beside) == 1 and not is_shared(view, version)
+""",
+            """
+    return sum(one.lamport == version.lamport for one in beside) == 1
+""",
+        ),
+        needs=_rewrites_after(Deed.SHARE, 30),
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a snapshot shows the new packs, and claims the old ones",
+        {Invariant.PACKS_KEPT},
+        Edit(
+            "client/snapshots/maker.py",
+            """
+        return entry if moved is None else describe(moved, attributes_of(entry))
+""",
+            """
+        return entry if moved is None else describe(replace(moved, claim=entry.claim), attributes_of(entry))
+""",
+        ),
+        needs=_rewrites_after(Deed.SNAPSHOT, 30),
+        workload=WORKLOAD,
+    ),
+)
