@@ -103,7 +103,8 @@ class Sample:
         step = whole if whole <= self._size else self._part_size
         for start in range(0, whole, step):
             part = range(start, min(start + step, whole))
-            rank = int.from_bytes(blake3(self._seed + mark_of(version, start)).digest(8))
+            # The files of a pack are chosen together: each would cost the whole of it.
+            rank = int.from_bytes(blake3(self._seed + _mark(version.root, start)).digest(8))
             self._count += 1
             heapq.heappush(self._chosen, (-rank, -self._count, part, version, source))
             self._left -= len(part)
@@ -120,7 +121,11 @@ class Sample:
 
 def mark_of(version: VersionEntry, *places: int) -> bytes:
     """Return 32 bytes that stand for some places in a version."""
-    return blake3(version.page_id + b"".join(place.to_bytes(8) for place in places)).digest()
+    return _mark(version.page_id, *places)
+
+
+def _mark(subject: bytes, *places: int) -> bytes:
+    return blake3(subject + b"".join(place.to_bytes(8) for place in places)).digest()
 
 
 def pack_proven(seed: bytes, proven: Set[bytes]) -> bytes:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from functools import partial
-from typing import Self
+from typing import Self, TypeVar
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from capsa.client.batches import abatched, map_concurrently
 from capsa.client.catalog.current import CurrentContents
@@ -24,6 +25,8 @@ from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
+
+R = TypeVar("R")
 
 
 async def find_holdings(
@@ -69,7 +72,19 @@ async def prove_each(
         except (IntegrityError, NotFoundError, UnreachableError):
             return count_proven(version, 0, own=True)
 
-    return [copies for copies in await map_concurrently(prove, versions) if copies is not None]
+    found = zip(versions, await _once_a_pack(prove, versions), strict=True)
+    return [replace(copies, version=version) for version, copies in found if copies is not None]
+
+
+async def _once_a_pack(work: Callable[[VersionEntry], Awaitable[R]], versions: Sequence[VersionEntry]) -> list[R]:
+    """Return the result of `work` for each version; one stands for all in the same pack that are kept alike."""
+    kinds = [
+        (one.root, one.dot.device, one.copies) if one.packing and one.blocks == 1 else at
+        for at, one in enumerate(versions)
+    ]
+    firsts = dict(zip(kinds, versions, strict=True))
+    results = dict(zip(firsts, await map_concurrently(work, firsts.values()), strict=True))
+    return [results[kind] for kind in kinds]
 
 
 async def find_copies(link: HomeLink, versions: Sequence[VersionEntry], *, home: NodeId) -> list[VersionCopies]:
@@ -139,9 +154,13 @@ class CopyVerifier:
             # Of a claim that it has just inherited, the node knows no holder yet: all members must be asked.
             known = {at: found for at, found in known.items() if all(one.durable or one.lost for one in found)}
             unknown = [version for place, version in enumerate(batch) if place not in known]
-            walked = iter(await map_concurrently(self._walk, unknown))
+            walked = iter(await _once_a_pack(self._walk, unknown))
             for place, version in enumerate(batch):
-                yield VerifiedVersion(version.key).add(known[place]) if place in known else next(walked)
+                yield (
+                    VerifiedVersion(version.key).add(known[place])
+                    if place in known
+                    else replace(next(walked), key=version.key)
+                )
 
     async def verify_catalog(self, contents: CurrentContents) -> VerifiedVersion:
         """Return the findings for all pages of the catalog."""

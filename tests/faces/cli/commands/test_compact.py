@@ -11,6 +11,10 @@ import pytest
 
 from capsa.api.runtime import SystemClock
 from capsa.client.link import HomeLink
+from capsa.core.claims import is_page_claim
+from capsa.core.encryption import padme
+from capsa.core.files.caps import parse_cap
+from capsa.stores.segments import SegmentStore
 from tests.faces.cli.commands.backing import ann
 from tests.faces.cli.inprocess import run
 
@@ -249,3 +253,45 @@ def test_a_restore_fetches_each_pack_once_however_the_nights_take_turns(ann, mon
     monkeypatch.setattr(HomeLink, "_fetch", counted)
     assert restored(ann) == read(ann.docs)
     assert len(fetched) == len(set(fetched)) == 5
+
+
+@pytest.mark.gate
+def test_two_compressible_files_of_one_size_look_alike_to_a_holder(ann, monkeypatch):
+    sizes, put = [], SegmentStore.put
+
+    async def seen(store, claim, blocks):
+        sizes.extend(len(data) for _, data in blocks if not is_page_claim(claim))
+        await put(store, claim, blocks)
+
+    monkeypatch.setattr(SegmentStore, "put", seen)
+    noise, words = os.urandom(2600 * KIB), b"the same words " * 200_000
+    write(ann.folder, {"even": text(1, 5000 * KIB), "uneven": (words[: 1500 * KIB] + noise + words)[: 5000 * KIB]})
+    for name in ("even", "uneven"):
+        sizes.clear()
+        ann("put", name)
+        last, full = sorted(sizes)  # of some thirty chunks, no length shows
+        assert (full, last) == (2048 * KIB, padme(last))
+
+
+@pytest.mark.full
+def test_verify_names_the_files_of_a_lost_pack_and_the_next_backup_stores_them_again(ann):
+    write(ann.docs, {"first": text(1, 9 * KIB)})
+    ann.backup()
+    write(ann.docs, {"second": text(2, 9 * KIB), "third": text(3, 300 * KIB)})
+    ann.backup()
+    lost = parse_cap(listed(ann)["docs/second"]["cap"]).root
+
+    for segment in (ann.home / "store/segments").iterdir():
+        data = bytearray(segment.read_bytes())
+        if (header := data.find(lost)) >= 0:
+            data[header + 5000] ^= 1
+            segment.write_bytes(data)
+    found = run(ann.home, "verify", "--deep")
+    assert found.code and {line["key"] for line in found.documents if line.get("lost") and "key" in line} == {
+        "docs/second",
+        "docs/third",
+    }
+    assert run(ann.home, "restore", "docs", "-o", "rest").code
+    assert read("rest/docs").keys() == read(ann.docs).keys() - {"second", "third"}
+    ann.backup()
+    assert restored(ann) == read(ann.docs)
