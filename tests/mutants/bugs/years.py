@@ -40,6 +40,10 @@ def _holders_are_revoked(plan: YearsPlan) -> bool:
     return plan.copies == 1 and any(_in_order(plan, does, Does.REVOKE) for does in (Does.RECOVER, Does.OFFLOAD))
 
 
+def _a_theft_is_undone(plan: YearsPlan) -> bool:
+    return _in_order(plan, Does.STEAL, Does.RECOVER, Does.REWIND)
+
+
 YEARS: Final[tuple[Mutant, ...]] = (
     mutant(
         "the verdict leaves out the files of other computers",
@@ -129,6 +133,36 @@ YEARS: Final[tuple[Mutant, ...]] = (
 """,
         ),
         needs=_holders_are_revoked,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a holder keeps no head that a thief has replaced",
+        {Invariant.THEFT_UNDONE},
+        Edit(
+            "node/store/collector.py",
+            """
+            await self._on_disk(self._state.old_heads.thin, now, ripe)
+""",
+            """
+            await self._on_disk(self._state.old_heads.thin, now, now)
+""",
+        ),
+        needs=_a_theft_is_undone,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a snapshot that a thief has emptied counts as intact",
+        {Invariant.THEFT_UNDONE},
+        Edit(
+            "client/snapshots/revival.py",
+            """
+                if not await open_snapshot(self._link, old).drive(differences.next_one()) and await self._is_kept(twin):
+""",
+            """
+                if await self._is_kept(twin):
+""",
+        ),
+        needs=_a_theft_is_undone,
         workload=WORKLOAD,
     ),
 )

@@ -50,6 +50,13 @@ def test_files_that_a_plan_destroys_are_counted():
 
 
 @pytest.mark.full
+def test_versions_and_snapshots_come_back_after_a_theft():
+    acts = (Does.PUT, Does.NIGHT, Does.STEAL, Does.RECOVER, Does.REPLACE, Does.REWIND)
+    account = live(*((15 * number, does, "home") for number, does in enumerate(acts)))
+    assert account.sometimes[Seen.VERSION_BACK] and account.sometimes[Seen.SNAPSHOT_BACK]
+
+
+@pytest.mark.full
 def test_a_seed_is_the_same_in_another_scratch_folder():
     seed = next(seed for seed in range(100) if draw_years(seed).has(Does.NIGHT, Does.REPLACE, Does.RESTORE))
     first, second = run_seeds([seed, seed], jobs=1, workload=YEARS)

@@ -33,6 +33,7 @@ class Invariant(StrEnum):
     DRILL_IS_TRUE = "a drill finds what a recovery would"
     MIRRORED = "a mirror removes what was deleted, and nothing else"
     BACKUPS_RETURN = "the backups of a lost computer come back"
+    THEFT_UNDONE = "what a thief destroyed comes back"
     INDEX_REBUILT = "the index is what the segments say"
     BOUNDED = "tasks and memory are bounded"
     ALIVE = "every call ends, and every node goes on"

@@ -11,6 +11,7 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
+from capsa.api.backup.run import BackupOrder, back_up
 from capsa.api.files.get import get_folder
 from capsa.api.files.put import PutFolderArguments, put_folder
 from capsa.api.health.verdict import ask_health
@@ -24,7 +25,7 @@ from capsa.api.schedule.status import KeptRecords, read_records, write_records
 from capsa.client.puts.jobs import ignore_progress
 from capsa.core.files.names import spellings
 from capsa.core.ids import NodeId
-from capsa.core.schedule import Run, RunOrder, history_of
+from capsa.core.schedule import FolderRule, Run, RunOrder, history_of
 from capsa.errors import CapsaError
 from capsa.testing.swarm.ledger import Put
 from capsa.testing.swarm.violations import Invariant, violated
@@ -95,6 +96,18 @@ class Backups:
 
         return await self._store(how, chance, store)
 
+    async def garble(self, how: Command, chance: random.Random) -> None:
+        """Garble the folder, and store it as `backup` does."""
+
+        async def store(connection: HomeConnection, folder: Folder, puts: Mapping[str, Put]) -> bool:
+            folder.garble(chance, connection.clock.now())
+            for key, data in folder.read().items():
+                self._book.begin_put(how.home, key, data)
+            await back_up(connection, BackupOrder(FolderRule(str(folder.path), folder.key), meant=True))
+            return False
+
+        await self._store(how, chance, store)
+
     def _date_settings(self, home: str) -> None:
         """Give a computer's settings the time of its clock: a backup that never ran is due since then."""
         time = self._cast.host(home).clock.now()
@@ -121,6 +134,7 @@ class Backups:
         cast, book, folder = self._cast, self._book, self.folder(how.home)
 
         async def work(connection: HomeConnection) -> bool:
+            begun = now()
             folder.change(chance, connection.clock.now())
             files, devices = folder.read(), {cast.node(how.home), *cast.predecessors(how.home)}
             puts = {key: book.begin_put(how.home, key, data) for key, data in files.items()}
@@ -128,8 +142,9 @@ class Backups:
             with book.removing(how.home, sorted(folder.deleted), of={how.home, *cast.revoked}):
                 if not await store(connection, folder, puts):
                     return False
-            self._check_gone(how.home, {key: had[key] for key in folder.deleted & had.keys()}, devices)
-            folder.had |= files
+            if not book.is_rewritten(since=folder.stored_at):  # a version from the bin stays until a run has found it
+                self._check_gone(how.home, {key: had[key] for key in folder.deleted & had.keys()}, devices)
+            folder.had, folder.stored_at = folder.had | files, begun
             return True
 
         async with self._turns[how.home]:
@@ -156,6 +171,7 @@ class Backups:
             paused = any((one.key, one.state) == (folder.key, "paused") for one in backups.folders)
             await (restore_backup(connection, folder.key, folder.path) if paused else _fetch(connection, folder))
             folder.had |= {key: data for key, data in folder.read().items() if key not in before}
+            folder.stored_at = 0.0
             if paused:
                 await resume_backup(connection, folder.key, folder.path)
                 self._cast.reached.note(Seen.RESUMED)

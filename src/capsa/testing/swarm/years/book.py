@@ -48,6 +48,7 @@ class Book:
         """The ids of the snapshots that a command began to forget."""
         self._snapshots: dict[str, SnapshotRecord] = {}
         """Those that were whole since the last loss, by their ids."""
+        self._rewriting, self._rewritten = 0, 0.0
 
     # --- commands
 
@@ -77,11 +78,33 @@ class Book:
             for removal in removals.values():
                 removal.ended = True
 
+    @contextmanager
+    def rewriting(self) -> Iterator[None]:
+        """Note that, within this context, removed files may come back, and snapshots may get other ids."""
+        self._rewriting += 1
+        try:
+            yield
+        finally:
+            self._rewriting, self._rewritten = self._rewriting - 1, now()
+            self._excuse_rewritten()
+
+    def is_rewritten(self, *, since: float) -> bool:
+        """Whether that was so at any moment `since` then."""
+        return bool(self._rewriting) or self._rewritten > since
+
+    def _excuse_rewritten(self) -> None:
+        self._snapshots = {}
+        for put in (put for key in self.ledger.keys for put in self.ledger.puts(key)):
+            if put.status is PutStatus.REMOVED:
+                put.status = PutStatus.OPEN
+
     # --- losses
 
     def check(self) -> None:
         """Check that the disks that exist have all that is to be there, and nothing that was removed."""
         cast = self._cast
+        if self._rewriting:
+            self._excuse_rewritten()
         look = cast.look(home for home in cast.homes if home not in cast.lost)
         for key in self.ledger.keys:
             self._excuse_superseded(look, key)

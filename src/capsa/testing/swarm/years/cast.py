@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import math
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -22,7 +23,7 @@ from capsa.testing.swarm.platters import Platters
 from capsa.testing.swarm.promises import Promises
 from capsa.testing.swarm.sometimes import Reached
 from capsa.testing.swarm.years.oracle import Knowledge, Look, Oracle
-from capsa.testing.swarm.years.plans import FRIENDS, YearsPlan
+from capsa.testing.swarm.years.plans import FRIENDS, Does, YearsPlan
 from capsa.testing.world.homes import connect, lay_out_home
 from capsa.testing.world.machines import Machines
 from capsa.testing.world.members import TIMING, Circle, Member, SimulatedClient
@@ -49,6 +50,8 @@ HEARD_SECONDS: Final = QUICK.sync + QUICK.tick
 """Within which computers that are on have met, and told each other their heads."""
 LARGE: Final = 66_000
 """Bytes of a file that has a chunk beside its root page, and can be offloaded."""
+_WAY_BACK_SECONDS: Final = 90.0
+"""How long bins last in a plan with a theft: the owner needs a new computer first."""
 _SEGMENT_SIZE: Final = 128 * 1024
 _PAGE_SIZE: Final = 60_000
 
@@ -69,6 +72,7 @@ class Cast(Machines):
         first = f"{plan.desks[0]}1"
         super().__init__(world, Circle(world, (first, *plan.friends), copies=plan.copies))
         self.plan = plan
+        self.timing = replace(QUICK, bin=_WAY_BACK_SECONDS) if plan.has(Does.STEAL) else QUICK
         self.scratch = scratch
         self.reached = reached
         self.keys = self.circle.members[first].keys
@@ -93,6 +97,8 @@ class Cast(Machines):
         self._folders: dict[str, Home] = {}
         self._numbers = Counter({plan.desks[0]: 1})
         self._slept = 0.0
+        self._busy = Counter[str]()
+        self._idle_since: dict[str, float] = {}
         for member in [*self.circle.members.values()]:
             self._add(member)
         for desk in plan.desks[1:]:
@@ -160,7 +166,7 @@ class Cast(Machines):
     def _add(self, member: Member) -> str:
         name = member.name
         self.circle.add(self._window.watched(member))
-        self.circle.change(name, timing=QUICK, segment_size=_SEGMENT_SIZE, preallocation=0, page_size=_PAGE_SIZE)
+        self.circle.change(name, timing=self.timing, segment_size=_SEGMENT_SIZE, preallocation=0, page_size=_PAGE_SIZE)
         if member.config.bootstrap:  # a card or an invite has more addresses than one
             known = (
                 address for home in self.members if home != name for address in self.circle.members[home].config.listen
@@ -249,6 +255,18 @@ class Cast(Machines):
         if home not in self._folders:
             self._folders[home] = lay_out_home(self.circle, home, self.scratch / home / "capsa")
         return self._folders[home]
+
+    @contextmanager
+    def busy(self, home: str) -> Iterator[None]:
+        """Note that files are worked on at a computer."""
+        self._busy[home] += 1
+        yield
+        self._busy[home] -= 1
+        self._idle_since[home] = now()
+
+    def busy_until(self, home: str) -> float:
+        """Return when that last ended; infinity while it goes on."""
+        return math.inf if self._busy[home] else self._idle_since.get(home, 0.0)
 
     async def command(self, how: Command, work: Callable[[HomeConnection], Awaitable[T]]) -> T | CapsaError | None:
         """Run a function of `capsa.api`: return what it returns, its error, or None if it did not come to its end."""

@@ -32,6 +32,13 @@ class Folder:
         """The keys of the files that were in it, and that the user deleted."""
         self.had: dict[str, bytes] = {}
         """What this computer last stored from it, or restored into it, by key."""
+        self.stored_at = 0.0
+        """When the last complete run over it began; 0 if it was restored since."""
+
+    @property
+    def keys(self) -> list[str]:
+        """Return the keys of all files that may be in it."""
+        return [f"{self.key}/{name}" for name in _NAMES]
 
     def read(self) -> dict[str, bytes]:
         """Return the files in it, by their keys."""
@@ -49,6 +56,12 @@ class Folder:
             (self.path / name).write_bytes(draw_content(chance))
             os.utime(self.path / name, (now, now))
             self.deleted.discard(f"{self.key}/{name}")
+
+    def garble(self, chance: random.Random, now: float) -> None:
+        """Overwrite all files, at a Unix time."""
+        for path in sorted(self.path.iterdir()):
+            path.write_bytes(chance.randbytes(path.stat().st_size + 1))
+            os.utime(path, (now, now))
 
 
 @contextmanager

@@ -6,6 +6,7 @@ import asyncio
 import random
 from collections import Counter
 from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
 from unittest import mock
@@ -19,7 +20,8 @@ from capsa.testing.swarm.years.cast import QUICK, Cast, Command, now
 from capsa.testing.swarm.years.ending import Ending
 from capsa.testing.swarm.years.files import Files
 from capsa.testing.swarm.years.folders import scratch_folder
-from capsa.testing.swarm.years.plans import Act, Does, Seen, YearsPlan
+from capsa.testing.swarm.years.plans import EVERY_DAY, Act, Does, Seen, YearsPlan
+from capsa.testing.swarm.years.thief import Thief
 from capsa.testing.swarm.years.troubles import Troubles
 from capsa.testing.swarm.years.verdicts import Verdicts
 from capsa.testing.world.world import World
@@ -36,6 +38,7 @@ class YearsLife:
         self._verdicts = Verdicts(cast, book)
         self._troubles = troubles = Troubles(cast, book, self._verdicts)
         self._ending = Ending(cast, book, files, backups, troubles, self._verdicts)
+        thief = Thief(cast, book, backups, troubles)
         self._at_a_computer: dict[Does, Callable[[Command, random.Random], Awaitable[bool]]] = {
             Does.PUT: files.put,
             Does.MIRROR: backups.mirror,
@@ -51,6 +54,8 @@ class YearsLife:
             Does.REPLACE: troubles.replace,
             Does.REVOKE_LOST: troubles.revoke_lost,
             Does.RESTORE: backups.restore,
+            Does.STEAL: thief.steal,
+            Does.REWIND: thief.rewind,
             Does.OFF: troubles.switch_off,
             Does.OFFLINE: troubles.disconnect,
             Does.FULL: troubles.fill,
@@ -100,7 +105,8 @@ class YearsLife:
             cast.reached.note(Seen.LOST_AT_WORK)
             troubles.lose_now(home)
 
-        done = await self._at_a_computer[act.does](Command(home, act.steps, lose if act.fatal else None), chance)
+        with cast.busy(home) if act.does in EVERY_DAY else nullcontext():
+            done = await self._at_a_computer[act.does](Command(home, act.steps, lose if act.fatal else None), chance)
         if act.fatal:  # the command may have had fewer steps
             troubles.lose_now(home)
         return done

@@ -21,6 +21,7 @@ SECONDS: Final = 70.0
 """Within which acts begin, but for losses and what follows them."""
 _DEEDS: Final = (2, 5)
 _TROUBLES_MAX: Final = 3
+_SEEDS_PER_THEFT: Final = 6
 _STEPS_MAX: Final = 60
 _RECOVERY_SECONDS: Final = 6.0
 """How long a command waits that asks all members, the lost computer among them."""
@@ -46,6 +47,8 @@ class Does(StrEnum):
     REVOKE_LOST = "revoke a lost computer"
     RESTORE = "restore the folder"
     FIND = "a lost computer is found"
+    STEAL = "a thief destroys all, and the computer"
+    REWIND = "restore all as it was before the theft"
 
     OFF = "switched off for a while"
     OFFLINE = "without network for a while"
@@ -73,10 +76,12 @@ class Seen(StrEnum):
     RESUMED = "a backup was resumed"
     RESCUED = "a revocation fetched last copies"
     DESTROYED = "files were destroyed, and counted"
+    VERSION_BACK = "a version came back after a theft"
+    SNAPSHOT_BACK = "a snapshot came back after a theft"
 
 
 MUST_HAPPEN: Final = (*Does, *Seen)
-_EVERY_DAY: Final = tuple(Does)[: tuple(Does).index(Does.LOSE)]
+EVERY_DAY: Final = tuple(Does)[: tuple(Does).index(Does.LOSE)]
 _OF_FRIENDS: Final = (Does.FULL, Does.WIPE, Does.VANISH, Does.LEAVE, Does.EVICT)
 _TROUBLES: Final = tuple(Does)[tuple(Does).index(Does.OFF) :]
 
@@ -116,7 +121,7 @@ def draw_years(seed: int) -> YearsPlan:
     copies, desks = chance.choice((1, 1, 1, 2)), DESKS[: chance.choice((1, 1, 2))]
     friends = FRIENDS[: copies + chance.choice((0, 1, 1))]
     backup = chance.choice((Does.MIRROR, Does.NIGHT))
-    deeds = [Does.PUT, backup, *chance.sample(_EVERY_DAY[3:], 3)]
+    deeds = [Does.PUT, backup, *chance.sample(EVERY_DAY[3:], 3)]
     acts = [_act(chance, chance.uniform(0, 5), does, chance.choice(desks)) for does in deeds[:2]]
     for _ in range(chance.randint(*_DEEDS)):
         acts.append(_act(chance, chance.uniform(5, SECONDS), chance.choice(deeds), chance.choice(desks)))
@@ -127,6 +132,9 @@ def draw_years(seed: int) -> YearsPlan:
     for _ in range(chance.choice((1, 1, 2))):
         loss = [*_loss(chance, at, chance.choice(desks), desks, deeds)]
         acts, at = acts + loss, chance.uniform(loss[1].at, loss[-1].at + 15)
+    if seed % _SEEDS_PER_THEFT == 1:
+        thief = dice(seed, "plan of a theft")
+        acts += _theft(thief, thief.uniform(15, at + 30), thief.choice(desks), backup)
     return YearsPlan(seed, copies, desks, friends, chance.random() < 0.3, tuple(sorted(acts, key=lambda act: act.at)))
 
 
@@ -153,6 +161,19 @@ def _loss(chance: random.Random, at: float, desk: str, desks: Sequence[str], dee
         if does is ending and chance.random() < 0.3:  # the other computer does the same, at the same time
             yield from (_act(chance, at, does, other) for other in desks if other != desk)
         at += _RECOVERY_SECONDS * (does is Does.REPLACE)
+
+
+def _theft(chance: random.Random, at: float, desk: str, backup: Does) -> Iterator[Act]:
+    """Yield a theft, and what the owner does about it."""
+    yield _act(chance, at - chance.uniform(1, 10), chance.choice((Does.PUT, Does.SNAPSHOT, backup)), desk)
+    yield Act(at, Does.STEAL, desk, chance.randrange(2**32))
+    yield Act(at := at + chance.uniform(15, 45), Does.RECOVER, desk, chance.randrange(2**32))
+    for does, share in ((Does.REPLACE, 0.7), (Does.REWIND, 1), (Does.RESTORE, 0.5), (backup, 0.5)):
+        at += _RECOVERY_SECONDS + chance.uniform(1, 5)
+        if chance.random() < share:
+            yield (act := _act(chance, at, does, desk))
+            if does is Does.REWIND and act.steps:
+                yield Act(at := at + _RECOVERY_SECONDS, does, desk, act.chance)
 
 
 def describe_years(plan: YearsPlan) -> Iterator[str]:

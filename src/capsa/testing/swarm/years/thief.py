@@ -1,0 +1,139 @@
+"""A thief with the open keys destroys all that commands can, and the owner goes back to the time before.
+
+All versions and snapshots must come back that some friends alone had then, if these kept their stores and answer.
+Nothing is promised once the bins may have expired, or if the catalog changes while it is restored.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from datetime import UTC, datetime
+
+from msgspec import Struct
+
+from capsa.api.files.bin import empty_bin, restore_at
+from capsa.api.files.remove import Removal
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import FailedFile
+from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
+from capsa.api.snapshots.listing import list_snapshots
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.heads import Head
+from capsa.testing.swarm.violations import Invariant, violated
+from capsa.testing.swarm.years.backups import Backups
+from capsa.testing.swarm.years.book import Book
+from capsa.testing.swarm.years.cast import HEARD_SECONDS, Cast, Command, now
+from capsa.testing.swarm.years.files import KEYS
+from capsa.testing.swarm.years.oracle import Knowledge, Look
+from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.swarm.years.troubles import Troubles
+
+
+class _Past(Struct, frozen=True):
+    """A Unix `time`, which is `at` by the world's: what each of the `friends` had just before, and `all` just after."""
+
+    time: float
+    at: float
+    friends: dict[str, Knowledge]
+    all: Look
+
+
+class Thief:
+    """Steals, and undoes that. Each act returns whether it came to its end."""
+
+    def __init__(self, cast: Cast, book: Book, backups: Backups, troubles: Troubles) -> None:
+        self._cast = cast
+        self._book = book
+        self._backups = backups
+        self._troubles = troubles
+        self._past: _Past | None = None
+
+    async def steal(self, how: Command, chance: random.Random) -> bool:
+        """Garble the folder and back it up, remove all files, forget snapshots, empty the bin; lose the computer."""
+        cast, book = self._cast, self._book
+        time, at = cast.host(how.home).clock.now() + 0.5, now()
+        friends = {one: cast.knowledge(one) for one in cast.friends}
+        await asyncio.sleep(2)  # heads are dated to the second
+        self._past = _Past(time, at, friends, cast.look(cast.homes))
+
+        async def remove(connection: HomeConnection) -> None:
+            async for _ in Removal(["."], version=None, recursive=True, from_snapshots=True).run(connection):
+                pass
+
+        async def forget(connection: HomeConnection) -> None:
+            if ids := [one.id for one in await list_snapshots(connection) if chance.random() < 0.7]:
+                book.forgotten.update(ids)
+                await forget_snapshots(connection, SnapshotChoice(ids))
+
+        keys = {*KEYS, *(key for home in cast.computers for key in self._backups.folder(home).keys)}
+        with cast.busy(how.home):
+            await self._backups.garble(how, chance)
+            with book.rewriting(), book.removing(how.home, sorted(keys), of=cast.computers):
+                await cast.command(how, remove)
+                await cast.command(how, forget)
+        await cast.command(how, empty_bin)
+        return await self._troubles.lose(how, chance)
+
+    async def rewind(self, how: Command, chance: random.Random) -> bool:
+        """Restore all that was stored before the theft, as `bin restore --at` does."""
+        cast, home, past = self._cast, how.home, self._past
+        if past is None:
+            return False
+
+        async def work(connection: HomeConnection) -> list[FailedFile]:
+            results = restore_at(connection, datetime.fromtimestamp(past.time, UTC))
+            return [one async for one in results if isinstance(one, FailedFile)]
+
+        begun, heads = now(), self._heads_of_others(home)
+        with self._book.rewriting():
+            outcome = await cast.command(how, work)
+        is_calm = cast.busy_until(home) < begun and heads == self._heads_of_others(home)
+        in_time = cast.host(home).clock.now() + 1 < past.time + cast.timing.bin
+        if is_calm and in_time and outcome is not None and cast.answers(home, since=begun):
+            self._check(home, past, self._witnessed(past, begun), outcome)
+        return isinstance(outcome, list)
+
+    def _heads_of_others(self, home: str) -> set[Head]:
+        return {head for head in self._cast.knowledge(home).heads if head.device != self._cast.node(home)}
+
+    def _witnessed(self, past: _Past, begun: float) -> Look:
+        """Return what those friends had who were spared all losses since, and answered a command that has `begun`."""
+        cast, troubles = self._cast, self._troubles
+        hit = {loss.home for loss in self._book.losses if loss.at >= past.at} | troubles.leaving | troubles.evicting
+        spared = (one for one in past.friends if one not in hit and cast.answers(one, since=begun - HEARD_SECONDS))
+        return cast.oracle.look(past.friends[one] for one in spared)
+
+    def _check(self, home: str, past: _Past, then: Look, outcome: object) -> None:
+        """Check that a computer has all of `then` again; from now on, what it restored must stay."""
+        cast, book = self._cast, self._book
+        today = cast.oracle.look(map(cast.knowledge, cast.members), cast.knowledge(home).heads)
+        for key, view in then.views.items():
+            still, there = past.all.view(key), {one.root: one for one in today.view(key).readable if today.has(one)}
+            for version in (one for one in view.readable if one in still.readable and then.has(one)):
+                if (back := there.get(version.root)) is None:
+                    violated(Invariant.THEFT_UNDONE, f"{home} lacks a version of {key}: {outcome!r}")
+                if version == view.current == still.current and _root(today.view(key).current) != version.root:
+                    violated(Invariant.THEFT_UNDONE, f"{home} shows another version of {key}: {outcome!r}")
+                if back.dot.device == cast.node(home) and version in view.versions:
+                    put = book.begin_put(home, key, book.contents[version.digest])
+                    book.ledger.acknowledge(key, put, now(), unchanged=False)
+                    cast.reached.note(Seen.VERSION_BACK)
+        for time, prefix, _ in sorted((wanted := _snapshots(then) & _snapshots(past.all)) - _snapshots(today)):
+            violated(Invariant.THEFT_UNDONE, f"{home} lacks the snapshot of {prefix!r} at {time}: {outcome!r}")
+        if wanted:
+            cast.reached.note(Seen.SNAPSHOT_BACK)
+        book.check()
+
+
+def _root(version: VersionEntry | None) -> bytes | None:
+    return version.root if version else None
+
+
+def _snapshots(look: Look) -> set[tuple[int, str, frozenset[tuple[str, bytes]]]]:
+    """Return the time, the folder and the files of each snapshot that can be read: a restored one has a new id."""
+    return {
+        (record.created, record.prefix, frozenset((one.key, one.root) for one in look.shown_by(record) or ()))
+        for record in look.snapshots()
+        if look.has_snapshot(record)
+    }
