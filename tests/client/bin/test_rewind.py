@@ -19,7 +19,7 @@ from capsa.core.catalog.scan import KeyRange
 from capsa.core.control import commands as c
 from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.control.status import Status, StatusReply
-from capsa.errors import NotFoundError, RefusedError
+from capsa.errors import NotFoundError, RefusedError, UnreachableError
 from capsa.testing.world.members import SHAPE, TIMING, Circle
 from capsa.testing.world.world import simulate
 from tests.client.snapshots.test_maker import Notes
@@ -267,6 +267,31 @@ async def test_the_thief_s_own_node_is_not_believed_about_times(world):
     assert await ann.circle.run("new", ann.going_back(nodes=[ann.circle.members["ann"].device.node])) == []
     await ann.go_back("new")
     assert await ann.read("new") == BEFORE
+
+
+@pytest.mark.full
+@story
+async def test_a_snapshot_that_no_computer_has_now_is_named_and_stops_no_other(world):
+    ann = await Story(world).begin()
+    monday, _ = await ann.circle.run("ann", ann.snapshots)
+    await ann.ravage()
+    await ann.replace_computer()
+
+    async def work(client):
+        fetch, fetch_several = client.link.fetch, client.link.fetch_several
+
+        async def one(block, **how):
+            if block == monday.entry.root:
+                raise UnreachableError("No node that answers has it.")
+            return await fetch(block, **how)
+
+        client.link.fetch = one
+        client.link.fetch_several = lambda blocks: fetch_several([one for one in blocks if one != monday.entry.root])
+        return await ann.going_back()(client)
+
+    done = await ann.circle.run("new", work)
+    assert [type(one.error) for one in done if isinstance(one, Stored) and one.error] == [UnreachableError]
+    assert await ann.read("new") == (BEFORE[0], BEFORE[1][1:])
 
 
 @pytest.mark.full

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -149,18 +149,22 @@ async def open_snapshots(link: HomeLink, snapshots: Sequence[StoredSnapshot]) ->
 
 
 async def read_snapshots(
-    link: HomeLink, contents: Contents, *states: SnapshotState, without_lost: bool = False
+    link: HomeLink,
+    contents: Contents,
+    *states: SnapshotState,
+    without_lost: bool = False,
+    on_unreachable: Callable[[UnreachableError], None] | None = None,
 ) -> list[StoredSnapshot]:
     """Return the snapshots in these states, by default the whole ones, the oldest first.
 
     Raises `UnreachableError` if one cannot be read now, `NotFoundError` if it is lost, unless the others are enough
     (`without_lost`), and `FormatError` for one of a later capsa. One that another device wrote is left out instead,
-    and is a gap of the `contents`.
+    and is a gap of the `contents`. With `on_unreachable`, that is called in place of raising `UnreachableError`.
     """
     views = [view async for view in contents.scan_all(FOLDER + SEPARATOR) if view.snapshots]
     records: dict[bytes, SnapshotRecord] = {}
     for some in batched([entry for view in views for entry in view.snapshots], LIST_MAX):
-        blocks = await fetch_small(link, contents, some, without_lost=without_lost)
+        blocks = await fetch_small(link, contents, some, without_lost=without_lost, on_unreachable=on_unreachable)
         for entry in some:
             if entry.root not in blocks:
                 continue
@@ -203,7 +207,12 @@ async def versions_shown(link: HomeLink, contents: Contents, keys: Iterable[str]
 
 
 async def fetch_small(
-    link: HomeLink, contents: Contents, entries: Sequence[VersionEntry], *, without_lost: bool
+    link: HomeLink,
+    contents: Contents,
+    entries: Sequence[VersionEntry],
+    *,
+    without_lost: bool,
+    on_unreachable: Callable[[UnreachableError], None] | None = None,
 ) -> dict[BlockId, memoryview]:
     """Return the blocks of these small files: most come together."""
     blocks = dict(await link.fetch_several([BlockId(entry.root) for entry in entries]))
@@ -216,8 +225,10 @@ async def fetch_small(
                     raise
             except LostConnectionError:
                 raise
-            except UnreachableError:
-                if not await contents.do_without(entry.dot.device, lost=False):
+            except UnreachableError as error:
+                if on_unreachable is not None:
+                    on_unreachable(error)
+                elif not await contents.do_without(entry.dot.device, lost=False):
                     raise
     return blocks
 

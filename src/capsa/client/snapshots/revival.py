@@ -37,7 +37,10 @@ class Revival:
 
         One of the same name and time that shows something else, as after `rm --from-snapshots`, is forgotten.
         """
-        wanted = await read_snapshots(self._link, past, without_lost=True)
+        unread = list[UnreachableError]()
+        wanted = await read_snapshots(self._link, past, without_lost=True, on_unreachable=unread.append)
+        for reason in unread:
+            yield Stored("a snapshot of that time", error=reason)
         today = await read_snapshots(self._link, await self._files.catalog.contents(), without_lost=True)
         last, right, outdone = dict[str, StoredSnapshot](), list[StoredSnapshot](), list[StoredSnapshot]()
         for old in (one for one in wanted if any(one.prefix in keys for keys in KeyRange.of_folder(folder))):
