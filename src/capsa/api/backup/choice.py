@@ -31,7 +31,8 @@ async def choose_snapshot(
 ) -> tuple[StoredSnapshot | None, StoredSnapshot | None]:
     """Return the best of some snapshots that has a key, and a newer one that it is not; None if none has the key.
 
-    Those of backups come first: of the computer that has the key, or of this one if it only put files there.
+    Those of backups come first: of the computer that has the key, or of this one if it only put files there. A
+    computer that adopted the key displaces no complete backup by a partial one.
     """
     roster, last = await connection.roster(), last_backup(showing)
     computer = roster.successor_of(last.maker if last and last.run and last.run.owns else connection.home.node)
@@ -40,7 +41,7 @@ async def choose_snapshot(
         return one.run is None, roster.successor_of(one.maker) != computer
 
     ordered = sorted(newest_first(one for one in showing if one.name != SHARED), key=rank)
-    ranked = sorted(ordered, key=lambda one: (*rank(one), one.partial))
+    ranked = sorted(ordered, key=lambda one: ((False, False) if one.run and one.run.owns else rank(one), one.partial))
     for place, snapshot in enumerate(ranked):
         series = [one for one in ranked[place:] if (one.prefix, one.partial) == (snapshot.prefix, snapshot.partial)]
         chosen = await last_whole(connection, series) or snapshot
