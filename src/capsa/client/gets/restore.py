@@ -174,6 +174,8 @@ class Restorer:
         self._limiter = RequestLimiter(BUDGET // WEIGHT_MIN, BUDGET)
         self._linked: dict[tuple[bytes, bytes, int], asyncio.Future[RestorePath | None]] = {}
         """Of files with several names, by what these have in common: where the last one so far was restored."""
+        self._under_way: dict[str, asyncio.Future[RestorePath | None]] = {}
+        """By paths in lower case: on a disk that ignores case, two such files would write into one part file."""
 
     async def restore(self, versions: Callable[[], AsyncIterator[VersionEntry]]) -> None:
         """Restore the files that `versions` yields, the same at each call; report each when it is durable.
@@ -298,8 +300,11 @@ class Restorer:
         if outfit.attributes and outfit.attributes.extras.inode:
             file = attributes_of(version), version.digest, version.mtime_ns
             before, self._linked[file] = self._linked.get(file), done
-        first = None
+        first, folded = None, str(path).casefold()
+        twin, self._under_way[folded] = self._under_way.get(folded), done
         try:
+            if twin:
+                await twin
             first = await before if before else None
             new = await self._bring(version, place, outfit, there, block, first)
         except CapsaError as error:
@@ -312,6 +317,8 @@ class Restorer:
         finally:
             if not done.cancelled():
                 done.set_result(first)
+            if self._under_way.get(folded) is done:
+                del self._under_way[folded]
             self._limiter.leave(weight)
 
     async def _bring(

@@ -74,7 +74,7 @@ class TargetTree:
             return None
         try:
             found = os.stat(place.name, dir_fd=folder, follow_symlinks=False)
-            _check_spelling(folder, place.name, found, self.path_of(place))
+            _check_spelling(folder, place.name, self.path_of(place))
         except FileNotFoundError:
             return None
         except OSError as error:
@@ -306,7 +306,7 @@ class TargetTree:
             if made:
                 self._note(folders[:-1], parent)
             else:
-                _check_spelling(parent, name, os.fstat(descriptor), path)
+                _check_spelling(parent, name, path)
         except BaseException:
             os.close(descriptor)
             raise
@@ -413,16 +413,17 @@ def _taken(path: Path) -> RefusedError:
     return RefusedError(f"{path} exists already, and differs from the stored file.", _OTHER_PLACE)
 
 
-def _check_spelling(folder: int, name: str, found: os.stat_result, path: Path) -> None:
+def _check_spelling(folder: int, name: str, path: Path) -> None:
     """Raise `RefusedError` if the file that was found has a name in other upper and lower case.
 
-    Some file systems take `A` and `a` for one name. The folder is only read if `a` leads to the same file as `A`.
+    Some file systems take `A` and `a` for one name. The folder is only read if both lead to a file: inodes do not tell,
+    since FUSE gives each spelling its own.
     """
     try:
-        twin = os.stat(name.swapcase(), dir_fd=folder, follow_symlinks=False)
+        os.stat(name.swapcase(), dir_fd=folder, follow_symlinks=False)
     except OSError:
         return
-    if name.swapcase() == name or (twin.st_dev, twin.st_ino) != (found.st_dev, found.st_ino):
+    if name.swapcase() == name:
         return
     with os.scandir(folder) as entries:
         if any(unicodedata.normalize("NFC", entry.name) == unicodedata.normalize("NFC", name) for entry in entries):
