@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Container, Mapping
+from contextlib import suppress
 from datetime import datetime
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.members.inheritance import shed_large_backups
 from capsa.api.members.loss import try_to_foresee
 from capsa.api.members.revoke import Revocation, revoke
 from capsa.api.members.roster import ID_SHOWN, MemberDevice, ask_members, is_called
@@ -18,7 +20,7 @@ from capsa.core.control.catalog import HearAll, HeardAll
 from capsa.core.ids import NodeId, format_id, parse_id
 from capsa.core.members.roster import Roster
 from capsa.core.members.statements import replace_device
-from capsa.errors import NotFoundError, RefusedError, UnreachableError, UsageError
+from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableError, UsageError
 
 
 class Computer(Struct, frozen=True):
@@ -87,6 +89,8 @@ async def replace_computer(connection: HomeConnection, name: str) -> Replacement
         roster = await _newest_roster(connection)
     if roster.successor_of(old) != home.node:
         raise _replaced_by_another(old, roster)
+    with suppress(CapsaError):  # the computer is replaced all the same
+        await shed_large_backups(connection, roster.predecessors(home.node))
     loss = await try_to_foresee(connection, {old}) if revocation.changed else None  # last, since it may take long
     return Replacement(devices[old].node, devices[old].name, replace(revocation, loss=loss))
 

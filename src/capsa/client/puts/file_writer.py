@@ -87,10 +87,8 @@ class Files:
             entropy=entropy,
         )
         self.mover = Mover(recorder, self.journal, roots, self._metadata, workers=workers, entropy=entropy, shape=shape)
-        self._shedder = Shedder(recorder, self._metadata)
-        self._sender = Sender(
-            link, self._signer, self.journal, self._shedder, workers=workers, clock=clock, shape=shape
-        )
+        self.shedder = Shedder(recorder, self._metadata)
+        self._sender = Sender(link, self._signer, self.journal, self.shedder, workers=workers, clock=clock, shape=shape)
 
     def put(
         self,
@@ -106,7 +104,7 @@ class Files:
         """
         if options.local_copy:
             return self._put(jobs, options, progress)
-        return self._shedder.put(self._put, jobs, options, progress)
+        return self.shedder.put(self._put, jobs, options, progress)
 
     async def _put(self, jobs: Iterable[Job], options: PutOptions, progress: Progress) -> AsyncIterator[Stored]:
         wanted = self._wanted(options)

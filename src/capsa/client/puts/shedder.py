@@ -53,7 +53,7 @@ class Shedder:
                 lost = [job for job in batch if job.repeatable and not (done[job.key].local or done[job.key].durable)]
                 if lost and room.takers:
                     done |= {one.key: one async for one in put(lost, replace(options, reread=True), ignore_progress)}
-                gone = await self._shed_files([key for key, one in done.items() if one.local and _can_go(one)])
+                gone = await self.shed_files([key for key, one in done.items() if one.local and _can_go(one)])
                 for key, one in done.items():
                     yield (
                         replace(one, local=False, durable=one.durable - 1, wanted=one.wanted - 1)
@@ -74,7 +74,7 @@ class Shedder:
         if await upload.claim_above(self._window):
             self._next_parts[claim] = await self._shed([claim], self._next_parts.get(claim, 0))
 
-    async def _shed_files(self, keys: Sequence[str]) -> set[str]:
+    async def shed_files(self, keys: Sequence[str]) -> set[str]:
         """Shed all versions of these keys; return those whose current one has left."""
         if not keys:
             return set()

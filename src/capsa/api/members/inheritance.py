@@ -1,0 +1,43 @@
+"""Keep a successor's disk free of the backups that are too large for it, as `--local-copy auto` does.
+
+No claim says that its home kept no copy. So the node would fetch such files, and leave no room to restore them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from typing import Final
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_unfinished, looks
+from capsa.client.batches import abatched
+from capsa.client.copies.counts import BATCH_MAX
+from capsa.client.copies.offload import ask_room
+from capsa.client.snapshots.lookup import read_snapshots
+from capsa.client.snapshots.series import newest_first
+from capsa.core.ids import NodeId
+
+_SEARCH_SECONDS: Final = 600.0
+
+
+async def shed_large_backups(connection: HomeConnection, predecessors: Container[NodeId]) -> None:
+    """Want no local copy of their largest backups, until the rest takes at most half of the free space.
+
+    Files for which a further member can take this computer's place stay as they are.
+    """
+    link, contents = connection.link, await connection.contents()
+    if (room := await ask_room(link)) is None:
+        return
+    snapshots = newest_first(one for one in await read_snapshots(link, contents, without_lost=True) if one.run)
+    last = {one.prefix: one for one in reversed(snapshots) if one.run and one.run.owns}
+    sizes, total = sorted((one.record.size, key) for key, one in last.items() if one.maker in predecessors), 0
+    if not (large := [key for size, key in sizes if 2 * (total := total + size) > room.room]):
+        return
+    async for _ in looks(_SEARCH_SECONDS):  # only claims that the node has found can be shed
+        if not (await ask_unfinished(link)).inheriting:
+            break
+    for key in large:
+        views = contents.scan_folder(key)
+        keys = (view.key async for view in views if view.current and view.current.copies >= room.takers)
+        async for some in abatched(keys, BATCH_MAX):
+            await connection.files().shedder.shed_files(some)
