@@ -20,6 +20,7 @@ from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head
+from capsa.core.files.caps import Cap
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.backups import Backups
 from capsa.testing.swarm.years.book import Book
@@ -109,11 +110,11 @@ class Thief:
         cast, book = self._cast, self._book
         today = cast.oracle.look(map(cast.knowledge, cast.members), cast.knowledge(home).heads)
         for key, view in then.views.items():
-            still, there = past.all.view(key), {one.root: one for one in today.view(key).readable if today.has(one)}
+            still, there = past.all.view(key), {one.cap: one for one in today.view(key).readable if today.has(one)}
             for version in (one for one in view.readable if one in still.readable and then.has(one)):
-                if (back := there.get(version.root)) is None:
+                if (back := there.get(version.cap)) is None:
                     violated(Invariant.THEFT_UNDONE, f"{home} lacks a version of {key}: {outcome!r}")
-                if version == view.current == still.current and _root(today.view(key).current) != version.root:
+                if version == view.current == still.current and _cap(today.view(key).current) != version.cap:
                     violated(Invariant.THEFT_UNDONE, f"{home} shows another version of {key}: {outcome!r}")
                 if back.dot.device == cast.node(home) and version in view.versions:
                     put = book.begin_put(home, key, book.contents[version.digest])
@@ -126,14 +127,14 @@ class Thief:
         book.check()
 
 
-def _root(version: VersionEntry | None) -> bytes | None:
-    return version.root if version else None
+def _cap(version: VersionEntry | None) -> Cap | None:
+    return version.cap if version else None
 
 
-def _snapshots(look: Look) -> set[tuple[int, str, frozenset[tuple[str, bytes]]]]:
+def _snapshots(look: Look) -> set[tuple[int, str, frozenset[tuple[str, Cap]]]]:
     """Return the time, the folder and the files of each snapshot that can be read: a restored one has a new id."""
     return {
-        (record.created, record.prefix, frozenset((one.key, one.root) for one in look.shown_by(record) or ()))
+        (record.created, record.prefix, frozenset((one.key, one.cap) for one in look.shown_by(record) or ()))
         for record in look.snapshots()
         if look.has_snapshot(record)
     }
