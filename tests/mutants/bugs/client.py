@@ -49,10 +49,10 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/puts/journal.py",
             """
-        claims = tuple(self._new_claim() for _ in jobs)
+            islice(counted_claims(self._new_claim()), len(jobs)) if counted else (self._new_claim() for _ in jobs)
 """,
             """
-        claims = tuple(ClaimId(number.to_bytes(CLAIM_ID_SIZE, "big")) for number in range(len(jobs)))
+            ClaimId(number.to_bytes(CLAIM_ID_SIZE, "big")) for number in range(len(jobs))
 """,
         ),
         needs=any_of(Does.REMOVE),
