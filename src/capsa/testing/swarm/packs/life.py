@@ -10,6 +10,7 @@ from typing import Final
 from capsa.client.catalog.versions import version_id
 from capsa.client.snapshots.lookup import read_snapshots
 from capsa.core.claims import PAGE_MARK
+from capsa.errors import UnreachableError
 from capsa.testing.swarm.accounts import Account, account_for
 from capsa.testing.swarm.contents import look_for_plaintext
 from capsa.testing.swarm.packs.acts import Acts
@@ -27,7 +28,7 @@ from capsa.testing.world.world import World
 
 _SETTLING_SECONDS: Final = 20.0
 _STALE_SECONDS: Final = 65.0
-"""After so long, the claims of a command that died, or lost a race, are released."""
+"""After so long, the claims of a command that died, and those that were replaced, are released."""
 
 
 class PacksLife:
@@ -50,13 +51,16 @@ class PacksLife:
             for act in cast.plan.acts:
                 acts.create_task(self._do(act))
         await cast.heal()
-        await asyncio.sleep(_STALE_SECONDS)
-        for home in devices:
-            if not isinstance(outcome := await self._acts.do(Act(0, Deed.COMPACT, home, 1)), bool):
-                violated(Invariant.ALIVE, f"{home} cannot rewrite packs: {outcome!r}")
+        await asyncio.sleep(_SETTLING_SECONDS)
         for home in devices:
             await cast.circle.run(home, partial(self._tidy, home))
-        await asyncio.sleep(_SETTLING_SECONDS)
+            outcome = await self._acts.do(Act(0, Deed.COMPACT, home, 1))
+            if not isinstance(outcome, bool | UnreachableError):  # a holder whose disk was full is left alone for long
+                violated(Invariant.ALIVE, f"{home} cannot rewrite packs: {outcome!r}")
+        await asyncio.sleep(_STALE_SECONDS)
+        for home in devices:
+            await cast.circle.run(home, partial(self._tidy, home))
+        await asyncio.sleep(_SETTLING_SECONDS / 4)
         await self._acts.do(Act(0, Deed.EMPTY, devices[0], 0))
         for home in devices:
             await cast.circle.run(home, partial(self._check, home))
@@ -90,7 +94,7 @@ class PacksLife:
         for cap, (digest, what) in caps.items():
             await read_back(client.reader, cap, digest, what)
         named = {one.claim for one, _ in found} | {one.entry.claim for one in snapshots}
-        if any(map(promises.is_released, named)):
+        if any(map(promises.is_ended, named)):
             violated(Invariant.PACKS_KEPT, f"{home} has a version whose claim was released")
         named = named.union(*[(await read_listing(client, one))[1] for one in snapshots])
         left = {one.claim for one in promises.claimed() if not one.claim.startswith(PAGE_MARK)} - named
