@@ -28,13 +28,20 @@ def test_caps_are_frozen(vector: dict[str, str]) -> None:
     assert looks_like_cap(vector["text"])
 
 
+@pytest.mark.parametrize("vector", VECTORS["packed"])
+def test_caps_of_packed_files_are_frozen(vector: dict[str, Any]) -> None:
+    cap = Cap(BlockId(bytes.fromhex(vector["root"])), bytes.fromhex(vector["key"]), vector["offset"], vector["stored"])
+    assert format_cap(cap) == vector["text"]
+    assert parse_cap(vector["text"]) == cap
+
+
 @pytest.mark.parametrize("vector", VECTORS["pasted"], ids=lambda vector: vector["why"])
 def test_people_paste(vector: dict[str, str]) -> None:
     assert looks_like_cap(vector["text"])
     assert parse_cap(vector["text"]) == CAP
 
 
-@pytest.mark.parametrize("vector", VECTORS["fails"], ids=lambda vector: vector["why"])
+@pytest.mark.parametrize("vector", VECTORS["fails"] + VECTORS["packed_fails"], ids=lambda vector: vector["why"])
 def test_what_is_not_a_whole_cap_is_refused(vector: dict[str, str]) -> None:
     with pytest.raises(UsageError) as caught:
         parse_cap(vector["text"])

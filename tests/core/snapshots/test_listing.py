@@ -17,14 +17,15 @@ from tests.core.catalog.samples import SECRET, Shelf, version
 class Listings:
     """Writes listings one after the other, as snapshots do: what lies in unchanged leaves is not read."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, compact: bool = False) -> None:
+        self.compact = compact
         self.shelf = Shelf()
         self.claims = (ClaimId(number.to_bytes(16, "big")) for number in itertools.count())
         self.written = 0
 
     def write(self, entries: list[VersionEntry], before: PageRef | None = None) -> PageRef | None:
         leaves, known = self.shelf.drive(pages_of(before))
-        writer = ListingWriter(SECRET, lambda: next(self.claims), known)
+        writer = ListingWriter(SECRET, lambda: next(self.claims), known, compact=self.compact)
         ahead = list(entries)
         for leaf in leaves:
             items = self.items_of(leaf)

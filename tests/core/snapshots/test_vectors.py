@@ -12,7 +12,7 @@ import pytest
 from capsa.core.catalog.pages import PageRef
 from capsa.core.ids import BlockId, ClaimId, NodeId
 from capsa.core.snapshots.listing import pages_of
-from capsa.core.snapshots.record import InheritedRecord, SnapshotRecord, SnapshotState
+from capsa.core.snapshots.record import InheritedRecord, RepackedRecord, SnapshotRecord, SnapshotState
 from capsa.errors import FormatError
 from tests.core.catalog.samples import version
 from tests.core.snapshots.test_listing import Listings
@@ -48,6 +48,29 @@ def test_pages_end_where_they_ever_did() -> None:
     leaves, pages = listings.shelf.drive(pages_of(root))
     assert [leaf.child.key for leaf in leaves] == VECTORS["leaves"]
     assert root is not None and root.id.hex() == VECTORS["root"] and len(pages) == VECTORS["pages"]
+
+
+def test_compact_pages_end_where_they_ever_did() -> None:
+    listings = Listings(compact=True)
+    leaves, _ = listings.shelf.drive(
+        pages_of(listings.write([version(f"folder/{number:06}") for number in range(300)]))
+    )
+    assert [leaf.child.key for leaf in leaves] == VECTORS["compact_leaves"]
+
+
+@pytest.mark.parametrize(("name", "before"), [("repacked", "inherited"), ("repacked_run", "run")])
+def test_a_repacked_record_names_its_first_batch(name: str, before: str) -> None:
+    old = SnapshotRecord.parse(bytes.fromhex(VECTORS[before]))
+    repacked = RepackedRecord(**{"run": None, **msgspec.structs.asdict(old)}, first=b"\x09" * 8)
+    assert repacked.encode().hex() == VECTORS[name]
+    assert SnapshotRecord.parse(bytes.fromhex(VECTORS[name])) == repacked
+
+
+@pytest.mark.parametrize("first", [b"", b"\x09" * 7, None, 9])
+def test_what_is_no_batch_is_no_first_one(first) -> None:
+    written = bytes.fromhex(VECTORS["run"])
+    longer = msgspec.msgpack.encode([*msgspec.msgpack.decode(written), first])
+    assert SnapshotRecord.parse(longer) == SnapshotRecord.parse(written)
 
 
 def test_a_record_that_another_device_wrote_anew_names_its_maker() -> None:
