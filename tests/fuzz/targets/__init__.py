@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from tests.fuzz.target import Target
-from tests.fuzz.targets import notes, pages, signed, store, text, web, wire
+from tests.fuzz.targets import notes, packs, pages, signed, store, text, web, wire
 
 TARGETS: Final[list[Target]] = [
     *store.TARGETS,
@@ -13,6 +13,7 @@ TARGETS: Final[list[Target]] = [
     *web.TARGETS,
     *signed.TARGETS,
     *pages.TARGETS,
+    *packs.TARGETS,
     *text.TARGETS,
     *notes.TARGETS,
 ]

@@ -158,7 +158,7 @@ def _snapshot(data: bytes) -> None:
 
 def _snapshots() -> list[bytes]:
     vectors = json.loads((Path(__file__).parents[2] / "vectors" / "snapshots.json").read_text())
-    return [bytes.fromhex(vectors[name]) for name in ("record", "inherited", "run")]
+    return [bytes.fromhex(vectors[name]) for name in ("record", "inherited", "run", "repacked", "repacked_run")]
 
 
 def _attributes(data: bytes) -> None:

@@ -170,7 +170,7 @@ TARGETS: Final = [
     Target(
         "cap",
         _armoured(SCHEME_CAP, lambda text: format_cap(parse_cap(text))),
-        lambda: _and_its_data(format_cap(CAP)),
+        lambda: [*_and_its_data(format_cap(CAP)), *_and_its_data(format_cap(Cap(CAP.root, CAP.key, 13, 400)))],
         2_000,
     ),
     Target(
