@@ -20,6 +20,7 @@ from capsa.stores.segments import SegmentStore
 from capsa.testing.store_cast import TestClock
 from capsa.testing.world.sources import SeededEntropy
 from tests.client.puts.sealing import sealed_blocks
+from tests.core.files.packed import pack_file, text
 from tests.stores.rigs import InlineWorkers
 
 PAGE = Path(__file__).parents[1] / "docs" / "reading-by-hand.md"
@@ -64,6 +65,17 @@ async def test_a_file_is_read_without_capsa(tmp_path: Path, size: int) -> None:
     await store(tmp_path, blocks)
     result = read_by_hand(tmp_path, cap)
     assert (result.stdout, result.stderr) == (f"sea.bin: {size} bytes, application/octet-stream\n", "")
+    assert (tmp_path / "out").read_bytes() == content
+
+
+@pytest.mark.steady
+@pytest.mark.parametrize("size", [0, 50, 70_001])
+async def test_a_packed_file_is_read_without_capsa(tmp_path: Path, size: int) -> None:
+    content = text(size // 2) + SeededEntropy(2, "content").take(size - size // 2)
+    cap, packs = pack_file(content)
+    await store(tmp_path, list(packs.items()))
+    result = read_by_hand(tmp_path, cap)
+    assert (result.stdout, result.stderr) == (f"sea.txt: {size} bytes, text/plain\n", "")
     assert (tmp_path / "out").read_bytes() == content
 
 

@@ -25,6 +25,11 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from msgspec.msgpack import decode, encode
 
+if sys.version_info >= (3, 14):
+    from compression import zstd
+else:
+    from backports import zstd
+
 FAILURE, HELLO, ADMIT, GET = 1, 10, 16, 30  # codes of messages
 MESSAGE_SIZE_MAX = 16 + 1024 * 1024 + 4 * 1024 * 1024
 UNKNOWN_KIND = ["unknown_kind", "This client serves nothing.", ""]
@@ -309,36 +314,43 @@ def fetch(session: Session, block: bytes) -> bytes:
     return data
 
 
-# ---- format.md: Sealing, Files ----
+# ---- format.md: Sealing, Files, Packs ----
 
 
-def unseal(block: bytes, key: bytes, label: bytes) -> bytes:
-    """Decrypt a chunk or page of suite 1. Zeros may follow its content."""
-    if block[0] != 1:
+def unseal(session: Session, kind: bytes, place: tuple[bytes, bytes, int, int]) -> bytes:
+    """Return a chunk or a page: a piece of a pack, or a block of suite 1. Zeros may follow a chunk."""
+    block_id, key, offset, stored = place
+    block = fetch(session, block_id)
+    if block[0] != (4 if stored else 1):
         raise ValueError("this client knows AES-256-GCM only")
-    return AESGCM(key).decrypt(bytes(12), block[1:], label + block[:1])
+    if stored:
+        content = AESGCM(key).decrypt(block[1:13], block[offset : offset + stored], b"capsa/1 seal packed " + kind)
+        return {0: bytes, 1: decompress}[content[0]](content[1:])
+    plain = AESGCM(key).decrypt(bytes(12), block[1:], b"capsa/1 seal " + kind + block[:1])
+    return plain[4 : 4 + int.from_bytes(plain[:4], "big")] if kind == b"page" else plain
 
 
-def read_page(session: Session, block: bytes, key: bytes) -> list[Any]:
-    plain = unseal(fetch(session, block), key, b"capsa/1 seal page")
-    fields: list[Any] = decode(plain[4 : 4 + int.from_bytes(plain[:4], "big")])
-    return fields
+def decompress(frame: bytes) -> bytes:
+    """Return the bytes of a frame, up to the size of the largest chunk."""
+    return zstd.ZstdDecompressor().decompress(frame, max_length=2 * 1024 * 1024)
 
 
-def read_chunks(session: Session, entries: list[Any], height: int) -> Iterator[bytes]:
-    """Yield the content of all chunks below these entries, in order."""
-    for block, key, length, *_ in entries:
+def read_chunks(session: Session, entries: list[Any], height: int, own_id: bytes) -> Iterator[bytes]:
+    """Yield the content of all chunks below the entries of a page in the block `own_id`, in order."""
+    for block_id, key, length, codec, *more in entries:
+        place = (block_id or own_id, key, *(more[:2] if codec == 1 else (0, 0)))
         if height:
-            yield from read_chunks(session, read_page(session, block, key)[1], height - 1)
+            yield from read_chunks(session, decode(unseal(session, b"page", place))[1], height - 1, place[0])
         else:
-            yield unseal(fetch(session, block), key, b"capsa/1 seal chunk")[:length]
+            yield unseal(session, b"chunk", place)[:length]
 
 
 def read_file(session: Session, cap: bytes) -> Iterator[bytes]:
-    """Yield the content of the file that a cap names: version, id of the root page, its key."""
-    *_, inline, height, entries = read_page(session, cap[1:33], cap[33:65])[:13]
+    """Yield the content of the file that a cap names: version, id of the root page, its key, its place in a pack."""
+    place = cap[1:33], cap[33:65], int.from_bytes(cap[65:69], "big"), int.from_bytes(cap[69:73], "big")
+    *_, inline, height, entries = decode(unseal(session, b"page", place))[:13]
     yield inline
-    yield from read_chunks(session, entries, height)
+    yield from read_chunks(session, entries, height, place[0])
 
 
 def main() -> None:

@@ -10,7 +10,9 @@ from pathlib import Path
 
 import pytest
 
+from capsa.core.files.caps import parse_cap
 from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from tests.core.files.packed import text
 from tests.node.network import noise
 
 CLIENT = Path(__file__).with_name("client.py")
@@ -21,6 +23,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
     """Return Ann's node, whose only member she is."""
     home = tmp_path_factory.mktemp("porting") / "ann"
     run_well(home, "init", "--name", "Ann", "--no-passphrase")
+    (home / "capsa.toml").write_text('packs = "yes"\n')  # the client joins, and says no features
     with NodeProcess.started(home, "--listen", "tcp://127.0.0.1:0") as node:
         yield node
 
@@ -32,11 +35,14 @@ def run_client(invite: str, cap: str) -> subprocess.CompletedProcess[bytes]:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("size", [100, 3_000_000], ids=["in one frame", "in many frames"])
-def test_a_client_made_from_the_manual_joins_and_fetches(node: NodeProcess, size: int) -> None:
-    content = noise(size)
+@pytest.mark.parametrize(
+    ("size", "packed"), [(100, False), (3_000_000, False), (5_000_000, True)], ids=["one frame", "many frames", "packs"]
+)
+def test_a_client_made_from_the_manual_joins_and_fetches(node: NodeProcess, size: int, *, packed: bool) -> None:
+    content = text(size) if packed else noise(size)
     run_well(node.home, "put", "-", "--as", f"{size}", "--copies", "0", stdin=content)
     cap = run_well(node.home, "share", f"{size}").last["cap"]
+    assert bool(parse_cap(cap).stored) == packed
     result = run_client(run_well(node.home, "invite").last["invite"], cap)
     assert result.stderr == b""
     assert result.stdout == content
@@ -48,6 +54,7 @@ def test_the_client_knows_nothing_of_capsa() -> None:
     imported |= {node.module or "." for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
     assert {name.partition(".")[0] for name in imported} <= {
         *sys.stdlib_module_names,
+        "backports",
         "blake3",
         "cryptography",
         "msgspec",
