@@ -95,6 +95,23 @@ def test_what_a_release_offloaded_or_published_is_read_at_its_holder(release: st
 
 @pytest.mark.gate
 @pytest.mark.parametrize("release", RELEASES)
+def test_the_first_backup_in_a_home_of_a_release_stores_no_unchanged_file_again(release: str, tmp_path: Path) -> None:
+    lay_out(release, tmp_path)
+    home, wanted = tmp_path / LAPTOP, manifest(release)
+    with (home / "capsa.toml").open("a") as settings:
+        settings.write('packs = "yes"\n')  # the desktop is not updated
+    with Client(home, passphrase=wanted["passphrases"][LAPTOP]) as laptop:
+        list(laptop.get_folder("photos", tmp_path / "out"))
+        (tmp_path / "out" / "photos" / "new.txt").write_text("Written today.")
+        caps = {file.key: file.cap for file in laptop.ls("photos")}
+        assert laptop.backup(tmp_path / "out" / "photos").sent < 1000
+        assert {file.key: file.cap for file in laptop.ls("photos") if not file.movable} == caps
+        laptop.restore_folder("photos", tmp_path / "back")
+    assert tree(tmp_path / "back") == tree(tmp_path / "out")
+
+
+@pytest.mark.gate
+@pytest.mark.parametrize("release", RELEASES)
 def test_the_kits_that_a_release_printed_are_read(release: str, tmp_path: Path) -> None:
     lay_out(release, tmp_path)
     for form in ("txt", "html"):
