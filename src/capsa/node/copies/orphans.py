@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence, Set
 from functools import partial
 from itertools import takewhile
@@ -23,8 +23,8 @@ from msgspec import Struct
 
 from capsa.core.claims import ClaimPart
 from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus, bits_of, counting_holders
-from capsa.core.copies.plan import Need, Plan, distinct_size
-from capsa.core.ids import ID_SIZE, NodeId, OwnerId
+from capsa.core.copies.plan import Need, Plan, sum_once
+from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
 from capsa.core.members.features import GROWTH, REPAIR
 from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
 from capsa.node.blocks.sender import Refusals
@@ -60,10 +60,10 @@ class Shortage(Struct, frozen=True):
     unsure: bool
     waiting: bool
 
-    @property
-    def size(self) -> int:
-        """Return the bytes to send."""
-        return sum(distinct_size(self.part, indexes) for indexes in self.planned.values())
+    def size(self, seen: defaultdict[NodeId, set[BlockId]]) -> int:
+        """Return the bytes to send, without the packs that each node gets with other parts (`sum_once`)."""
+        part, planned = self.part, self.planned.items()
+        return sum(sum_once(part, dict(part.blocks[i][:2] for i in indexes), seen[node]) for node, indexes in planned)
 
 
 class OrphanRepair(Component):
@@ -166,10 +166,15 @@ class OrphanRepair(Component):
         for owner in sorted(self._peers.members.roster.owners_without({self._config.node, *there})):
             parts = await self._store.parts(owner)
             for node in present if parts else ():
+                check = partial(self._complete, node)
                 try:
-                    await self._comparer.compare(node, owner, parts, partial(self._expected_on, node), self._repair)
+                    await self._comparer.compare(node, owner, parts, partial(self._expected_on, node), check)
                 except CapsaError as error:
                     _log.debug("node %s did not say what it holds: %s", node.hex()[:8], error.message)
+
+    async def _complete(self, node: NodeId, parts: Sequence[bytes]) -> bool:
+        await self._give_parts(node, parts)
+        return await self._repair(parts)
 
     async def _expected_on(self, node: NodeId, part: ClaimPart) -> list[int] | None:
         """Return which blocks of a part, by index, a node should hold; None unless the part's home is gone."""
@@ -230,13 +235,13 @@ class OrphanRepair(Component):
         """Make the missing copies of these parts, those of the rarest blocks first; whether nothing is missing now."""
         async with self._repairing:
             due: list[tuple[int, int, bytes]] = []
-            whole = True
+            whole, seen = True, defaultdict[NodeId, set[BlockId]](set)
             for digest in parts:
                 if (shortage := await self._examine(digest, as_first=as_first)) is not None:
                     whole &= not shortage.unsure
                     self._waiting |= shortage.waiting
                     if shortage.planned:
-                        due.append((shortage.least, shortage.size, digest))
+                        due.append((shortage.least, shortage.size(seen), digest))
             whole &= not due  # whether the copies were kept is checked next time
             if self._peers.liveness.vanished() and not self._in_a_hurry:  # if it is cut off, the others have theirs
                 due = [line for line in due if line[0] == 1]
@@ -269,6 +274,8 @@ class OrphanRepair(Component):
         await self._sender.send(delivery, shortage.planned, self._refusals)
         for node in shortage.planned.keys() - delivery.failed:
             self._sent.setdefault(part.digest, {})[node] = bits_of(shortage.planned[node])
+            blocks = [part.ids[index] for index in shortage.planned[node]]
+            await self._give_parts(node, await self._storage.segments.parts_sharing(part.digest, blocks))
         if delivery.size:
             self.sent_for[part.owner] += delivery.size
         if delivery.unread is not None:
@@ -280,3 +287,15 @@ class OrphanRepair(Component):
             elif not isinstance(error, NoSpaceError | RefusedError):  # the sender has noted these
                 self._refusals.add(node)
         return not delivery.errors
+
+    async def _give_parts(self, node: NodeId, digests: Sequence[bytes]) -> None:
+        """Give a node those of these parts of which it proves blocks.
+
+        It may have them under another part alone. Nothing would seem to lack, and it would delete them with that one.
+        """
+        for digest in digests:
+            if (part := await self._storage.readable_part(digest)) is not None:
+                here = await self._survey.claimed_here(part)
+                found = await self._survey.prove(part.ids, dict.fromkeys(here, (node,)))
+                if held := [index for index in here if found.holders[index]]:
+                    await self._sender.send(Delivery(part), {node: held}, self._refusals)
