@@ -22,7 +22,7 @@ def test_what_one_version_began_the_other_goes_on_with(tmp_path: Path, owner: st
     """Ann's laptop and Cleo run one version; Ben, and Ann's desktop, the other."""
     old = released("0.2.0", tmp_path / "released")
     one, other = (old, TODAY) if owner == "old" else (TODAY, old)
-    with mixed_network(tmp_path, one, other) as network:
+    with mixed_network(tmp_path, one, other, packs=False) as network:
         film, cut = make_file(tmp_path / "film", 1, 200_000), make_file(tmp_path / "cut", 2, 200_000)
         phrase, card = tmp_path / "phrase.txt", network.ask("ann", "card")["card"]
         phrase.write_text(network.phrase)

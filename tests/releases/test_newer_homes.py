@@ -14,7 +14,9 @@ from blake3 import blake3
 
 from capsa.faces.cli.exits import Exit
 from tests.releases.capsas import FIRST, TODAY, Capsa, released
-from tests.releases.homes import BEN, lay_out
+from tests.releases.homes import BEN, lay_out, tree
+from tests.releases.test_packs import make_texts
+from tests.releases.test_together import forgo_packs
 
 _LATER: Final = 99
 
@@ -85,10 +87,16 @@ def test_a_home_of_a_later_version_is_left_alone(tmp_path: Path, raise_version: 
 
 
 @pytest.mark.full
-def test_a_release_with_the_same_format_opens_a_home_of_today(tmp_path):
+def test_a_release_with_the_same_format_opens_a_home_of_today_without_packs(tmp_path):
     home, note = tmp_path / "home", tmp_path / "note.txt"
     note.write_text("A note.")
     TODAY.ask(home, "init", "--name", "Ann", "--copies", "0", "--no-passphrase")
+    forgo_packs(home)
+    TODAY.ask(home, "backup", make_texts(tmp_path / "docs"))
     TODAY.ask(home, "put", note)
-    released("0.2.0", tmp_path / "code").ask(home, "get", "note.txt", "-o", tmp_path / "back")
+    (home / "capsa.toml").unlink()
+    old = released("0.2.0", tmp_path / "code")
+    old.ask(home, "get", "note.txt", "-o", tmp_path / "back")
     assert (tmp_path / "back").read_text() == "A note."
+    old.ask(home, "get", "-r", "docs", "--at", "latest", "-o", tmp_path / "out")
+    assert tree(tmp_path / "out" / "docs") == tree(tmp_path / "docs")

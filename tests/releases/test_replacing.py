@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.releases.capsas import COMMITS, FIRST, TODAY, released
-from tests.releases.test_together import mixed_network
+from tests.releases.test_together import forgo_packs, mixed_network
 
 
 @pytest.mark.full
@@ -23,6 +23,7 @@ def test_released_members_pass_on_who_replaces_whom(tmp_path, release):
         network.capsas |= {"new": TODAY, "third": TODAY, "older": old}
         lost = network.ask("new", *recover, "--name", "new", "--replaces", "Ann")["replaced"]
 
+        forgo_packs(tmp_path / "new")
         network.ask("new", "wait")
         network.ask("new", "get", "-r", "docs", "-o", tmp_path / "back")
         (tmp_path / "back" / "docs" / "a").unlink()

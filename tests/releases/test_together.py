@@ -75,13 +75,20 @@ class Network:
         return sum(node["state"] == "alive" for node in nodes) == len(self.nodes)
 
 
+def forgo_packs(home: Path) -> None:
+    """Have a new home of today write only what a released computer of its owner can read, should one come later."""
+    (home / "capsa.toml").write_text('packs = "no"\n')
+
+
 @contextmanager
-def mixed_network(folder: Path, one: Capsa, other: Capsa) -> Iterator[Network]:
+def mixed_network(folder: Path, one: Capsa, other: Capsa, *, packs: bool = True) -> Iterator[Network]:
     """Ann and Cleo run `one` capsa, and Ben the `other`: each has been invited by a node of the version it lacks."""
     network = Network(folder)
     try:
         network.capsas["ann"] = one
         network.phrase = network.ask("ann", "init", "--name", "Ann", "--copies", "2")["phrase"]
+        if not packs and one is TODAY:
+            forgo_packs(folder / "ann")
         network.up("ann")
         network.join("ben", other, host="ann")
         network.join("cleo", one, host="ben")
@@ -152,7 +159,7 @@ def test_an_heir_makes_the_missing_copy_of_what_an_old_computer_stored_on_old_no
 @pytest.mark.parametrize("founder", ["old", "new"])
 def test_an_owner_recovers_with_the_other_version_and_uses_both(tmp_path: Path, old: Capsa, founder: str) -> None:
     one, other = (old, TODAY) if founder == "old" else (TODAY, old)
-    with mixed_network(tmp_path, one, other) as network:
+    with mixed_network(tmp_path, one, other, packs=False) as network:
         file, changed = make_file(tmp_path / "film.mkv", 1), make_file(tmp_path / "cut.mkv", 2)
         phrase = tmp_path / "phrase.txt"
         phrase.write_text(network.phrase)
