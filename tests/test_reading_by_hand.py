@@ -22,6 +22,7 @@ from capsa.testing.world.sources import SeededEntropy
 from tests.client.puts.sealing import sealed_blocks
 from tests.core.files.packed import pack_file, text
 from tests.stores.rigs import InlineWorkers
+from tests.variants import few
 
 PAGE = Path(__file__).parents[1] / "docs" / "reading-by-hand.md"
 SHAPE = Shape(chunk_size=1024, fanout=4, inline_max=100)
@@ -69,7 +70,7 @@ async def test_a_file_is_read_without_capsa(tmp_path: Path, size: int) -> None:
 
 
 @pytest.mark.steady
-@pytest.mark.parametrize("size", [0, 50, 70_001])
+@pytest.mark.parametrize("size", few([70_001, 50, 0]))
 async def test_a_packed_file_is_read_without_capsa(tmp_path: Path, size: int) -> None:
     content = text(size // 2) + SeededEntropy(2, "content").take(size - size // 2)
     cap, packs = pack_file(content)

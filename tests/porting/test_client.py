@@ -56,6 +56,7 @@ def test_the_client_knows_nothing_of_capsa() -> None:
         *sys.stdlib_module_names,
         "backports",
         "blake3",
+        "compression",
         "cryptography",
         "msgspec",
     }

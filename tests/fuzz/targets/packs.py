@@ -73,7 +73,7 @@ def _roots() -> list[bytes]:
         sealed = cut_out(packs[cap.root], cap.offset, cap.stored)
         return expand(unseal_piece(cap.key, Label.SEAL_PACKED_PAGE, *sealed), SHAPE.pack_size)
 
-    return _with_odd_fields([root_of(size) for size in (0, 50, len(_CONTENT))])
+    return _with_odd_fields([root_of(0), root_of(50), encode(_file()[2])])  # the last as if in another pack
 
 
 def _page(data: bytes) -> None:
