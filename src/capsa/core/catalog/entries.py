@@ -188,6 +188,7 @@ class _Kinded(_Named, frozen=True, array_like=True):
 
 
 _KNOWN: Final[Any] = Entry
+_ENTRIES: Final = msgspec.msgpack.Decoder(list[PackedVersion | RemovalEntry])
 _TAGS: Final = (1, 2)
 _KINDS: Final = frozenset(Kind)
 
@@ -251,6 +252,15 @@ def check_entry(entry: Entry) -> None:
     removal names it as it is stored.
     """
     check_entries((entry,))
+
+
+def check_new_entries(entries: Sequence[Entry]) -> None:
+    """Raise `FormatError` on an entry that no reader would take: also check the limits of all fields."""
+    try:
+        _ENTRIES.decode(msgspec.msgpack.encode(entries))
+    except (ValueError, OverflowError) as error:  # msgspec's errors are `ValueError`s
+        raise FormatError(f"A stored value is malformed: {error}.") from None
+    check_entries(entries)
 
 
 def check_entries(entries: Sequence[Entry]) -> None:

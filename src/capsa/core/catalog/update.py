@@ -8,7 +8,15 @@ from typing import Final, TypeVar
 
 from msgspec import Struct
 
-from capsa.core.catalog.entries import Entry, NewerEntry, Order, StoredEntry, VersionEntry, check_entry, order_of
+from capsa.core.catalog.entries import (
+    Entry,
+    NewerEntry,
+    Order,
+    StoredEntry,
+    VersionEntry,
+    check_new_entries,
+    order_of,
+)
 from capsa.core.catalog.notes import as_entries
 from capsa.core.catalog.pages import (
     COMPACT_SIZE,
@@ -28,7 +36,7 @@ from capsa.core.catalog.pages import (
     seal_page,
 )
 from capsa.core.compression import Compressor
-from capsa.core.encoding import decode, encode
+from capsa.core.encoding import encode
 from capsa.core.ids import ClaimId
 from capsa.errors import IntegrityError
 
@@ -74,8 +82,7 @@ def insert(
     assert PAGE_SIZE_MIN <= page_size_max <= PAGE_SIZE_MAX
     writer = _Writer(secret, new_claim, COMPACT_SIZE if compact else page_size_max, Compressor() if compact else None)
     entries = [one for entry in entries for one in (as_entries(entry) if isinstance(entry, VersionEntry) else (entry,))]
-    for entry in entries:
-        check_entry(decode(type(entry), encode(entry), size_max=PAGE_SIZE_MAX))  # checks the limits of its fields
+    check_new_entries(entries)
     added = _merge(_merge((), taken), entries)
     if root is None:
         children = writer.write_leaves(added)
