@@ -27,8 +27,11 @@ PURE = {
     *("fractions", "functools", "hashlib", "heapq", "hmac", "html", "itertools", "json", "math", "operator", "re"),
     *("shlex", "statistics", "string", "struct", "textwrap", "types", "typing", "unicodedata", "zlib"),
     *("blake3", "cryptography", "msgspec", "capsa.core", "capsa.errors", "capsa.runtime"),
+    *("array", "backports.zstd", "compression.zstd", "pyfastcdc"),
 }
 """What `core` may import, with what lies below."""
+OF_OTHER_PYTHONS = "backports" if sys.version_info >= (3, 14) else "compression"
+"""Where zstd is imported from in a branch that this Python does not take."""
 IMPURE_METHODS = {"now", "today", "utcnow", "generate", "generate_key"}
 """Clocks and random sources within what is pure otherwise."""
 IMPURE_BUILTINS = {"open", "input", "print", "breakpoint", "exec", "eval", "getattr", "vars", "globals", "__import__"}
@@ -79,7 +82,7 @@ def _bindings(tree: ast.AST) -> Iterator[tuple[str, str, object]]:
                         import_module(alias.name.partition(".")[0]),
                     )
                 )
-        elif isinstance(node, ast.ImportFrom) and node.module:
+        elif isinstance(node, ast.ImportFrom) and node.module and node.module != OF_OTHER_PYTHONS:
             home = import_module(node.module)
             for alias in node.names:
                 full = f"{node.module}.{alias.name}"
@@ -155,6 +158,7 @@ def test_core_is_pure() -> None:
     core = [module for module in MODULES if _where(module).startswith("core/")]
     assert core
     found = {_where(module): impure for module in core if (impure := _impurities(_tree(module)))}
+    assert found.pop("core/compression.py") == {"sys"}, "it asks for Python's version, to import zstd"
     assert not found, "core/ takes bytes, values, `now` and entropy as arguments, and decides at once: no I/O, no async"
 
 
