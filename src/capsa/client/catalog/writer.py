@@ -143,17 +143,23 @@ class Catalog:
 
         await self._recorder.transact(add)
 
-    async def pin(self, version: VersionEntry) -> None:
-        """Record that the cap of a packed version is handed out, so that no computer moves it to another pack."""
+    async def pin(self, version: VersionEntry) -> VersionEntry:
+        """Record that the cap of a packed version is handed out, so that no computer moves it to another pack.
 
-        async def add(transaction: CatalogTransaction) -> None:
-            if not is_shared(await transaction.before.look_up(version.key), version):
-                dots = note_of(version.root, [version.root])
+        Returns the version where it lies now: it may have moved since it was looked up.
+        """
+
+        async def add(transaction: CatalogTransaction) -> VersionEntry:
+            view = await transaction.before.look_up(version.key)
+            now = next((one for one in view.versions if one.id == version.id), version)
+            if not is_shared(view, now):
+                dots = note_of(now.root, [now.root])
                 await transaction.publish(
                     [RemovalEntry(version.key, transaction.dot(0), transaction.lamport, dots)], renewing=True
                 )
+            return now
 
-        await self._recorder.transact(add)
+        return await self._recorder.transact(add)
 
     async def _add(self, versions: Sequence[NewVersion], transaction: CatalogTransaction) -> Added:
         entries, superseded, retired, results = await self._plan(transaction, versions)
@@ -207,6 +213,8 @@ class Catalog:
                     continue
                 if version.copies < current.copies or version.retain_until < current.retain_until:
                     current = None  # keep both: each is better in one way
+                elif _would_end_cap(current, version):
+                    current = None
             if current is not None and not transaction.before.gaps:  # else it stays as an older version
                 entries.append(
                     RemovalEntry(version.key, transaction.dot(len(entries)), transaction.lamport, (current.dot,))
@@ -240,6 +248,15 @@ class Catalog:
             async for view in transaction.before.scan_all()
             for version in (*view.versions, *view.metadata)
         }
+
+
+def _would_end_cap(old: VersionEntry, new: VersionEntry) -> bool:
+    """Whether a version that replaced another with the same bytes would end a cap that may have been handed out.
+
+    Packs do not converge: the same file may get another cap.
+    """
+    is_packed, is_movable = bool(old.packing or new.packing), old.packing is not None and old.packing.movable
+    return old.kind is Kind.FILE and is_packed and not is_movable and old.cap != new.cap
 
 
 def exists_already(key: str) -> RefusedError:

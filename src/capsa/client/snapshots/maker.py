@@ -31,7 +31,8 @@ from capsa.client.snapshots.listings import (
 )
 from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapshot, read_snapshots, recount
 from capsa.client.snapshots.recorder import SnapshotFiles
-from capsa.core.catalog.entries import Dot, VersionEntry
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.moves import Identity, identity_of
 from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.catalog.pages import Child, PageRef, Place
 from capsa.core.catalog.scan import KeyRange
@@ -55,7 +56,7 @@ from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 _CLAIMED_TOGETHER: Final = 1024
 _WAITING_MAX: Final = 8192
-_NONE_MOVED: Final[Mapping[Dot, VersionEntry]] = MappingProxyType({})
+_NONE_MOVED: Final[Mapping[Identity, VersionEntry]] = MappingProxyType({})
 
 
 class SnapshotService:
@@ -164,8 +165,8 @@ class SnapshotService:
         await self._claim_anew([one for one in found if (one.device, one.prefix) in series], found, keys)
         await self._forgetter.tidy()
 
-    async def follow(self, moved: Mapping[Dot, VersionEntry], series: Collection[tuple[NodeId, str]]) -> None:
-        """Write the snapshots that devices made of folders anew, with versions that were `moved` from their old dots.
+    async def follow(self, moved: Mapping[Identity, VersionEntry], series: Collection[tuple[NodeId, str]]) -> None:
+        """Write the snapshots that devices made of folders anew, with versions that were `moved` to other packs.
 
         Shared ones stay as they are. Raises as `take_out`.
         """
@@ -196,7 +197,7 @@ class SnapshotService:
         changed: ChangedKeys | None,
         without: Sequence[KeyRange] = (),
         shows: Callable[[VersionEntry], bool] | None = None,
-        moved: Mapping[Dot, VersionEntry] = _NONE_MOVED,
+        moved: Mapping[Identity, VersionEntry] = _NONE_MOVED,
     ) -> SnapshotRecord:
         """Write and claim a listing; `changed` keys may differ from the snapshot `before`, by default all."""
         base = before.record if before else None
@@ -218,7 +219,7 @@ class SnapshotService:
         some: Sequence[StoredSnapshot],
         found: Sequence[StoredSnapshot],
         without: Sequence[KeyRange] = (),
-        moved: Mapping[Dot, VersionEntry] = _NONE_MOVED,
+        moved: Mapping[Identity, VersionEntry] = _NONE_MOVED,
     ) -> None:
         """Claim what `some` of all snapshots that were `found` show once more, `without` some keys.
 
@@ -292,13 +293,13 @@ class _Draft:
         base: SnapshotRecord | None,
         without: Sequence[KeyRange],
         shows: Callable[[VersionEntry], bool] | None,
-        moved: Mapping[Dot, VersionEntry],
+        moved: Mapping[Identity, VersionEntry],
         *,
         compact: bool,
     ) -> None:
         """Begin with the `known` pages of the snapshot before it; leave out `without`, and all but what it `shows`.
 
-        The versions that were `moved` to other packs take the places of their old dots.
+        The versions that were `moved` to other packs take the places of their old entries.
         """
         self._moved = moved
         self._counted = counted_claims(new_claim_in(recorder, record.batch)) if compact else None
@@ -336,7 +337,8 @@ class _Draft:
     async def write(self, span: KeyRange, leaf: Place | None) -> None:
         """Write what a range of keys holds now, in place of a leaf."""
         before = await self._contents.drive(versions_on(leaf)) if leaf is not None else []
-        claims = {entry.dot: entry.claim for entry in before if entry.claim != UNCLAIMED}
+        # With the root: after a rewrite of packs, one dot may stand for two places.
+        claims = {(entry.dot, entry.root): entry.claim for entry in before if entry.claim != UNCLAIMED}
         for entry in before:
             self._count(entry, -1)
         async for found in current_in(self._contents, self._record.prefix, span):
@@ -347,13 +349,13 @@ class _Draft:
             ]
             for entry in entries:
                 self._count(entry)
-            is_same = len(claims) == len(before) and [entry.dot for entry in entries] == list(claims)
+            is_same = len(claims) == len(before) and [(one.dot, one.root) for one in entries] == list(claims)
             is_same = is_same and [*map(attributes_of, entries)] == [*map(attributes_of, before)]
             if leaf is not None and self._at_cut and is_same:
                 await self._wait(leaf.child)  # a leaf has few, so these are all
                 return
             for entry in entries:
-                claim = claims.get(entry.dot)
+                claim = claims.get((entry.dot, entry.root))
                 if claim is None:
                     claim = self._new_claim()
                     self._requests.append(ClaimRequest(entry, claim))
@@ -361,7 +363,8 @@ class _Draft:
 
     def _followed(self, entry: VersionEntry) -> VersionEntry:
         """Return a version where it lies now, with the attributes that the snapshot has for it."""
-        return describe(self._moved[entry.dot], attributes_of(entry)) if entry.dot in self._moved else entry
+        moved = self._moved.get(identity_of(entry))
+        return entry if moved is None else describe(moved, attributes_of(entry))
 
     def _count(self, entry: VersionEntry, times: int = 1) -> None:
         if not entry.is_folder_metadata:
