@@ -74,6 +74,7 @@ def test_every_command_and_every_option_does_what_it_says(
 ) -> None:
     monkeypatch.setenv("DBUS_SESSION_BUS_ADDRESS", f"unix:path={tmp_path}/none")  # no keychain of whoever runs this
     secret, new = walk.write("secret", "correct horse"), walk.write("new", "battery staple")
+    Path(secret).chmod(0o600)
     opened = ("--passphrase-file", secret)
     out = tmp_path / "out"
     out.mkdir()
@@ -98,6 +99,8 @@ def test_every_command_and_every_option_does_what_it_says(
             walk_the_keys(walk, opened)
             walk_the_files(walk, out)
             walk_the_bin(walk, out)
+            walk_the_backups(walk, out)
+            walk_the_schedules(walk, opened)
             walk_the_network(walk)
             walk_the_way_back(walk, opened)
             walk_passphrases(walk, secret, new)
@@ -122,6 +125,8 @@ def walk_the_keys(walk: Walk, opened: tuple[str, ...]) -> None:
     for command, words in (
         ("put", (small,)),
         ("get", ("small",)),
+        ("backup", (str(walk.folder / "out"),)),
+        ("restore", ("small", "--in-place")),
         ("ls", ()),
         ("find", ("small",)),
         ("du", ()),
@@ -209,7 +214,7 @@ def walk_the_files(walk: Walk, out: Path) -> None:
     assert (out / "shared").read_bytes() == b"la" * 50_000
     walk("ann", "get", "song", "--range", "4-", "-o", str(out / "part"))
     assert (out / "part").read_text() == "sea"
-    walk("ann", "get", "-r", "photos", "-o", str(out), "--all-links")
+    walk("ann", "get", "-r", "photos", "-o", str(out), "--all-links", "--numeric-ids", "--privileged")
     assert (out / "photos" / "sea.txt").read_text() == "the sea"
     walk("ann", "get", "nothing", code=3)
     walk("ann", "wait")
@@ -289,6 +294,43 @@ def walk_the_bin(walk: Walk, out: Path) -> None:
     assert walk("ann", "meant", "drafts") == [{"left": 0}]
 
 
+def walk_the_backups(walk: Walk, out: Path) -> None:
+    """A folder is backed up, spoilt, and made what it was."""
+    letter, desk = Path(walk.write("desk/letter", "dear Ben")), str(walk.folder / "desk")
+    walk.write("desk/letter.tmp", "thrown away")
+    what = (desk, "--as", "papers", "--exclude", "*.tmp", "--one-file-system", "--caches")
+    assert walk("ann", "backup", *what, "--dry-run")[-1]["backup"]["new"] == 1
+    hooks = ("--before", f"echo a dump > {desk}/dump", "--after", f"echo $CAPSA_EXIT > {out}/ping")
+    how = ("--copies", "1", "--retain", "1d", "--local-copy", "yes", "--meant", "--adopt")
+    made = walk("ann", "backup", *what, *hooks, *how)[-1]["snapshot"]
+    has(made, "id time files bytes complete")
+    assert (made["files"], made["complete"], (out / "ping").read_text()) == (2, True, "0\n")
+    walk("ann", "restore", "papers", "-o", str(out), "--at", made["id"], "--numeric-ids", "--privileged")
+    assert {path.name for path in (out / "papers").iterdir()} == {"dump", "letter"}
+    letter.write_text("spoilt")
+    walk.write("desk/extra", "extra")
+    back = ("papers", "--in-place", "--overwrite", "--delete")
+    walk("ann", "restore", *back, "--dry-run")
+    assert letter.read_text() == "spoilt"
+    walk("ann", "restore", *back, "--yes", "--no-backup")
+    assert letter.read_text() == "dear Ben"
+    assert {path.name for path in letter.parent.iterdir()} == {"dump", "letter", "letter.tmp"}
+
+
+def walk_the_schedules(walk: Walk, opened: tuple[str, ...]) -> None:
+    """The node is told to back up a folder, and to stop that."""
+    diary = str(Path(walk.write("diary/monday", "rain")).parent)
+    assert walk("ann", "unlock", "--unattended", *opened)[0]["unattended"]
+    periods = [f"--keep-{period}=1" for period in ("last", "hourly", "daily", "weekly", "monthly", "yearly")]
+    walk("ann", "backup", diary, "--every", "12h", "--watch", *periods, "--keep-within", "30d")
+    walk("ann", "backup", diary, "--daily", "03:00")
+    for switch in ("--stop", "--resume", "--stop"):
+        walk("ann", "backup", switch, "diary")
+        [line] = walk("ann", "backup", "--list")
+        assert (line["key"], line["stopped"]) == ("diary", switch == "--stop")
+        assert "03:00" in line["schedule"]
+
+
 def walk_the_removals(walk: Walk, sea: str) -> None:
     walk("ann", "put", sea, "--as", "kept", "--retain", "10y")
     walk("ann", "rm", "kept", code=7)
@@ -366,7 +408,7 @@ def walk_the_way_back(walk: Walk, opened: tuple[str, ...]) -> None:
 
 def walk_passphrases(walk: Walk, secret: str, new: str) -> None:
     walk("ann", "lock", "--keychain", code=7)
-    assert walk("ann", "lock") == [{"unlocked": False}]
+    assert walk("ann", "lock", "--unattended") == [{"unlocked": False}]
     walk("ann", "ls", "--no-passphrase", code=9)
     walk("ann", "passphrase", "--passphrase-file", secret, "--new-passphrase-file", new)
     walk("ann", "ls", "--passphrase-file", secret, code=9)
