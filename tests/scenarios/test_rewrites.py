@@ -26,6 +26,8 @@ from capsa.testing.swarm.snapshots.cast import MemoryNotes
 from capsa.testing.world.members import SHAPE, Circle
 from capsa.testing.world.world import simulate
 
+pytestmark = pytest.mark.gate
+
 BACKUP = PutOptions(new_version=True, movable=True)
 DATA = content(0, 200)
 OTHERS = {f"other {number}": content(number, 400) for number in range(1, 5)}

@@ -73,8 +73,8 @@ class Book:
             shown = (await read_listing(client, snapshot))[0]
             self._stays(snapshot.name, snapshot.name, (snapshot.id, [(one.key, one.digest) for one in shown]))
             found += [(one, snapshot) for one in shown if not snapshot.record.lacking]
-        for one, snapshot in found:
-            await self._check_claim(client, one, f"{one.key} of {snapshot.name if snapshot else 'the catalog'}")
+        for one, within in found:
+            await self._check_claim(client, one, f"{one.key} of {within.name if within else 'the catalog'}")
         return found
 
     def _stays(self, what: str, name: object, place: object) -> None:
