@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -93,7 +94,7 @@ def test_the_page_follows_the_network(network: Network, open_page: Any) -> None:
     expect(page.locator(".village .house")).to_have_count(3)
     assert page.evaluate(_PLAN) == []
 
-    assert site.file("PUT", "photo.jpg", b"x" * 2_000_000).json["copies"]["durable"] == 4
+    assert site.file("PUT", "photo.jpg", os.urandom(2_000_000)).json["copies"]["durable"] == 4
     standing = page.locator("#standing a")
     expect(standing).to_have_text("Your file is safe at Ben's, Cleo's and Dora's.", timeout=60_000)
     expect(standing).to_have_attribute("data-safety", "safe")

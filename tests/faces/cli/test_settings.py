@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -18,8 +19,8 @@ def test_a_command_without_a_running_node_writes_segments_of_the_size_that_was_s
     (home / "capsa.toml").write_text(SMALL)
     source.mkdir()
     for number in range(4):
-        (source / f"{number}.bin").write_bytes(bytes([number]) * 60_000)
-    run_well(home, "put", "-r", str(source))
+        (source / f"{number}.bin").write_bytes(os.urandom(60_000))
+        run_well(home, "put", "-r", str(source))
     assert len(list((home / "store" / "segments").iterdir())) >= 4
 
 

@@ -146,6 +146,7 @@ def walk_the_keys(walk: Walk, opened: tuple[str, ...]) -> None:
         ("verify", ()),
         ("repair", ()),
         ("offload", ("small",)),
+        ("compact", ()),
         ("drill", ()),
         ("resume", ()),
         ("what-if", ("Ben",)),
@@ -360,6 +361,8 @@ def walk_the_network(walk: Walk) -> None:
     has(walk("ann", "verify", "--deep")[0], "files blocks missing corrupt repaired")
     for words in (["--dry-run"], [], ["--undo"]):
         has(walk("ann", "offload", "-r", ".", *words)[0], "key size offloaded stays")
+    for words in (["--dry-run"], ["--all"]):
+        has(walk("ann", "compact", *words)[0], "packs size alive rewritten moved freed")
     has(walk("ann", "repair")[0], "files blocks missing corrupt repaired")
     has(walk("ann", "what-if", "Ben")[0], "nodes files lost one_copy fewer unknown safe")
     has(walk("ann", "web", "--no-open")[0], "url")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -31,7 +32,7 @@ def test_what_is_estimated_is_marked_and_never_called_nothing() -> None:
 
 @pytest.mark.steady
 def test_a_node_tells_its_balance(network: Network) -> None:
-    run_well(network.ann, "put", "-", "--as", "balanced", stdin=b"x" * 100_000)
+    run_well(network.ann, "put", "-", "--as", "balanced", stdin=os.urandom(100_000))
     told = run_well(network.home("ben"), "balance").last
     kept = {line["name"]: line["kept_for"] for line in told["owners"]}
     assert {*kept} == {"Ann", "Cleo", "Eve"} and kept["Ann"] > 100_000
@@ -47,6 +48,6 @@ def test_nobody_has_reached_a_limit_just_because_no_node_runs(tmp_path: Path) ->
         run_well(ben, "join", "--name", "Ben", stdin=run_well(ann, "invite").last["invite"].encode())
         with start(ben):
             until_alive(ben, 2)
-            run_well(ben, "put", "-", "--as", "film", stdin=b"x" * 100_000)
+            run_well(ben, "put", "-", "--as", "film", stdin=os.urandom(100_000))
     [line] = run_well(ann, "balance").last["owners"]
     assert line["kept_for"] > 100_000 and not line["limited"]

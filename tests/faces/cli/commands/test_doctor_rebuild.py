@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import random
 import shutil
 from pathlib import Path
 from typing import Any
@@ -14,7 +15,7 @@ from capsa.faces.cli import main
 from tests.faces.cli.inprocess import run
 from tests.faces.cli.networks import Network
 
-CONTENT = bytes(range(256)) * 12_000
+CONTENT = random.Random(1).randbytes(3_072_000)
 
 
 @pytest.fixture(scope="module")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -93,7 +94,7 @@ def test_a_revoked_member_is_out_and_its_invitee_stays(tmp_path: Path) -> None:
 def test_last_copies_are_fetched_or_named_and_yes_still_revokes(tmp_path: Path) -> None:
     with running_network(tmp_path) as network:
         ann = network.ann
-        run_well(ann, "put", "-", "--as", "film", "--copies", "1", stdin=b"x" * 300_000)
+        run_well(ann, "put", "-", "--as", "film", "--copies", "1", stdin=os.urandom(300_000))
         run_well(ann, "offload", "film")
         network.nodes["cleo"].stop()
         until(lambda: run(ann, "what-if", "Ben").last["unknown"] == 1)

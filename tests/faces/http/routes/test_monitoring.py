@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from typing import cast
 
 import pytest
@@ -22,7 +23,7 @@ FIGURES = Figures(
 
 @pytest.mark.steady
 def test_figures_follow_prometheus_rules(site: Site) -> None:
-    site.file("PUT", "measured", bytes(100_000))
+    site.file("PUT", "measured", os.urandom(100_000))
     answer = site.ask("GET", "/metrics", headers={"Authorization": f"Bearer {site.token}"})
     assert answer.headers["content-type"] == "text/plain; version=0.0.4; charset=utf-8"
     told = {family.name: family for family in text_string_to_metric_families(answer.body.decode())}
