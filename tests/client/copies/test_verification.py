@@ -24,7 +24,7 @@ async def test_a_file_of_a_later_version_counts_by_its_root(tmp_path: Path, monk
         cap = (await ann.put(source, "film.bin")).cap
         assert cap is not None
         assert (await find_holdings(ann.link, cap, shape=SMALL)).blocks == 4
-        monkeypatch.setattr(blocks, "parse_root", later)
+        monkeypatch.setattr(blocks, "open_root", later)
         found = await find_holdings(ann.link, cap, shape=SMALL)
         assert (found.blocks, found.least) == (1, 1)
         with pytest.raises(FormatError):

@@ -124,7 +124,8 @@ async def resume_backup(
             f" capsa get -r {quote(key)} --at {INTERRUPTED} -o FOLDER"
         )
     async with snapshots_turn(root, RESUME_LOCK):
-        used = add_folder(root, rule, rules, {"movable": True}).forget
+        is_of_backup = not rule.caches or rule.local_copy != "yes"  # earlier releases had neither setting
+        used = add_folder(root, rule, rules, {"movable": is_of_backup}).forget
         await _settle(connection, found)
     if rules:
         table = ", ".join(f"{name} = {value}" for name, value in forget_table(rules).items())
