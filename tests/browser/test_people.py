@@ -13,6 +13,7 @@ from playwright.sync_api import expect
 from capsa.faces.cli.demo.processes import NodeProcess, run_well
 from tests.browser.conftest import check_accessible
 from tests.faces.http.conftest import Site
+from tests.node.network import noise
 
 pytestmark = pytest.mark.big
 
@@ -72,7 +73,7 @@ def test_a_person_is_removed_and_a_computer_shut_out(site: Site, open_page: Any)
 
 def test_last_copies_are_named_before_a_person_is_removed(site: Site, open_page: Any, tmp_path: Path) -> None:
     run_well(site.home, "revoke", "laptop", "--yes")
-    run_well(site.home, "put", "-", "--as", "<b>film", "--copies", "0", stdin=b"x" * 300_000)
+    run_well(site.home, "put", "-", "--as", "<b>film", "--copies", "0", stdin=noise(300_000))
     run_well(site.home, "offload", "<b>film")
     page = open_page("#/network/")
     page.get_by_role("button", name="Remove from the network …: Ben").click()
