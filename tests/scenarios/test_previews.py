@@ -194,7 +194,7 @@ def test_what_only_a_sold_computer_has_stays_for_good(among):
         assert await net.can_read("ann", "letter")
 
 
-def test_files_of_another_computer_are_judged_by_all_their_blocks(among):
+def test_files_of_another_computer_are_judged_by_all_their_blocks(among, unpacked):
     """Their first block is here, too, as reading keeps it for a while."""
 
     @among("ann ben", bare="ann")

@@ -142,7 +142,7 @@ def test_the_wanted_copies_are_complete_for_every_command_and_nothing_comes_back
         await net.check_content()
 
 
-def test_unchanged_files_leave_with_their_snapshots_unless_another_file_needs_them(among):
+def test_unchanged_files_leave_with_their_snapshots_unless_another_file_needs_them(among, unpacked):
     @among("ann ben")
     async def story(net):
         net.write(film=FILM, song=FILM, note=40_000)

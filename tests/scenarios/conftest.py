@@ -1,0 +1,17 @@
+"""Fixtures of the scenarios."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsa.core.control.packs import Forms
+
+
+@pytest.fixture
+def unpacked(monkeypatch):
+    """Have each file stored in blocks of its own, as a large film is."""
+
+    async def none(link):
+        return Forms()
+
+    monkeypatch.setattr("capsa.client.catalog.recorder.ask_forms", none)
