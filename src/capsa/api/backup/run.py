@@ -175,7 +175,7 @@ class _Run:
             return done
         snapshot = await RunSnapshot.open(self._connection, self._sources, rule.folder)
         rest = None if order.dry_run else await Rest.look(self._connection, rule, self._all)
-        if rest is not None and not order.meant and await self._repeat(snapshot, rest):
+        if rest is not None and await self._repeat(snapshot, rest):
             await self._tidy(snapshot, rest)
             return done
         if order.meant:
