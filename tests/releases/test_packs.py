@@ -196,7 +196,7 @@ def test_an_old_member_asks_for_an_update_to_read_packed_files_in_a_published_fo
 
 
 def test_old_holders_repair_packs_when_the_home_is_gone(tmp_path):
-    """Those of the first release repair for nobody."""
+    """Holders of the first release repair no other node's blocks."""
     old = released("0.2.0", tmp_path / "released")
     with anns_network(tmp_path) as network:
         network.join("ben", old, host="ann")

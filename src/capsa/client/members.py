@@ -53,7 +53,7 @@ async def publish(link: HomeLink, statements: Iterable[Signed]) -> int:
 
 
 async def ask_forms(link: HomeLink) -> Forms:
-    """Return for whom packs and compact pages may be written: for nobody while an older node runs here."""
+    """Return for whom packs and compact pages may be written; an older node in this home allows neither."""
     try:
         return await link.ask(TellForms(), Forms)
     except UnknownKindError:

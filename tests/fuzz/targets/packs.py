@@ -1,4 +1,4 @@
-"""Packs, their pages and compact catalog pages, as somebody with the keys may have written them."""
+"""Packs, their pages and compact catalog pages, as a thief with the keys may have written them."""
 
 from __future__ import annotations
 

@@ -194,8 +194,8 @@ class InvariantChecker:
         """Return an unfinished task of some node, if any.
 
         `at_last`, a home that lost its store may still miss copies of an interrupted put, which is released days later.
-        And a home whose record of a release was damaged may miss copies that others dropped rightly. Nobody can
-        replace a damaged block of a put that was killed before it sent any.
+        And a home whose record of a release was damaged may miss copies that others dropped rightly. No node
+        can replace a damaged block of a put that was killed before it sent any.
         """
         for name in self._cluster.homes:
             status, maintenance = await self._cluster.circle.run(name, _asked)

@@ -390,7 +390,7 @@ def rewritten_in_secret(ann):
         lambda ann: ann("rm", "docs/sub/c"),
         lambda ann: ann("forget", ann.snapshots()[-1]["id"]),
     ],
-    ids=["content", "permissions", "no cache any more", "removed from the catalog", "snapshot forgotten"],
+    ids=["content", "permissions", "cache untagged", "removed from the catalog", "snapshot forgotten"],
 )
 def test_any_change_ends_the_rest(ann, at_rest, change):
     ann.backup("--exclude", "log")
