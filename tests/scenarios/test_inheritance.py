@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
+from unittest import mock
 
 import pytest
 from msgspec.structs import replace
@@ -14,7 +15,8 @@ from capsa.client.copies.offload import FileOffloader
 from capsa.client.files.blocks import blocks_of
 from capsa.client.members import publish, read_roster
 from capsa.client.puts.jobs import PutOptions
-from capsa.core.claims import ClaimItem
+from capsa.client.puts.upload import Signer
+from capsa.core.claims import ClaimItem, is_page_claim
 from capsa.core.control import status as q
 from capsa.core.control.commands import Done
 from capsa.core.control.copies import Disregard, Evict, Evicted
@@ -639,3 +641,21 @@ def test_offload_with_too_few_members_says_how_many_are_needed():
         assert (await estate.offload(at="ann")).error.hint == "You need a fifth member, or fewer copies."
         await estate.circle.put("ann", {"rare": estate.files["film"][::-1]}, PutOptions(copies=5))
         assert (await estate.offload("rare", "ann")).error.hint == "You need 3 more members, or fewer copies."
+
+
+@pytest.mark.gate
+def test_repair_claims_a_file_again_whose_blocks_lie_unclaimed_at_a_holder():
+    commit = Signer.commit_all
+
+    async def only_pages(signer, items, **how):
+        return await commit(signer, items, **how) if is_page_claim(items[0].claim) else [2] * len(items)
+
+    @scenario("ben")
+    async def _(estate):
+        with mock.patch.object(Signer, "commit_all", only_pages):
+            await estate.circle.put("ann", {"stray": (data := estate.world.chance.randbytes(3000))})
+        await estate.add()
+        await estate.revoke()
+        assert not (await estate.verify(repair=True)).lost
+        await estate.circle.cut_power("ben")
+        assert await estate.circle.get_key("laptop", "stray") == data

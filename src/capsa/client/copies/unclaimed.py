@@ -1,4 +1,4 @@
-"""Sign claims again that were lost with their holders, while other claims kept all their blocks.
+"""Sign claims again that were lost with their holders, while all their blocks are still there.
 
 A snapshot may have been copied to other nodes than its files were. Without a claim of its own, either would be deleted
 along with the other. The claims keep their ids, so no catalog changes.
@@ -16,12 +16,13 @@ from capsa.client.files.blocks import blocks_of, unless_unreadable
 from capsa.client.link import HomeLink
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
-from capsa.core.control.claims import Adopt
+from capsa.core.control.claims import Adopt, TakeBack, TakenBack
 from capsa.core.control.commands import Committed
 from capsa.core.copies.grades import Grade
 from capsa.core.files.pages import Shape
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
+from capsa.errors import NotFoundError
 
 
 async def claim_again(link: HomeLink, contents: CurrentContents, shape: Shape) -> None:
@@ -33,10 +34,14 @@ async def claim_again(link: HomeLink, contents: CurrentContents, shape: Shape) -
                 continue
             tried.add(needed.claim)
             with unless_unreadable():
-                number = 0
+                entry, number = needed.entry, 0
+                elsewhere: tuple[int, ...] = (0,)
+                if isinstance(entry, VersionEntry) and not (await find_holdings(link, entry, shape=shape)).least:
+                    await _take_back(link, entry, shape)
+                    elsewhere = ()
                 async for item in _items(link, needed, contents.copies, shape):
                     part = make_part(owner.keys.signing, owner.network, owner.device, number, [item])
-                    await link.ask(Adopt(part.signed, elsewhere=(0,), listed=not needed.in_snapshot), Committed)
+                    await link.ask(Adopt(part.signed, elsewhere, listed=not needed.in_snapshot), Committed)
                     number += 1
 
 
@@ -54,12 +59,19 @@ async def _find_lost(link: HomeLink, contents: CurrentContents) -> AsyncIterator
                 yield one
 
 
+async def _take_back(link: HomeLink, version: VersionEntry, shape: Shape) -> None:
+    """Fetch all blocks of a version, or raise `NotFoundError`. Holders give no proof of those that nothing claims."""
+    async for block in blocks_of(version.cap, link.fetch, shape):
+        if not (await link.ask(TakeBack(version.claim, (block.block,)), TakenBack)).sizes[0]:
+            raise NotFoundError("A block of this version is lost, or no node that answers has it.")
+
+
 async def _items(link: HomeLink, needed: Needed, page_copies: int, shape: Shape) -> AsyncIterator[ClaimItem]:
-    """Yield the blocks of a page or a version, as many together as a part takes; nothing unless all are there."""
+    """Yield the blocks of a page or a version, as many together as a part takes."""
     if not isinstance(entry := needed.entry, VersionEntry):
         block = BlockId(entry.id)
         yield ClaimItem(entry.claim, page_copies, 0, (block,), (len(await link.fetch(block)),))
-    elif (await find_holdings(link, entry, shape=shape)).least:
+    else:
         async for some in abatched(blocks_of(entry.cap, link.fetch, shape), PART_BLOCKS_MAX):
             ids, sizes = tuple(one.block for one in some), tuple(one.size for one in some)
             yield ClaimItem(entry.claim, entry.copies, 0 if needed.in_snapshot else entry.retain_until, ids, sizes)
