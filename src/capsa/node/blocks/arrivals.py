@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
+from typing import Final
 
-from capsa.core.ids import BlockId, Buffer, ClaimId
+from capsa.core.batches import BlockBatch
+from capsa.core.encryption import is_pack
+from capsa.core.ids import BlockId, ClaimId
 from capsa.errors import LostConnectionError, leading
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import NodeContext
 from capsa.runtime import TaskOwner, shielded
 from capsa.stores.base import BlockStore
+
+_BEHIND_MAX: Final = 4
 
 
 class Arrivals(TaskOwner):
@@ -23,6 +28,7 @@ class Arrivals(TaskOwner):
         self._sender = sender
         self._transfers = transfers
         self._on_their_way: dict[BlockId, asyncio.Future[None]] = {}
+        self._behind: set[asyncio.Future[None]] = set()
 
     def new(self, missing: Collection[BlockId]) -> set[BlockId]:
         """Return those of the missing blocks that an interrupted command has not left on their way."""
@@ -32,38 +38,56 @@ class Arrivals(TaskOwner):
         self,
         claim: ClaimId,
         copies: int,
-        blocks: Sequence[tuple[BlockId, Buffer]],
-        new: Sequence[tuple[BlockId, Buffer]],
+        blocks: BlockBatch,
+        new: BlockBatch,
         *,
         record: bool = False,
     ) -> None:
         """Store blocks here, pending under `claim`, and send the new ones to their picks at the same time.
 
         A `record` is stored here beyond what bounds other blocks. It goes on to its end when the caller is cancelled,
-        so that what was sent is never here unknown.
+        so that what was sent is never here unknown. A few packs may still be on their way when this returns: the
+        line stays busy while a put turns to its next batch, and their claims wait for them.
         """
         if self._tasks is None:  # `run` owns what is on its way
             raise LostConnectionError("This node is stopping.", "Run the command again.")
-        done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        loop = asyncio.get_running_loop()
+        done: asyncio.Future[None] = loop.create_future()
+        kept: asyncio.Future[None] = loop.create_future()
         for block, _ in new:
             self._on_their_way[block] = done
         here = self._storage.records if record else self._storage.puts
-        self._tasks.create_task(self._carry(done, here, claim, copies, blocks, new))
-        await self.wait(block for block, _ in blocks)
-        await shielded(done)
+        self._tasks.create_task(self._carry(done, kept, here, claim, copies, blocks, new))
+        if len(new) == len(blocks) == 1 and is_pack(new[0][1]):
+            await self._leave_behind(done, kept)
+        else:
+            await self.wait(block for block, _ in blocks)
+            await shielded(done)
+
+    async def _leave_behind(self, done: asyncio.Future[None], kept: asyncio.Future[None]) -> None:
+        """Wait until a pack is `kept` here, and few others are on their way that no command waits for."""
+        await asyncio.wait((done, kept), return_when=asyncio.FIRST_COMPLETED)
+        while not done.done() and len(self._behind) >= _BEHIND_MAX:
+            await asyncio.wait((done, *self._behind), return_when=asyncio.FIRST_COMPLETED)
+        if done.done():
+            done.result()
+        else:
+            self._behind.add(done)
+            done.add_done_callback(self._behind.discard)
 
     async def _carry(
         self,
         done: asyncio.Future[None],
+        kept: asyncio.Future[None],
         here: BlockStore,
         claim: ClaimId,
         copies: int,
-        blocks: Sequence[tuple[BlockId, Buffer]],
-        new: Sequence[tuple[BlockId, Buffer]],
+        blocks: BlockBatch,
+        new: BlockBatch,
     ) -> None:
         try:
             async with asyncio.TaskGroup() as group:
-                group.create_task(self._keep_here(here, claim, blocks))
+                group.create_task(self._keep_here(here, claim, blocks, kept))
                 group.create_task(self._sender.spread(claim, copies, new))
         except ExceptionGroup as errors:
             done.set_exception(leading(errors))
@@ -75,9 +99,12 @@ class Arrivals(TaskOwner):
                 if self._on_their_way.get(block) is done:
                     del self._on_their_way[block]
 
-    async def _keep_here(self, here: BlockStore, claim: ClaimId, blocks: Sequence[tuple[BlockId, Buffer]]) -> None:
+    async def _keep_here(
+        self, here: BlockStore, claim: ClaimId, blocks: BlockBatch, kept: asyncio.Future[None]
+    ) -> None:
         with self._transfers.copying(self._node, blocks):
             await here.put(claim, blocks)
+        kept.set_result(None)
 
     async def wait(self, blocks: Iterable[BlockId]) -> None:
         """Wait for those blocks that are on their way, however that ends."""

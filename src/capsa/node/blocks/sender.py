@@ -36,7 +36,8 @@ PASSING_SIZE: Final = (REQUEST_BYTES_MAX - PAYLOAD_SIZE_MAX) // 2
 """Loads, and their bytes, that a node is to pass on at once: so many of ours, and so many of others. What else is said
 in the session still finds room."""
 _FINDING_OUT_MAX: Final = 2
-"""Loads that leave at once until it is known how fast our line is: over a slow one each leaves it too often."""
+_FINDING_OUT_SIZE: Final = PAYLOAD_SIZE_MAX * 3 // 4
+"""Loads, and their bytes, that leave at once until our line's speed is known: each leaves a slow one too often."""
 _FINDING_OUT_TRANSFERS: Final = 4
 """How long others wait for that, in times of what a transfer may take."""
 _REFUSED_SECONDS: Final = 600.0
@@ -88,7 +89,7 @@ class BlockSender(Component):
         self._placement = placement
         self._transfers = transfers
         self._now = asyncio.get_running_loop().time
-        self._finding_out = asyncio.Semaphore(_FINDING_OUT_MAX)
+        self._finding_out = RequestLimiter(_FINDING_OUT_MAX, _FINDING_OUT_SIZE)
         self._silent = Refusals(SILENCE_TRANSFERS * self._timing.transfer)
         self._held_up = Refusals(SILENCE_TRANSFERS * self._timing.transfer)
         """Nodes to which others' blocks are not passed on. They need not be at fault: our own line may be slow."""
@@ -146,18 +147,20 @@ class BlockSender(Component):
 
         So are blocks that waited too long for their turn while the speed of our line was being measured.
         """
-        if copies < 2 or self.uplink.is_known(self._now()):
-            await self._spread(claim, copies, blocks)
-            return
-        try:
-            async with asyncio.timeout(_FINDING_OUT_TRANSFERS * self._timing.transfer):
-                await self._finding_out.acquire()
-        except TimeoutError:
-            return
-        try:
-            await self._spread(claim, copies, blocks)
-        finally:
-            self._finding_out.release()
+        if copies > 1 and not self.uplink.is_known(self._now()):
+            size = min(_size(blocks), _FINDING_OUT_SIZE)
+            try:
+                async with asyncio.timeout(_FINDING_OUT_TRANSFERS * self._timing.transfer):
+                    await self._finding_out.enter(size)
+            except TimeoutError:
+                return
+            try:
+                if not self.uplink.is_known(self._now()):
+                    await self._spread(claim, copies, blocks)
+                    return
+            finally:
+                self._finding_out.leave(size)
+        await self._spread(claim, copies, blocks)
 
     async def _spread(self, claim: ClaimId, copies: int, blocks: BlockBatch) -> None:
         willing, preferences = self.willing() - self.refusing(), self._placement.preferring(self._config.node)
