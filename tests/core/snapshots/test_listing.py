@@ -81,6 +81,15 @@ def test_a_listing_depends_on_its_versions_alone_and_a_change_rewrites_little() 
         }
 
 
+def test_compact_leaves_are_of_about_one_size_and_an_insertion_rewrites_few() -> None:
+    listings, entries = Listings(compact=True), {f"{number:06}": 1 for number in range(0, 6_000, 2)}
+    root = listings.write(_versions(entries))
+    assert max(leaf.child.entries for leaf in listings.shelf.drive(pages_of(root))[0]) < 80
+    entries["003001"] = 2
+    assert listings.read(listings.write(_versions(entries), root)) == _versions(entries)
+    assert listings.written < 10
+
+
 def test_no_page_is_too_large_whatever_the_keys() -> None:
     listings = Listings()
     entries = [version(f"{number:04}" + "k" * 1020) for number in range(1500)]

@@ -42,7 +42,7 @@ from capsa.core.control.commands import Committed
 from capsa.core.control.status import Unfinished, UnfinishedReply
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, NodeId
-from capsa.core.snapshots.listing import UNCLAIMED, ListingWriter, pages_of, spans_of, versions_on
+from capsa.core.snapshots.listing import UNCLAIMED, LeafEnds, ListingWriter, pages_of, spans_of, versions_on
 from capsa.core.snapshots.record import (
     BATCH_SIZE,
     SHARED,
@@ -308,6 +308,7 @@ class _Draft:
         self._contents = contents
         self._record = record
         self._writer = ListingWriter(recorder.owner.keys.convergence, self._new_claim, known, compact=compact)
+        self._ends = LeafEnds(compact=compact)
         self._base = base
         self._without = without
         self._shows = shows
@@ -315,14 +316,6 @@ class _Draft:
         """What is written once the requests are claimed."""
         self._requests: list[ClaimRequest] = []
         self._files, self._size, self._lacking = (base.files, base.size, base.lacking) if base else (0, 0, 0)
-
-    @property
-    def _at_cut(self) -> bool:
-        """Whether a leaf of the snapshot before can follow."""
-        if not self._waiting:
-            return self._writer.at_cut
-        last = self._waiting[-1]
-        return isinstance(last, Child) or self._writer.ends_leaf(last.key)
 
     async def has_unclaimed(self, leaf: Place) -> bool:
         """Whether a leaf of the snapshot before has a version that could not be claimed."""
@@ -332,7 +325,7 @@ class _Draft:
 
     async def keep(self, leaf: Place) -> None:
         """Write what a leaf has once more."""
-        await self._wait(*([leaf.child] if self._at_cut else await self._contents.drive(versions_on(leaf))))
+        await self._wait(*([leaf.child] if self._ends.reached else await self._contents.drive(versions_on(leaf))))
 
     async def write(self, span: KeyRange, leaf: Place | None) -> None:
         """Write what a range of keys holds now, in place of a leaf."""
@@ -351,7 +344,7 @@ class _Draft:
                 self._count(entry)
             is_same = len(claims) == len(before) and [(one.dot, one.root) for one in entries] == list(claims)
             is_same = is_same and [*map(attributes_of, entries)] == [*map(attributes_of, before)]
-            if leaf is not None and self._at_cut and is_same:
+            if leaf is not None and self._ends.reached and is_same:
                 await self._wait(leaf.child)  # a leaf has few, so these are all
                 return
             for entry in entries:
@@ -374,6 +367,8 @@ class _Draft:
     async def _wait(self, *some: VersionEntry | Child) -> None:
         """Have something written once the requests before it are claimed."""
         self._waiting += some
+        for version in (one for one in some if isinstance(one, VersionEntry)):
+            self._ends.add(version.key)
         if len(self._requests) >= _CLAIMED_TOGETHER or len(self._waiting) >= _WAITING_MAX:
             await self._claim()
 

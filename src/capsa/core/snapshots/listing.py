@@ -39,6 +39,9 @@ from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 _CUTS: Final = 128
 _COMPACT_CUTS: Final = 32
 """One item in so many ends a page. Where a larger page ends, a compact one does, too."""
+_COMPACT_KEYS_MIN: Final = 22
+_COMPACT_LEAF_CUTS: Final = 8
+"""A compact leaf ends soon after it has so many keys. Of leaves of any size, a change would mostly hit a large one."""
 _CHILD_SIZE_MAX: Final = KEY_SIZE_MAX + 256
 _ENTRY_SIZE_MAX: Final = KEY_SIZE_MAX + 1024
 _NOTE_SIZE_MAX: Final = KEY_SIZE_MAX + ATTRIBUTES_SIZE_MAX * 4 // 3
@@ -46,6 +49,24 @@ _NOTE_SIZE_MAX: Final = KEY_SIZE_MAX + ATTRIBUTES_SIZE_MAX * 4 // 3
 
 UNCLAIMED: Final = ClaimId(bytes(CLAIM_ID_SIZE))
 """In place of the claim on a version whose blocks could not all be found out: the next snapshot tries it again."""
+
+
+class LeafEnds:
+    """Follows the keys of a listing in order, and says where its leaves end."""
+
+    def __init__(self, *, compact: bool) -> None:
+        self._compact = compact
+        self._last: str | None = None
+        self._count = 0
+        self.reached = True
+        """Whether the next key begins a leaf."""
+
+    def add(self, key: str) -> None:
+        """Go on by one version."""
+        if key != self._last:
+            self._last, self._count = key, 1 if self.reached else self._count + 1
+            is_long = self._compact and self._count >= _COMPACT_KEYS_MIN
+            self.reached = zlib.crc32(key.encode()) % (_COMPACT_LEAF_CUTS if is_long else _CUTS) == 0
 
 
 class ListingWriter:
@@ -62,31 +83,26 @@ class ListingWriter:
         self._compressor = Compressor() if compact else None
         self._entries: list[Entry] = []
         self._size = 0
-        self._ends = False
-        """Whether the last version ends its leaf."""
+        self._ends = LeafEnds(compact=compact)
         self._rows: list[_Row] = []
         self._pages: list[NewPage] = []
 
     @property
     def at_cut(self) -> bool:
         """Whether the next version begins a leaf, so that a leaf of the older listing can follow."""
-        return not self._entries or self._ends
-
-    def ends_leaf(self, key: str) -> bool:
-        """Whether a leaf ends behind this key."""
-        return zlib.crc32(key.encode()) % self._cuts == 0
+        return self._ends.reached
 
     def add(self, entry: VersionEntry) -> None:
         """Add a version; its key and dot are behind those of the one before."""
         entries = as_entries(entry)
         may_be_noted = len(entries) > 1 or entry.kind is Kind.FOLDER  # only a folder's key has two versions
         room = 2 * (_ENTRY_SIZE_MAX + _NOTE_SIZE_MAX * may_be_noted)
-        ends = self._ends or page_size(self._size) > PAGE_SIZE_MAX - room
+        ends = self._ends.reached or page_size(self._size) > PAGE_SIZE_MAX - room
         if ends and self._entries and entry.key != self._entries[-1].key:  # a key is never on two leaves
             self._close_leaf()
         self._entries += entries
         self._size += sum(len(encode(one)) for one in entries)
-        self._ends = self.ends_leaf(entry.key)
+        self._ends.add(entry.key)
 
     def take_over(self, leaf: Child) -> None:
         """Add a leaf of the older listing; only `at_cut`."""
