@@ -99,6 +99,13 @@ async def test_a_tree_comes_back_and_a_repeat_changes_nothing(
     assert vault.fetched == 3  # of links and folders, the catalog does not say enough
 
 
+async def test_links_and_folders_that_are_too_many_for_memory_come_back(tmp_path, monkeypatch):
+    monkeypatch.setattr("capsa.client.gets.restore._KEPT_MAX", 1)
+    expected = a_tree(vault := Vault())
+    assert failed(await vault.restore(tmp_path, "t")) == {}
+    assert tree_of(tmp_path / "t") == expected
+
+
 @pytest.mark.full
 async def test_thousands_of_small_files_come_back(tmp_path: Path) -> None:
     vault = Vault()

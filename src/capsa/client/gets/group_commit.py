@@ -6,6 +6,7 @@ import asyncio
 import os
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
+from itertools import chain
 from pathlib import Path
 from typing import Final, TypeAlias
 
@@ -14,6 +15,7 @@ from msgspec import Struct
 from capsa.client.gets.attributes import Outfit
 from capsa.client.gets.target_file import OpenTarget, PartFile, UnnamedFile, may_be_unnamed, part_name
 from capsa.client.gets.target_tree import TargetTree
+from capsa.core.batches import batched
 from capsa.core.files.pages import Root
 from capsa.core.files.restore_paths import RestorePath
 from capsa.core.ids import BlockId
@@ -110,7 +112,8 @@ def finish_all(files: Sequence[OpenTarget], threads: Executor) -> list[CapsaErro
     for file in files:
         file.start_writing()
     # In parallel: each sync flushes the disk's cache, and one flush serves all that wait for it.
-    outcomes = list(threads.map(_failure, [file.sync for file in files]))
+    shares = batched(files, -(-len(files) // _SYNCS_AT_ONCE))
+    outcomes = list(chain.from_iterable(threads.map(lambda some: [_failure(one.sync) for one in some], shares)))
     folders: dict[tuple[int, int], CapsaError | None] = {}
     for index, file in enumerate(files):
         if outcomes[index] is None:

@@ -7,11 +7,13 @@ same stay as they are, so that a repeat continues where it stopped.
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator, Callable, Container, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import chain
+from heapq import nlargest
+from itertools import chain, pairwise
 from pathlib import Path
 from typing import Final
 
@@ -52,6 +54,8 @@ WEIGHT_MAX: Final = 16 * 1024 * 1024
 """A file weighs as much as its bytes, within these limits: for its bookkeeping, and for its window of blocks."""
 _LOOK_AT_ONCE: Final = 64
 _SORTED_TOGETHER: Final = 16_384
+_KEPT_MAX: Final = 16_384
+"""Links and folders that wait in memory for their turn. If there are more, they are read again."""
 _TO_BE_FETCHED: Final = (Existence.NOTHING, Existence.OTHER)
 
 
@@ -146,8 +150,13 @@ async def selected(contents: Contents, selection: Selection) -> AsyncIterator[Ve
         yield version
 
 
-async def _pack_by_pack(versions: AsyncIterator[VersionEntry]) -> AsyncIterator[VersionEntry]:
-    """Yield versions so that those of one pack come together: after many nights, neighbours lie in many packs."""
+async def _pack_by_pack(
+    versions: AsyncIterator[VersionEntry], following: dict[BlockId, BlockId]
+) -> AsyncIterator[VersionEntry]:
+    """Yield versions so that those of one pack come together: after many nights, neighbours lie in many packs.
+
+    Each pack is noted in `following` with the next one, before its first version comes.
+    """
     waiting: dict[BlockId, list[VersionEntry]] = {}
     count = 0
     async for version in versions:
@@ -156,11 +165,18 @@ async def _pack_by_pack(versions: AsyncIterator[VersionEntry]) -> AsyncIterator[
             continue
         waiting.setdefault(version.root, []).append(version)
         if (count := count + 1) == _SORTED_TOGETHER:
-            count -= len(most := waiting.pop(max(waiting, key=lambda pack: len(waiting[pack]))))
-            for one in most:
+            fullest, *others = nlargest(2, waiting, key=lambda pack: len(waiting[pack]))
+            following.update((fullest, other) for other in others)
+            count -= len(waiting[fullest])
+            for one in waiting.pop(fullest):
                 yield one
+    following.update(pairwise(waiting))
     for one in chain.from_iterable(waiting.values()):
         yield one
+
+
+def _pass_of(version: VersionEntry) -> Kind | None:
+    return None if version.is_folder_metadata else version.kind
 
 
 def _may_be_filled(view: KeyView) -> bool:
@@ -187,6 +203,8 @@ class Restorer:
         """Wait at most `patience` seconds for a block that cannot be reached."""
         self._order = order
         self._workers = workers
+        self._source = blocks
+        self._following: dict[BlockId, BlockId] = {}
         self._blocks = PatientBlocks(LastingBlocks(blocks), patience=patience)
         self._reader = FileReader(self._blocks, workers=workers, shape=shape)
         self._tree, self._seen = TargetTree(order.target), TargetTree(order.target)
@@ -215,29 +233,34 @@ class Restorer:
                 await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.SEAL, self._seen.close)))
 
     async def _restore_all(self, versions: Callable[[], AsyncIterator[VersionEntry]]) -> None:
-        kinds = {Kind.FILE}
-        has_metadata = False
+        later: list[VersionEntry] = []
+        counts = Counter[Kind | None]()
 
-        async def of_kind(kind: Kind) -> AsyncIterator[VersionEntry]:
-            nonlocal has_metadata
+        async def first_pass() -> AsyncIterator[VersionEntry]:
             async for version in versions():
-                if version.is_folder_metadata:
-                    has_metadata = True
-                    await self._begin_folder(version, kind)
+                if version.kind is Kind.FILE:
+                    yield version
                     continue
-                kinds.add(version.kind)
-                if version.kind is kind:
+                if version.is_folder_metadata:
+                    await self._begin_folder(version)
+                if counts.total() < _KEPT_MAX:
+                    later.append(version)
+                counts[_pass_of(version)] += 1
+
+        async def later_pass(kind: Kind | None) -> AsyncIterator[VersionEntry]:
+            if counts.total() == len(later):
+                for version in (one for one in later if _pass_of(one) is kind):
+                    yield version
+            elif counts[kind]:
+                async for version in (one async for one in versions() if _pass_of(one) is kind):
                     yield version
 
-        # One pass for each kind: later kinds are read again, not kept in memory.
-        for kind in (Kind.FILE, Kind.LINK, Kind.FOLDER):
-            if kind in kinds:
-                async with asyncio.TaskGroup() as files:
-                    async for some in abatched(_pack_by_pack(of_kind(kind)), _LOOK_AT_ONCE):
-                        await self._begin(some, files)
-        if has_metadata:  # last, since new files change a folder's time
-            async for some in abatched((one async for one in versions() if one.is_folder_metadata), _LOOK_AT_ONCE):
-                await self._finish_folders(some)
+        for found in (first_pass(), later_pass(Kind.LINK), later_pass(Kind.FOLDER)):
+            async with asyncio.TaskGroup() as files:
+                async for some in abatched(_pack_by_pack(found, self._following), _LOOK_AT_ONCE):
+                    await self._begin(some, files)
+        async for some in abatched(later_pass(None), _LOOK_AT_ONCE):  # last, since new files change a folder's time
+            await self._finish_folders(some)
 
     def _place(self, version: VersionEntry) -> RestorePath:
         return self._order.place(version.key)
@@ -248,12 +271,11 @@ class Restorer:
     def _outfit(self, version: VersionEntry, mode: int) -> Outfit:
         return Outfit(version.mtime_ns, mode, self._attributes(version), self._order.attributes)
 
-    async def _begin_folder(self, folder: VersionEntry, kind: Kind) -> None:
+    async def _begin_folder(self, folder: VersionEntry) -> None:
         """Make a folder before its first file, so that its files are private from the start."""
-        if kind is Kind.FILE:
-            with suppress(CapsaError):  # its files will report the same error
-                begin = partial(self._tree.begin_folder, adopt=bool(self._order.name))
-                await self._workers.run(Lane.DISK, begin, self._place(folder))
+        with suppress(CapsaError):  # its files will report the same error
+            begin = partial(self._tree.begin_folder, adopt=bool(self._order.name))
+            await self._workers.run(Lane.DISK, begin, self._place(folder))
 
     async def _finish_folders(self, folders: Sequence[VersionEntry]) -> None:
         """Set the times and permissions of folders."""
@@ -290,7 +312,14 @@ class Restorer:
                 place, there = found
                 weight = min(max(version.size, WEIGHT_MIN), WEIGHT_MAX)
                 await self._limiter.enter(weight)
-                files.create_task(self._restore(version, place, there, weight, roots.get(version.cap.root)))
+                files.create_task(self._restore(version, place, there, weight, roots.get(version.root)))
+                if there in _TO_BE_FETCHED and (pack := self._following.pop(version.root, None)):
+                    files.create_task(self._read_ahead(pack))
+
+    async def _read_ahead(self, pack: BlockId) -> None:
+        """Have the next pack come while the files of this one are written; the link keeps it."""
+        with suppress(CapsaError):  # its files will report it
+            await self._source.fetch(pack)
 
     def _look_all(self, versions: Sequence[VersionEntry]) -> list[tuple[RestorePath, Look] | CapsaError]:
         found: list[tuple[RestorePath, Look] | CapsaError] = []
