@@ -17,10 +17,9 @@ if sys.version_info >= (3, 14):
 else:
     from backports import zstd
 
-_LEVEL: Final = 3
-_SHORT_LEVEL: Final = 5
-_SHORT_SIZE_MAX: Final = 64 * 1024
-"""Short texts are worth twice the time, for 5 % less: most of a small file's time goes elsewhere."""
+_LEVEL: Final = 6
+_QUICK_LEVEL: Final = 3
+"""It takes a third of the time, and 7 % more room. That pays for large files: a small one's time goes elsewhere."""
 _WINDOW_LOG_MAX: Final = 21
 """A frame may ask for a window of 2 MiB."""
 _SAVED_PERCENT_MIN: Final = 3
@@ -32,21 +31,21 @@ class Compressor:
     """Compresses many texts with the same memory; for one thread at a time."""
 
     def __init__(self) -> None:
-        self._long, self._short = zstd.ZstdCompressor(_LEVEL), zstd.ZstdCompressor(_SHORT_LEVEL)
+        self._usual, self._quick = zstd.ZstdCompressor(_LEVEL), zstd.ZstdCompressor(_QUICK_LEVEL)
 
-    def shrink(self, plain: Buffer) -> bytes | None:
+    def shrink(self, plain: Buffer, *, quickly: bool = False) -> bytes | None:
         """Return the frame of some bytes; None if it would save too little."""
         if len(plain) > 4 * _SAMPLES * _SAMPLE_SIZE and not self.may_shrink(plain):
             return None
-        compressor = self._short if len(plain) <= _SHORT_SIZE_MAX else self._long
-        frame = compressor.compress(plain, zstd.ZstdCompressor.FLUSH_FRAME)
+        frame = (self._quick if quickly else self._usual).compress(plain, zstd.ZstdCompressor.FLUSH_FRAME)
         return frame if 100 * len(frame) <= (100 - _SAVED_PERCENT_MIN) * len(plain) else None
 
     def may_shrink(self, plain: Buffer) -> bool:
         """Whether samples of some bytes shrink. They lie apart from the beginning, where media have their headers."""
         step, view = len(plain) // (_SAMPLES + 1), memoryview(plain)
         size = min(step, _SAMPLE_SIZE)
-        return self.shrink(b"".join(view[step * place :][:size] for place in range(1, _SAMPLES + 1))) is not None
+        samples = b"".join(view[step * place :][:size] for place in range(1, _SAMPLES + 1))
+        return self.shrink(samples, quickly=True) is not None
 
 
 def decompress(frame: Buffer, size_max: int) -> bytes:

@@ -20,7 +20,7 @@ from capsa.core.files.packer import Pack, PackedTree, Packer, Piece
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
 
-_SENT_AT_ONCE: Final = 4
+_SENT_AT_ONCE: Final = 2
 _TAKEN_TOGETHER: Final = 4
 """Packs that the node has in memory to check or fetch them."""
 

@@ -21,7 +21,7 @@ from capsa.client.packs.index import TWIN_SIZE_MIN, PieceIndex
 from capsa.client.packs.outbox import Outbox, PackClaim
 from capsa.client.puts.jobs import Progress, PutOptions, Stored
 from capsa.client.puts.sealer import SealedFile, SealOptions, SecondReading, read_small
-from capsa.client.puts.sender import Draft, FileFailedError, Opened, Sender, Task, in_batches
+from capsa.client.puts.sender import SENT_AT_ONCE, Draft, FileFailedError, Opened, Sender, Task, in_batches
 from capsa.client.puts.shedder import Shedder
 from capsa.client.puts.sources import ResumedSource, Source
 from capsa.core.catalog.entries import Packing
@@ -127,11 +127,15 @@ class _Batch:
         self._chunks: dict[tuple[Packer, bytes], Piece] = {}
         """Those of small files, by packer and name."""
         self._sampler = Compressor()
+        self._sources: set[Source] = set()
+        """Those that are open, unless a task of their own streams them."""
+        self._streams = asyncio.Semaphore(SENT_AT_ONCE)
 
     async def pack(self, tasks: Sequence[Task], group: asyncio.TaskGroup) -> None:
         """Pack all files, in order, and begin to send the last packs."""
         for batch in in_batches([task.size for task in tasks], self._shape.inline_max):
             found = await self._workers.run(Lane.SEAL, self._read_all, tasks[batch])
+            self._sources = {one.source for one in found if isinstance(one, Opened)}
             try:
                 await self._pack_small([one for one in found if isinstance(one, _Small)])
                 for task, one in zip(tasks[batch], found, strict=True):
@@ -140,8 +144,8 @@ class _Batch:
                     elif isinstance(one, Opened):
                         await self._pack_opened(task, one, group)
             finally:
-                for opened in (one for one in found if isinstance(one, Opened)):
-                    opened.source.close()
+                for source in self._sources:
+                    source.close()
         for packer in self._packers.values():
             await self._workers.run(Lane.CIPHER, packer.finish)
             await self._outbox.send(packer)
@@ -283,12 +287,19 @@ class _Batch:
                 or is_small
                 or (not await self._workers.run(Lane.SEAL, self._is_worth_cutting, metadata.media_type, head))
             ):
-                plain = self._writer.plain
-                self._others.append(await plain.stream(task, resumed, self._options, self._progress, ask=has_twin))
+                await self._streams.acquire()
+                self._sources.remove(source)
+                group.create_task(self._stream(task, resumed, ask=has_twin)).add_done_callback(lambda _: source.close())
             else:
                 await self._cut(task, resumed, metadata, group)
         except FileFailedError as failed:
             self._others.append(Stored(task.key, error=failed.reason))
+
+    async def _stream(self, task: Task, opened: Opened, *, ask: bool) -> None:
+        try:
+            self._others.append(await self._writer.plain.stream(task, opened, self._options, self._progress, ask=ask))
+        finally:
+            self._streams.release()
 
     def _is_worth_cutting(self, media_type: str, head: memoryview) -> bool:
         """Whether a large file is packed. Films and photos gain nothing, and are faster in blocks of their own."""
@@ -343,13 +354,15 @@ class _Batch:
         await self._outbox.secure((piece.pack.id, claim.id) for piece in found.values())
         known = fresh | {name: piece for name, piece in found.items() if self._outbox.is_usable(piece.pack.id)}
 
+        is_large = tree.size + sum(len(plain) for plain, _, _ in chunks) > self._shape.pack_size
+
         def add() -> dict[bytes, Piece]:
             new: dict[bytes, Piece] = {}
             for plain, digest, name in chunks:
                 if name in known:
                     tree.add(replace(known[name], length=len(plain), digest=digest))
                 else:
-                    known[name] = new[name] = packer.add_chunk(plain, digest)
+                    known[name] = new[name] = packer.add_chunk(plain, digest, quickly=is_large)
                     tree.add(new[name])
             return new
 

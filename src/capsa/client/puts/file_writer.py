@@ -23,7 +23,18 @@ from capsa.client.files.moves import Mover
 from capsa.client.link import HomeLink
 from capsa.client.packs.writer import PackWriter
 from capsa.client.puts.changes import ChangeDetector, FileStatus, What
-from capsa.client.puts.jobs import Batches, Job, Preview, Progress, PutOptions, StoragePolicy, Stored, ignore_progress
+from capsa.client.puts.jobs import (
+    BATCH_BYTES,
+    BATCH_FILES,
+    Batches,
+    Job,
+    Preview,
+    Progress,
+    PutOptions,
+    StoragePolicy,
+    Stored,
+    ignore_progress,
+)
 from capsa.client.puts.journal import Journal, SeenFile
 from capsa.client.puts.metadata import MetadataChange, MetadataUpdater, RootReader
 from capsa.client.puts.sender import Draft, Sender
@@ -41,6 +52,7 @@ _TRIES = 3
 _BLOCK_COST = 256
 """About the bytes that a block of its own takes beside a file's content."""
 
+_Planned: TypeAlias = tuple[Job, StoragePolicy]
 _Sent: TypeAlias = Sequence[Draft | Stored]
 """Files that were sent, to be recorded, and those that failed."""
 
@@ -107,7 +119,8 @@ class Files:
         """Store files; yield the outcome of each once it is durable and recorded.
 
         A file that fails yields its error and does not stop the rest; an error of the node or of the catalog ends all.
-        A repeat continues an interrupted put. `jobs` are read at most two batches ahead.
+        A repeat continues an interrupted put. `jobs` are read at most two batches ahead; a few changed files among
+        many wait for more, since each head costs pages, a short pack and several round trips.
         """
         if options.local_copy:
             return self._put(jobs, options, progress)
@@ -118,6 +131,7 @@ class Files:
         await self.catalog.release_stale()
         batches = Batches(jobs)
         begun, batch = _Begun(await self._detect(await batches.next(), options)), await batches.next()
+        waiting: list[_Planned] = []
         while begun.statuses:
             statuses, ahead = begun.statuses, None
             for stored in await self._store_metadata(statuses, options, progress):
@@ -130,6 +144,12 @@ class Files:
             other = {status.job.key for status in statuses if _looks_different(status)}
             await self._store_attributes(statuses, options)
             to_send = await self._to_send(statuses, options)
+            if len(waiting) + len(to_send) > BATCH_FILES:
+                for outcome in await self._send_and_store(waiting, options, progress):
+                    yield outcome
+            else:
+                to_send = [*waiting, *to_send]
+            waiting, to_send = (to_send, []) if begun.sent is None and _may_wait(to_send, batch) else ([], to_send)
             if to_send:
                 described = await self._describe(unchanged)
             else:  # the catalog does not change, so the next batch can be compared with it already
@@ -142,7 +162,7 @@ class Files:
                     yield Stored(status.job.key, error=error)
             if to_send:
                 sent = await self._send(to_send, options, progress) if begun.sent is None else begun.sent
-                if self._may_go_ahead(batch, statuses):
+                if self._may_go_ahead(batch, [*(one.job for one in statuses), *(job for job, _ in to_send)]):
                     outcomes, later = await self._store_and_begin(to_send, sent, batch, options, progress)
                 else:
                     outcomes, later = await self._store(to_send, sent, options, progress), None
@@ -208,56 +228,55 @@ class Files:
         copies = self._owner.copies if options.copies is None else options.copies
         return StoragePolicy(copies, max(0, options.retain_until - options.retain_slack))
 
-    async def _to_send(self, statuses: Sequence[FileStatus], options: PutOptions) -> list[tuple[Job, StoragePolicy]]:
+    async def _to_send(self, statuses: Sequence[FileStatus], options: PutOptions) -> list[_Planned]:
         wanted = self._wanted(options)
         sent = [
             status
             for status in statuses
             if _refusal(status, options) is None
-            and not _is_kept(status, wanted)
-            and not _has_new_metadata(status, options)
+            and (_is_packed(status) if _has_new_metadata(status, options) else not _is_kept(status, wanted))
         ]
         return await self._with_policies(sent, options)
 
-    async def _with_policies(
-        self, statuses: Sequence[FileStatus], options: PutOptions
-    ) -> list[tuple[Job, StoragePolicy]]:
+    async def _with_policies(self, statuses: Sequence[FileStatus], options: PutOptions) -> list[_Planned]:
         """Return how to keep each file. One that follows a private version is private, unless the options say no."""
         wanted = self._wanted(options)
         before = [status.version for status in statuses if status.version and options.private is None]
         private = await self._metadata.find_private(before)
         return [
-            (one.job, replace(_at_least(one, wanted, options), private=options.private or one.job.key in private))
+            (
+                one.job,
+                replace(
+                    _at_least(one, wanted, options),
+                    private=options.private or one.job.key in private,
+                    new_metadata=_has_new_metadata(one, options),
+                ),
+            )
             for one in statuses
         ]
 
     async def _store_metadata(
         self, statuses: Sequence[FileStatus], options: PutOptions, progress: Progress
     ) -> list[Stored]:
-        """Add versions for files with only a new time or new permissions; send those with missing blocks again."""
+        """Add versions for files with only a new time or new permissions; send those with missing blocks again.
+
+        Packed ones are left to `_to_send`: they are read again, and their chunks are recognised.
+        """
         wanted = self._wanted(options)
-        changed = [status for status in statuses if _has_new_metadata(status, options)]
+        changed = [status for status in statuses if _has_new_metadata(status, options) and not _is_packed(status)]
         changes = [
             MetadataChange(
                 describe(status.version, status.job.attributes), status.metadata, _at_least(status, wanted, options)
             )
             for status in changed
             # The updater brings all blocks home at once. If they may not fit, the file is read again instead.
-            # So is a packed one, whose chunks are recognised.
-            if status.version
-            and status.metadata
-            and not status.version.packing
-            and (options.local_copy or status.version.blocks == 1)
+            if status.version and status.metadata and (options.local_copy or status.version.blocks == 1)
         ]
         stored = await self._metadata.store(changes) if changes else {}
         for one in stored.values():
             progress(one.size)
         left = await self._with_policies([status for status in changed if status.job.key not in stored], options)
-        if not left:
-            return list(stored.values())
-        options = replace(options, new_metadata=True)
-        sent = await self._store(left, await self._send(left, options, progress), options, progress)
-        return [*stored.values(), *(replace(one, metadata_changed=one.error is None) for one in sent)]
+        return [*stored.values(), *(await self._send_and_store(left, options, progress) if left else ())]
 
     async def _store_attributes(self, statuses: Sequence[FileStatus], options: PutOptions) -> None:
         """Record the attributes of files in which nothing else differs; those of folders are always renewed."""
@@ -270,7 +289,7 @@ class Files:
         ]:
             await self.catalog.note(changed)
 
-    async def _send(self, jobs: Sequence[tuple[Job, StoragePolicy]], options: PutOptions, progress: Progress) -> _Sent:
+    async def _send(self, jobs: Sequence[_Planned], options: PutOptions, progress: Progress) -> _Sent:
         """Send files; once more if the home lost their blocks before they were claimed."""
         pack = self._packs.send if await self._packs_them([job for job, _ in jobs], options) else None
         try:
@@ -287,18 +306,18 @@ class Files:
         size = sum(_BLOCK_COST + (self.shape.pack_size if job.size is None else job.size) for job in jobs)
         return size > self.shape.pack_size_min and (await self.recorder.forms()).for_members
 
-    def _may_go_ahead(self, batch: Sequence[Job], before: Sequence[FileStatus]) -> bool:
+    def _may_go_ahead(self, batch: Sequence[Job], before: Sequence[Job]) -> bool:
         """Whether a batch may be sent while the one before it is recorded.
 
         This is so for small files, which do not delay others for long, with other keys than those of the batch before.
         """
         if not batch or any(job.size is None or job.size > self.shape.inline_max for job in batch):
             return False
-        return {job.key for job in batch}.isdisjoint(status.job.key for status in before)
+        return {job.key for job in batch}.isdisjoint(job.key for job in before)
 
     async def _store_and_begin(
         self,
-        jobs: Sequence[tuple[Job, StoragePolicy]],
+        jobs: Sequence[_Planned],
         sent: _Sent,
         batch: Sequence[Job],
         options: PutOptions,
@@ -321,10 +340,14 @@ class Files:
     async def _begin(self, batch: Sequence[Job], options: PutOptions, progress: Progress) -> _Begun:
         statuses = await self._detect(batch, options)
         to_send = await self._to_send(statuses, options)
-        return _Begun(statuses, await self._send(to_send, options, progress) if to_send else None)
+        are_many = 2 * len(to_send) > len(statuses)
+        return _Begun(statuses, await self._send(to_send, options, progress) if are_many else None)
+
+    async def _send_and_store(self, jobs: Sequence[_Planned], options: PutOptions, progress: Progress) -> list[Stored]:
+        return await self._store(jobs, await self._send(jobs, options, progress), options, progress)
 
     async def _store(
-        self, jobs: Sequence[tuple[Job, StoragePolicy]], sent: _Sent, options: PutOptions, progress: Progress
+        self, jobs: Sequence[_Planned], sent: _Sent, options: PutOptions, progress: Progress
     ) -> list[Stored]:
         """Record what was sent; send it again if another command of this home gave up one of these puts meanwhile.
 
@@ -363,7 +386,7 @@ class Files:
                 draft.entry,
                 min(draft.durable, count),
                 further=options.new_version or draft.policy.beside == draft.file.digest,
-                new_metadata=options.new_metadata or draft.policy.beside == draft.file.digest,
+                new_metadata=draft.policy.new_metadata or draft.policy.beside == draft.file.digest,
             )
             for draft, count in zip(drafts, durable, strict=True)
         ]
@@ -386,13 +409,29 @@ class Files:
         if isinstance(entered, CapsaError):
             return Stored(draft.key, error=entered)
         if entered.claim != draft.item.claim:  # another put of the same bytes was first
-            return (await self._describe([entered]))[0]
-        stored = Stored.of(entered, durable, known_by, new_bytes=draft.new_bytes)
-        return replace(stored, redated=entered.mtime_ns in (MTIME_MIN_NS, MTIME_MAX_NS), growing=draft.file.growing)
+            return replace((await self._describe([entered]))[0], metadata_changed=draft.policy.new_metadata)
+        return replace(
+            Stored.of(entered, durable, known_by, new_bytes=draft.new_bytes),
+            redated=entered.mtime_ns in (MTIME_MIN_NS, MTIME_MAX_NS),
+            growing=draft.file.growing,
+            metadata_changed=draft.policy.new_metadata,
+        )
 
 
-def _are_repeatable(jobs: Sequence[tuple[Job, StoragePolicy]]) -> bool:
+def _are_repeatable(jobs: Sequence[_Planned]) -> bool:
     return all(job.repeatable for job, _ in jobs)
+
+
+def _may_wait(jobs: Sequence[_Planned], batch: Sequence[Job]) -> bool:
+    """Whether files are few and small enough to be sent with those of the next batch, which has other keys."""
+    if not batch or 2 * len(jobs) > BATCH_FILES or not _are_repeatable(jobs):
+        return False
+    size = sum(BATCH_BYTES if job.size is None else job.size for job, _ in jobs)
+    return 8 * size < BATCH_BYTES and {job.key for job in batch}.isdisjoint(job.key for job, _ in jobs)
+
+
+def _is_packed(status: FileStatus) -> bool:
+    return status.version is not None and status.version.packing is not None
 
 
 def _is_same(status: FileStatus) -> bool:

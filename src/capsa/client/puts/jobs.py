@@ -20,9 +20,10 @@ from capsa.core.files.caps import Cap
 from capsa.core.files.filenames import unspell
 from capsa.core.files.names import check_new_key, last_part
 from capsa.core.files.pages import NAME_SIZE_MAX, check_name, name_on_page
+from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, FormatError, UsageError
 
-BATCH_FILES: Final = 1000
+BATCH_FILES: Final = LIST_MAX
 """Files that are recorded together: one head, one set of catalog pages."""
 BATCH_BYTES: Final = 256 * 1024 * 1024
 """Plaintext bytes after which a batch is recorded."""
@@ -66,9 +67,9 @@ class PutOptions(Struct, frozen=True):
     `new_version` adds a version if a key holds other bytes; without `wait` a file is done once it is durable at home;
     `reread` reads files whatever their fingerprints are. Nobody can remove the files until `retain_until` (Unix
     seconds, 0: at any time); a stored file that is retained to within `retain_slack` seconds of that stays as it is.
-    `new_metadata` adds a version if only time or permission bits differ. Without `local_copy`, content leaves the
-    home's store once its `copies` are proven, and the put waits for them (`capsa.client.puts.shedder`). What is
-    `movable` is packed once the owner's computers can read that, and may be packed anew unasked, which ends its caps.
+    Without `local_copy`, content leaves the home's store once its `copies` are proven, and the put waits for them
+    (`capsa.client.puts.shedder`). What is `movable` is packed once the owner's computers can read that, and may be
+    packed anew unasked, which ends its caps.
     """
 
     copies: int | None = None
@@ -78,7 +79,6 @@ class PutOptions(Struct, frozen=True):
     reread: bool = False
     retain_until: int = 0
     retain_slack: int = 0
-    new_metadata: bool = False
     local_copy: bool = True
     movable: bool = False
 
@@ -86,8 +86,8 @@ class PutOptions(Struct, frozen=True):
 class StoragePolicy(Struct, frozen=True):
     """How to keep a version: copies on other nodes, the end of its retention (Unix seconds, 0: none), privacy.
 
-    It is added even if its bytes have the digest `beside`: that of the current version, which is not private. It
-    may share chunks with the version that it `follows`.
+    It is added even if its bytes have the digest `beside`: that of the current version, which is not private; with
+    `new_metadata`, even if only its time or permission bits differ. It may share chunks with the version it `follows`.
     """
 
     copies: int
@@ -95,6 +95,7 @@ class StoragePolicy(Struct, frozen=True):
     private: bool = False
     beside: bytes | None = None
     follows: VersionEntry | None = None
+    new_metadata: bool = False
 
 
 class Stored(Struct, frozen=True):

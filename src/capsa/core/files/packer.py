@@ -115,9 +115,9 @@ class Packer:
         """Whether pages of this packer can name a piece: not one in another packer's open pack, which has no id."""
         return bool(piece.pack.id) or piece.pack is self._open
 
-    def add_chunk(self, plain: Buffer, digest: bytes) -> Piece:
+    def add_chunk(self, plain: Buffer, digest: bytes, *, quickly: bool = False) -> Piece:
         """Add a chunk with this BLAKE3 digest, compressed if that is worth it."""
-        return self.add_content(self._content(plain), len(plain), digest)
+        return self.add_content(self._content(plain, quickly=quickly), len(plain), digest)
 
     def add_content(self, content: bytes, length: int, digest: bytes) -> Piece:
         """Add a chunk of `length` bytes as it was in another pack."""
@@ -158,8 +158,8 @@ class Packer:
             content = self._content(encode(make()), _COMPRESSED_SIZE_MIN)
         return self._append(Label.SEAL_PACKED_PAGE, content, length, b"")
 
-    def _content(self, plain: Buffer, size_min: int = 0) -> bytes:
-        frame = self._compressor.shrink(plain) if len(plain) >= size_min else None
+    def _content(self, plain: Buffer, size_min: int = 0, *, quickly: bool = False) -> bytes:
+        frame = self._compressor.shrink(plain, quickly=quickly) if len(plain) >= size_min else None
         return PLAIN + plain if frame is None else COMPRESSED + frame
 
     def _fits(self, content: bytes) -> bool:
