@@ -659,3 +659,17 @@ def test_repair_claims_a_file_again_whose_blocks_lie_unclaimed_at_a_holder():
         assert not (await estate.verify(repair=True)).lost
         await estate.circle.cut_power("ben")
         assert await estate.circle.get_key("laptop", "stray") == data
+
+
+@pytest.mark.gate
+def test_repair_does_not_claim_a_released_file_again():
+    @scenario("ben")
+    async def _(estate):
+        claim = (await view_of(estate.circle, "ann", "film")).current.claim
+        await estate.circle.run("ann", lambda client: client.files.recorder.release([claim]))
+        await asyncio.sleep(30)
+        await estate.add()
+        await estate.revoke()
+        await estate.verify(repair=True)
+        await asyncio.sleep(SETTLED)
+        assert await estate.taken("laptop") < FILM

@@ -7,6 +7,7 @@ along with the other. The claims keep their ids, so no catalog changes.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from contextlib import suppress
 
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
@@ -16,13 +17,14 @@ from capsa.client.files.blocks import blocks_of, unless_unreadable
 from capsa.client.link import HomeLink
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import PART_BLOCKS_MAX, ClaimItem, make_part
+from capsa.core.control.catalog import FindReleased, ReleasedFound
 from capsa.core.control.claims import Adopt, TakeBack, TakenBack
 from capsa.core.control.commands import Committed
 from capsa.core.copies.grades import Grade
 from capsa.core.files.pages import Shape
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.errors import NotFoundError
+from capsa.errors import NoSpaceError, NotFoundError
 
 
 async def claim_again(link: HomeLink, contents: CurrentContents, shape: Shape) -> None:
@@ -33,7 +35,7 @@ async def claim_again(link: HomeLink, contents: CurrentContents, shape: Shape) -
             if needed.claim in tried:  # snapshots share claims
                 continue
             tried.add(needed.claim)
-            with unless_unreadable():
+            with unless_unreadable(), suppress(NoSpaceError):  # other files can be repaired all the same
                 entry, number = needed.entry, 0
                 elsewhere: tuple[int, ...] = (0,)
                 if isinstance(entry, VersionEntry) and not (await find_holdings(link, entry, shape=shape)).least:
@@ -61,6 +63,8 @@ async def _find_lost(link: HomeLink, contents: CurrentContents) -> AsyncIterator
 
 async def _take_back(link: HomeLink, version: VersionEntry, shape: Shape) -> None:
     """Fetch all blocks of a version, or raise `NotFoundError`. Holders give no proof of those that nothing claims."""
+    if (await link.ask(FindReleased((version.claim,), everywhere=True), ReleasedFound)).indexes:
+        raise NotFoundError("This version was removed.")  # its blocks lie in the bins, and no holder takes the claim
     async for block in blocks_of(version.cap, link.fetch, shape):
         if not (await link.ask(TakeBack(version.claim, (block.block,)), TakenBack)).sizes[0]:
             raise NotFoundError("A block of this version is lost, or no node that answers has it.")
