@@ -30,6 +30,7 @@ from capsa.core.catalog.notes import read_attributes
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.files.pages import Kind
+from capsa.core.hash_set import HashSet
 from capsa.errors import CapsaError
 from capsa.runtime import Lane
 
@@ -49,8 +50,8 @@ class DiskComparison:
         self._tree = TargetTree(order.target)
         self._run = snapshot.run if snapshot else None
         self._top = snapshot.prefix if snapshot else order.selection.key
-        self._wanted: set[int] = set()
-        """Hashes of all keys that are restored, each with whether it is a folder."""
+        self._wanted = HashSet()
+        """All keys that are restored, each with whether it is a folder."""
         self._rules: dict[str, Rules | None] = {}
         self.files = self.size = self.same = 0
         self.different: dict[str, Path] = {}
@@ -68,15 +69,16 @@ class DiskComparison:
                 self._count(some)
                 for version, found in await workers.run(Lane.SEAL, self._look_all, some) if is_there else ():
                     await self._note(version, found)
-        if is_folder(str(folder)) and not folder.is_symlink() and hash((key, True)) in self._wanted:
+        if is_folder(str(folder)) and not folder.is_symlink() and (key, True) in self._wanted:
             await self._find_extra(str(folder), key)
 
     def _count(self, versions: Sequence[VersionEntry]) -> None:
         for version in versions:
             self.files, self.size = self.files + (not version.is_folder_metadata), self.size + version.size
-            self._wanted.add(hash((version.key, version.kind is Kind.FOLDER)))
+            self._wanted.add((version.key, version.kind is Kind.FOLDER))
         parents = {version.key.rpartition(SEPARATOR)[0] for version in versions}
-        self._wanted.update(hash((key, True)) for parent in parents for key in (parent, *folders_of(parent)))
+        for key in {key for parent in parents for key in (parent, *folders_of(parent))}:
+            self._wanted.add((key, True))
 
     def _look_all(self, versions: Sequence[VersionEntry]) -> list[tuple[VersionEntry, Look]]:
         looks = []
@@ -130,7 +132,7 @@ class DiskComparison:
 
     def _is_wanted(self, job: Job) -> bool:
         """Whether something is restored under this very name: on Linux, another normal form is another name."""
-        if hash((job.key, job.is_folder)) not in self._wanted:
+        if (job.key, job.is_folder) not in self._wanted:
             return False
         if job.path.isascii():
             return True

@@ -5,6 +5,7 @@ from __future__ import annotations
 from capsa.client.puts.mounts import Mounts
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.names import folders_of
+from capsa.core.hash_set import HashSet
 from capsa.errors import CapsaError, NotFoundError
 
 
@@ -12,7 +13,7 @@ class Findings:
     """The keys that one put met. Of those that it stored it has only hashes, since they may be millions."""
 
     def __init__(self) -> None:
-        self._stored: set[int] = set()
+        self._stored = HashSet()
         self.failed: set[str] = set()
         """Files and folders that could not be read or stored."""
         self.passed: set[str] = set()
@@ -25,7 +26,7 @@ class Findings:
     def note(self, key: str, error: CapsaError | None = None, *, is_folder: bool = False) -> None:
         """Note what became of a file, or of the metadata of a folder; one that vanished meanwhile was not found."""
         if error is None:
-            self._stored.add(hash((key, is_folder)))
+            self._stored.add((key, is_folder))
         if error is None or isinstance(error, NotFoundError):
             self.failed.discard(key)
         else:
@@ -33,11 +34,11 @@ class Findings:
 
     def has(self, key: str) -> bool:
         """Whether a file or folder was found, and is stored."""
-        return hash((key, False)) in self._stored or hash((key, True)) in self._stored
+        return (key, False) in self._stored or (key, True) in self._stored
 
     def shows(self, version: VersionEntry) -> bool:
         """Whether the snapshot has a current version: it was found, or it is the last of one that was not read."""
-        if hash((version.key, version.is_folder_metadata)) in self._stored:
+        if (version.key, version.is_folder_metadata) in self._stored:
             return True
         keys = (version.key, *folders_of(version.key)) if self.failed or self.passed else ()
         return any(key in self.failed or key in self.passed for key in keys)

@@ -1,0 +1,27 @@
+"""A set of hashes knows its members, and no others."""
+
+from __future__ import annotations
+
+import tracemalloc
+
+from capsa.core.hash_set import HashSet
+
+
+def test_members_are_found_and_others_are_not():
+    found = HashSet()
+    for number in range(50_000):
+        found.add((f"file {number}", number % 2 == 0))
+    assert all((f"file {number}", number % 2 == 0) in found for number in range(50_000))
+    assert not any((f"file {number}", number % 2 == 1) in found for number in range(50_000))
+
+
+def test_a_member_takes_few_bytes_and_a_repeat_none():
+    found = HashSet()
+    for number in range(60_000):
+        found.add(str(number))
+    tracemalloc.start()
+    for number in range(120_000):
+        found.add(str(number))
+    grown, _ = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert grown < 30 * 60_000
