@@ -72,3 +72,9 @@ def test_only_the_snapshots_that_need_rewritten_packs_follow():
     for pack, series in ((b"a", "photos"), (b"a", "photos"), (b"a", "letters"), (b"b", "films")):
         usage.packs[pack].add_user(series, movable=True)
     assert usage.choose(MUCH, DEFAULT_SHAPE).series == {"photos", "letters"}
+
+
+def test_a_round_takes_a_limited_number_of_pieces_and_says_that_more_is_left():
+    usage = usage_of(a=100, b=200, c=300)
+    some, every = (usage.choose(MUCH, DEFAULT_SHAPE, pieces) for pieces in (2, 3))
+    assert (some.packs, some.is_all, every.is_all) == ({b"a", b"b"}, False, True)

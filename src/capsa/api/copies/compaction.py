@@ -23,11 +23,14 @@ from capsa.core.files.pages import DEFAULT_SHAPE
 from capsa.core.publications import combine
 
 _MOVED_MAX: Final = 256 * 1024 * 1024
-"""Bytes that one round moves, which bounds its memory."""
+_PIECES_MAX: Final = 40_000
+"""Bytes and pieces that one round moves, which bounds its memory."""
 _UNASKED_SHARE: Final = 20
 """Unasked, at most one byte in so many of all that lives is moved at a time, or else one round."""
 _ENTRY_SIZE: Final = 300
 """About the bytes that are sent for each version of a snapshot that is written anew."""
+_CLAIM_SIZE: Final = 150
+"""Of these, what a holder keeps in addition, for as long as the version's pack lives: a second claim."""
 _FREED_MIN: Final = 1024 * 1024
 _PAUSE_SECONDS: Final = 7 * 86400
 _NOTE: Final = "compacted"
@@ -50,7 +53,8 @@ class Compaction(Struct, frozen=True):
 async def preview_compaction(connection: HomeConnection, *, puts: bool = False) -> Compaction:
     """Return what `compact` would do if there is room for it."""
     survey = await _survey(connection, puts=puts)
-    return _summary(survey, [survey.usage.choose(_alive(survey), DEFAULT_SHAPE)])
+    rewrite = survey.usage.choose(_alive(survey), DEFAULT_SHAPE)
+    return _summary(survey, [rewrite] if _is_worth_it(survey, rewrite, asked=True) else [])
 
 
 async def compact(
@@ -81,20 +85,25 @@ async def _compact(connection: HomeConnection, *, puts: bool, asked: bool, progr
         may_pack = (await ask_forms(connection.link)).for_owner
         left = _alive(first) if asked else max(_MOVED_MAX, _alive(first) // _UNASKED_SHARE)
         while may_pack and (budget := min(left, _MOVED_MAX, await _room(connection))) > 0:
-            rewrite = survey.usage.choose(budget, DEFAULT_SHAPE)
-            rewritten = _ENTRY_SIZE * sum(count for series, count in survey.entries.items() if series in rewrite.series)
+            rewrite = survey.usage.choose(budget, DEFAULT_SHAPE, _PIECES_MAX)
             is_repeat = any(rewrite.packs & earlier.packs for earlier in done)
-            if is_repeat or rewrite.freed < (1 if asked else _FREED_MIN + 2 * rewritten):
+            if is_repeat or not _is_worth_it(survey, rewrite, asked=asked):
                 break
             (await connection.contents()).check_whole("No space can be freed now")
             await Compactor(connection.files(), snapshots, rewrite, progress).run(survey)
             done.append(rewrite)
-            if 2 * rewrite.moved < budget:  # these were all
+            if rewrite.is_all:
                 break
             left, survey = left - rewrite.moved, await _survey(connection, puts=puts)
     if may_pack:  # rows of dead pieces go with all others; the next put learns what lives from the catalog
         await connection.link.ask(ForgetPieces(4 * first.usage.pieces + 100_000), Done)
     return _summary(first, done)
+
+
+def _is_worth_it(survey: Survey, rewrite: Rewrite, *, asked: bool) -> bool:
+    """Whether a rewrite frees more than the snapshots that follow it take; unasked, much more than they send."""
+    entries = sum(count for series, count in survey.entries.items() if series in rewrite.series)
+    return rewrite.freed > (_CLAIM_SIZE * entries if asked else _FREED_MIN + 2 * _ENTRY_SIZE * entries)
 
 
 async def _survey(connection: HomeConnection, *, puts: bool) -> Survey:

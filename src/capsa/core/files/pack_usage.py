@@ -5,6 +5,7 @@ from __future__ import annotations
 from array import array
 from bisect import bisect_left
 from collections.abc import Hashable
+from math import inf
 from typing import Final
 
 from msgspec import Struct
@@ -34,6 +35,10 @@ class PackUse:
         self.series: tuple[Hashable, ...] = ()
         self._offsets = array("I")
 
+    @property
+    def pieces(self) -> int:
+        return len(self._offsets)
+
     def add_piece(self, offset: int, stored: int) -> bool:
         """Count a piece, unless it was counted before; return whether it is new."""
         place = bisect_left(self._offsets, offset)
@@ -57,6 +62,8 @@ class Rewrite(Struct, frozen=True):
     moved: int = 0
     freed: int = 0
     series: frozenset[Hashable] = frozenset()
+    is_all: bool = True
+    """Whether no other pack was left out for the budget's sake."""
 
 
 class PackUsage:
@@ -72,15 +79,20 @@ class PackUsage:
         self.pieces += use.add_piece(offset, stored)
         return use
 
-    def choose(self, moved_max: int, shape: Shape) -> Rewrite:
-        """Return the emptiest packs, as many as can be rewritten with so many bytes; none if that frees nothing."""
+    def choose(self, moved_max: int, shape: Shape, pieces_max: float = inf) -> Rewrite:
+        """Return the emptiest packs, as many as hold so many live bytes and pieces; none if that frees nothing."""
         sparse = [one for one in self.packs.items() if 100 * one[1].alive < _ALIVE_PERCENT_MAX * one[1].size]
         chosen: dict[BlockId, PackUse] = {}
-        moved = 0
+        moved, pieces, is_all = 0, 0, True
         for pack, use in sorted(sparse, key=lambda one: one[1].alive / one[1].size):
-            if not use.pinned and moved + use.alive <= moved_max:
-                chosen[pack], moved = use, moved + use.alive
+            if use.pinned:
+                continue
+            if moved + use.alive <= moved_max and pieces + use.pieces <= pieces_max:
+                chosen[pack], moved, pieces = use, moved + use.alive, pieces + use.pieces
+            else:
+                is_all = False
         taken = moved + moved * _FILLER_PERCENT // 100 + _SHORT_PACKS * shape.pack_size_min
         if (freed := sum(use.size for use in chosen.values()) - taken) <= 0:
             return Rewrite()
-        return Rewrite(frozenset(chosen), moved, freed, frozenset(one for use in chosen.values() for one in use.series))
+        series = frozenset(one for use in chosen.values() for one in use.series)
+        return Rewrite(frozenset(chosen), moved, freed, series, is_all)

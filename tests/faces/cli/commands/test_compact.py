@@ -295,3 +295,13 @@ def test_verify_names_the_files_of_a_lost_pack_and_the_next_backup_stores_them_a
     assert read("rest/docs").keys() == read(ann.docs).keys() - {"second", "third"}
     ann.backup()
     assert restored(ann) == read(ann.docs)
+
+
+@pytest.mark.gate
+def test_compact_frees_nothing_that_costs_more_in_snapshots(ann):
+    write(ann.docs, {f"many/{number}": text(number, 2000) for number in range(1200)})
+    ann.backup()
+    write(ann.docs, {f"few/{number}": text(-number, 40 * KIB) for number in range(1, 6)})
+    ann.backup()
+    ann("rm", "--from-snapshots", *(f"docs/few/{number}" for number in range(2, 6)))
+    assert ann("compact", "--dry-run").last["rewritten"] == ann("compact").last["rewritten"] == 0
