@@ -37,8 +37,8 @@ from capsa.core.files.pages import Kind
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 
 _CUTS: Final = 128
-_COMPACT_CUTS: Final = 32
 """One item in so many ends a page. Where a larger page ends, a compact one does, too."""
+_COMPACT_INNER_CUTS: Final = 32
 _COMPACT_KEYS_MIN: Final = 22
 _COMPACT_LEAF_CUTS: Final = 8
 """A compact leaf ends soon after it has so many keys. Of leaves of any size, a change would mostly hit a large one."""
@@ -79,7 +79,7 @@ class ListingWriter:
         self._secret = secret
         self._new_claim = new_claim
         self._known = known
-        self._cuts = _COMPACT_CUTS if compact else _CUTS
+        self._cuts = _COMPACT_INNER_CUTS if compact else _CUTS
         self._compressor = Compressor() if compact else None
         self._entries: list[Entry] = []
         self._size = 0
