@@ -9,7 +9,7 @@ import pytest
 
 from capsa.client.catalog.recorder import CatalogTransaction
 from capsa.client.gets.restore import Order, Restorer, selected
-from capsa.client.puts import file_writer, jobs
+from capsa.client.puts import backlog, jobs
 from capsa.client.puts.jobs import PutOptions
 from capsa.client.puts.sender import SENT_AT_ONCE, Sender
 from capsa.core.control.commands import Commit, Keep
@@ -48,7 +48,7 @@ def files(count, size, seed=""):
     ids=["few", "too many for one", "all"],
 )
 def test_few_changes_among_many_batches_share_a_head(changed, heads, monkeypatch):
-    for module in (jobs, file_writer):
+    for module in (jobs, backlog):
         monkeypatch.setattr(module, "BATCH_FILES", 10)
 
     async def work(client):
@@ -62,6 +62,21 @@ def test_few_changes_among_many_batches_share_a_head(changed, heads, monkeypatch
         assert sorted(one.key for one in stored) == sorted(now)
         assert sorted(int(one.key) for one in stored if not one.unchanged) == list(changed)
         assert {key: await client.get_key(key) for key in now} == now
+
+    among(["ann"], work)
+
+
+def test_a_changed_file_does_not_wait_for_the_end_of_a_long_run(monkeypatch):
+    for module in (jobs, backlog):
+        monkeypatch.setattr(module, "BATCH_FILES", 10)
+
+    async def work(client):
+        await client.put(now := files(100, 50), BACKUP)
+        told = []
+        async for stored in client.put_each(now | {"002": b"changed"}, BACKUP):
+            told.append(stored.key)
+            await asyncio.sleep(backlog.WAIT_SECONDS / 15)
+        assert 10 < told.index("002") < 40
 
     among(["ann"], work)
 
@@ -113,7 +128,7 @@ def test_a_put_goes_on_while_a_few_packs_travel_and_their_claims_wait(monkeypatc
     assert {count for kind, count in counts if kind is Commit} == {0}
 
 
-def test_a_restore_fetches_the_next_pack_ahead_but_none_for_files_that_are_there(tmp_path, monkeypatch):
+def test_a_restore_fetches_the_next_pack_ahead_unless_all_is_there(tmp_path, monkeypatch):
     monkeypatch.setattr("capsa.client.gets.restore.BUDGET", 256 * 1024)  # one file at a time
 
     async def work(client):

@@ -176,6 +176,7 @@ async def _pack_by_pack(
 
 
 def _pass_of(version: VersionEntry) -> Kind | None:
+    """Return the kind that a version is restored with; None for the metadata of a folder, which comes last."""
     return None if version.is_folder_metadata else version.kind
 
 
@@ -205,6 +206,7 @@ class Restorer:
         self._workers = workers
         self._source = blocks
         self._following: dict[BlockId, BlockId] = {}
+        self._ahead, self._has_ahead = BlockId(b""), asyncio.Event()
         self._blocks = PatientBlocks(LastingBlocks(blocks), patience=patience)
         self._reader = FileReader(self._blocks, workers=workers, shape=shape)
         self._tree, self._seen = TargetTree(order.target), TargetTree(order.target)
@@ -223,9 +225,10 @@ class Restorer:
         """
         try:
             async with flat_task_group() as group:
-                committing = group.create_task(self._committer.run())
+                helpers = [group.create_task(self._committer.run()), group.create_task(self._read_ahead())]
                 await self._restore_all(versions)
-                committing.cancel()
+                for helper in helpers:
+                    helper.cancel()
         finally:
             try:
                 await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.DISK, self._tree.close)))
@@ -314,12 +317,15 @@ class Restorer:
                 await self._limiter.enter(weight)
                 files.create_task(self._restore(version, place, there, weight, roots.get(version.root)))
                 if there in _TO_BE_FETCHED and (pack := self._following.pop(version.root, None)):
-                    files.create_task(self._read_ahead(pack))
+                    self._ahead = pack
+                    self._has_ahead.set()
 
-    async def _read_ahead(self, pack: BlockId) -> None:
-        """Have the next pack come while the files of this one are written; the link keeps it."""
-        with suppress(CapsaError):  # its files will report it
-            await self._source.fetch(pack)
+    async def _read_ahead(self) -> None:
+        """Have the next pack come while the files of this one are written; the link keeps it. Runs until cancelled."""
+        while await self._has_ahead.wait():
+            self._has_ahead.clear()
+            with suppress(CapsaError):  # its files will report it
+                await self._source.fetch(self._ahead)
 
     def _look_all(self, versions: Sequence[VersionEntry]) -> list[tuple[RestorePath, Look] | CapsaError]:
         found: list[tuple[RestorePath, Look] | CapsaError] = []

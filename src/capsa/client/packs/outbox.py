@@ -20,7 +20,8 @@ from capsa.core.files.packer import Pack, PackedTree, Packer, Piece
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
 
-_SENT_AT_ONCE: Final = 2
+_HANDED_AT_ONCE: Final = 2
+"""Packs on their way to the home. Its node has some more on their way to the holders."""
 _TAKEN_TOGETHER: Final = 4
 """Packs that the node has in memory to check or fetch them."""
 
@@ -34,7 +35,7 @@ class Outbox:
         self._index = index
         self._tasks = tasks
         self._spread = spread
-        self._slots = asyncio.Semaphore(_SENT_AT_ONCE)
+        self._slots = asyncio.Semaphore(_HANDED_AT_ONCE)
         self._sends: set[asyncio.Task[None]] = set()
         self._usable: dict[BlockId, bool] = {}
         self._first: dict[Pack, tuple[ClaimId, int]] = {}

@@ -22,12 +22,12 @@ from capsa.client.copies.counts import ask_copies
 from capsa.client.files.moves import Mover
 from capsa.client.link import HomeLink
 from capsa.client.packs.writer import PackWriter
+from capsa.client.puts.backlog import Backlog
 from capsa.client.puts.changes import ChangeDetector, FileStatus, What
 from capsa.client.puts.jobs import (
-    BATCH_BYTES,
-    BATCH_FILES,
     Batches,
     Job,
+    Planned,
     Preview,
     Progress,
     PutOptions,
@@ -45,14 +45,13 @@ from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.files.attributes import look_alike
 from capsa.core.files.pages import DEFAULT_SHAPE, MTIME_MAX_NS, MTIME_MIN_NS, Kind, Shape
 from capsa.errors import CapsaError, ChangedError, NoSpaceError
-from capsa.runtime import Clock, Entropy, Workers, flat_task_group
+from capsa.runtime import Clock, Entropy, Workers, flat_task_group, loop_time
 
 _PLAIN = PutOptions()
 _TRIES = 3
 _BLOCK_COST = 256
 """About the bytes that a block of its own takes beside a file's content."""
 
-_Planned: TypeAlias = tuple[Job, StoragePolicy]
 _Sent: TypeAlias = Sequence[Draft | Stored]
 """Files that were sent, to be recorded, and those that failed."""
 
@@ -119,8 +118,8 @@ class Files:
         """Store files; yield the outcome of each once it is durable and recorded.
 
         A file that fails yields its error and does not stop the rest; an error of the node or of the catalog ends all.
-        A repeat continues an interrupted put. `jobs` are read at most two batches ahead; a few changed files among
-        many wait for more, since each head costs pages, a short pack and several round trips.
+        A repeat continues an interrupted put. `jobs` are read at most two batches ahead. A few changed files among many
+        come later than their neighbours (`Backlog`).
         """
         if options.local_copy:
             return self._put(jobs, options, progress)
@@ -131,7 +130,7 @@ class Files:
         await self.catalog.release_stale()
         batches = Batches(jobs)
         begun, batch = _Begun(await self._detect(await batches.next(), options)), await batches.next()
-        waiting: list[_Planned] = []
+        backlog = Backlog()
         while begun.statuses:
             statuses, ahead = begun.statuses, None
             for stored in await self._store_metadata(statuses, options, progress):
@@ -144,12 +143,10 @@ class Files:
             other = {status.job.key for status in statuses if _looks_different(status)}
             await self._store_attributes(statuses, options)
             to_send = await self._to_send(statuses, options)
-            if len(waiting) + len(to_send) > BATCH_FILES:
-                for outcome in await self._send_and_store(waiting, options, progress):
+            if begun.sent is None:  # else the batch before took all that waited
+                for outcome in await self._send_and_store(backlog.take_unless_fitting(to_send), options, progress):
                     yield outcome
-            else:
-                to_send = [*waiting, *to_send]
-            waiting, to_send = (to_send, []) if begun.sent is None and _may_wait(to_send, batch) else ([], to_send)
+                to_send = backlog.take_due(to_send, batch, loop_time())
             if to_send:
                 described = await self._describe(unchanged)
             else:  # the catalog does not change, so the next batch can be compared with it already
@@ -228,7 +225,7 @@ class Files:
         copies = self._owner.copies if options.copies is None else options.copies
         return StoragePolicy(copies, max(0, options.retain_until - options.retain_slack))
 
-    async def _to_send(self, statuses: Sequence[FileStatus], options: PutOptions) -> list[_Planned]:
+    async def _to_send(self, statuses: Sequence[FileStatus], options: PutOptions) -> list[Planned]:
         wanted = self._wanted(options)
         sent = [
             status
@@ -238,7 +235,7 @@ class Files:
         ]
         return await self._with_policies(sent, options)
 
-    async def _with_policies(self, statuses: Sequence[FileStatus], options: PutOptions) -> list[_Planned]:
+    async def _with_policies(self, statuses: Sequence[FileStatus], options: PutOptions) -> list[Planned]:
         """Return how to keep each file. One that follows a private version is private, unless the options say no."""
         wanted = self._wanted(options)
         before = [status.version for status in statuses if status.version and options.private is None]
@@ -276,7 +273,7 @@ class Files:
         for one in stored.values():
             progress(one.size)
         left = await self._with_policies([status for status in changed if status.job.key not in stored], options)
-        return [*stored.values(), *(await self._send_and_store(left, options, progress) if left else ())]
+        return [*stored.values(), *await self._send_and_store(left, options, progress)]
 
     async def _store_attributes(self, statuses: Sequence[FileStatus], options: PutOptions) -> None:
         """Record the attributes of files in which nothing else differs; those of folders are always renewed."""
@@ -289,7 +286,7 @@ class Files:
         ]:
             await self.catalog.note(changed)
 
-    async def _send(self, jobs: Sequence[_Planned], options: PutOptions, progress: Progress) -> _Sent:
+    async def _send(self, jobs: Sequence[Planned], options: PutOptions, progress: Progress) -> _Sent:
         """Send files; once more if the home lost their blocks before they were claimed."""
         pack = self._packs.send if await self._packs_them([job for job, _ in jobs], options) else None
         try:
@@ -317,7 +314,7 @@ class Files:
 
     async def _store_and_begin(
         self,
-        jobs: Sequence[_Planned],
+        jobs: Sequence[Planned],
         sent: _Sent,
         batch: Sequence[Job],
         options: PutOptions,
@@ -340,14 +337,14 @@ class Files:
     async def _begin(self, batch: Sequence[Job], options: PutOptions, progress: Progress) -> _Begun:
         statuses = await self._detect(batch, options)
         to_send = await self._to_send(statuses, options)
-        are_many = 2 * len(to_send) > len(statuses)
+        are_many = 2 * len(to_send) > len(statuses)  # a few are left to the backlog
         return _Begun(statuses, await self._send(to_send, options, progress) if are_many else None)
 
-    async def _send_and_store(self, jobs: Sequence[_Planned], options: PutOptions, progress: Progress) -> list[Stored]:
-        return await self._store(jobs, await self._send(jobs, options, progress), options, progress)
+    async def _send_and_store(self, jobs: Sequence[Planned], options: PutOptions, progress: Progress) -> list[Stored]:
+        return await self._store(jobs, await self._send(jobs, options, progress), options, progress) if jobs else []
 
     async def _store(
-        self, jobs: Sequence[_Planned], sent: _Sent, options: PutOptions, progress: Progress
+        self, jobs: Sequence[Planned], sent: _Sent, options: PutOptions, progress: Progress
     ) -> list[Stored]:
         """Record what was sent; send it again if another command of this home gave up one of these puts meanwhile.
 
@@ -408,26 +405,20 @@ class Files:
     ) -> Stored:
         if isinstance(entered, CapsaError):
             return Stored(draft.key, error=entered)
+        before = draft.policy.follows
+        is_touched = draft.policy.new_metadata and before is not None and before.digest == draft.file.digest
         if entered.claim != draft.item.claim:  # another put of the same bytes was first
-            return replace((await self._describe([entered]))[0], metadata_changed=draft.policy.new_metadata)
+            return replace((await self._describe([entered]))[0], metadata_changed=is_touched)
         return replace(
             Stored.of(entered, durable, known_by, new_bytes=draft.new_bytes),
             redated=entered.mtime_ns in (MTIME_MIN_NS, MTIME_MAX_NS),
             growing=draft.file.growing,
-            metadata_changed=draft.policy.new_metadata,
+            metadata_changed=is_touched,
         )
 
 
-def _are_repeatable(jobs: Sequence[_Planned]) -> bool:
+def _are_repeatable(jobs: Sequence[Planned]) -> bool:
     return all(job.repeatable for job, _ in jobs)
-
-
-def _may_wait(jobs: Sequence[_Planned], batch: Sequence[Job]) -> bool:
-    """Whether files are few and small enough to be sent with those of the next batch, which has other keys."""
-    if not batch or 2 * len(jobs) > BATCH_FILES or not _are_repeatable(jobs):
-        return False
-    size = sum(BATCH_BYTES if job.size is None else job.size for job, _ in jobs)
-    return 8 * size < BATCH_BYTES and {job.key for job in batch}.isdisjoint(job.key for job, _ in jobs)
 
 
 def _is_packed(status: FileStatus) -> bool:

@@ -98,6 +98,9 @@ class StoragePolicy(Struct, frozen=True):
     new_metadata: bool = False
 
 
+Planned: TypeAlias = tuple[Job, StoragePolicy]
+
+
 class Stored(Struct, frozen=True):
     """The outcome for one file; `durable` and `wanted` copies include the home's, `error` is set if it failed.
 

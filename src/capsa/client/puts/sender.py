@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from capsa.client.catalog.writer import UNPLACED
 from capsa.client.link import HomeLink
-from capsa.client.puts.jobs import Job, Progress, PutOptions, StoragePolicy, Stored
+from capsa.client.puts.jobs import Planned, Progress, PutOptions, StoragePolicy, Stored
 from capsa.client.puts.journal import Journal, OpenPut
 from capsa.client.puts.sealer import Block, Chunk, FileSealer, SealedFile, SealOptions, seal_small
 from capsa.client.puts.shedder import Shedder
@@ -135,7 +135,7 @@ class Sender:
 
     async def send(
         self,
-        jobs: Sequence[tuple[Job, StoragePolicy]],
+        jobs: Sequence[Planned],
         options: PutOptions,
         progress: Progress,
         pack: PackSend | None = None,
@@ -174,7 +174,7 @@ class Sender:
             for job, _ in jobs
         ]
 
-    async def _open(self, jobs: Sequence[tuple[Job, StoragePolicy]], *, packed: bool) -> list[OpenPut]:
+    async def _open(self, jobs: Sequence[Planned], *, packed: bool) -> list[OpenPut]:
         opened: dict[str, OpenPut] = {}
         for private in (False, True):
             if some := [job for job, policy in jobs if policy.private is private]:

@@ -17,6 +17,7 @@ from capsa.runtime import TaskOwner, shielded
 from capsa.stores.base import BlockStore
 
 _BEHIND_MAX: Final = 4
+"""Packs on their way that no command waits for: they fill 100 Mbit/s for two thirds of a second."""
 
 
 class Arrivals(TaskOwner):
