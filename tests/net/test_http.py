@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -47,6 +48,19 @@ async def test_answers_may_end_at_any_time(check: TransportCheck, monkeypatch: p
     monkeypatch.setattr(http_accepted, "ANSWER_SECONDS", 0.001)
     monkeypatch.setattr(http_accepted, "RETURN_SECONDS", 0.1)
     await check(HttpTransport(), "http://127.0.0.1:0/capsa")
+
+
+def test_an_answer_and_the_end_wait_while_the_stream_is_clogged() -> None:
+    stream, visit = mock.Mock(), http_accepted.Visit(mock.Mock())
+    stream.write.return_value = False
+    visit.connected(stream)
+    request = b"POST / HTTP/1.1\r\nHost: node\r\n\r\n"
+    visit.write(b"data")
+    visit.get_buffer()[: len(request)] = request
+    visit.buffer_updated(len(request))  # it is refused, and the stream ends
+    assert (stream.write.call_count, stream.close.called) == (1, False)
+    visit.writable()
+    assert bytes(stream.write.call_args.args[0]).startswith(b"HTTP/1.1 404") and stream.close.called
 
 
 # --- who else may answer -------------------------------------------------------------------------

@@ -107,6 +107,8 @@ class MessageStream(ABC):
         self._chunked = False
         self._direct = False  # the buffer last given was that for the body
         self._held = False
+        self._unwritten = b""
+        self._closing = False
 
     # --- for the two sides -----------------------------------------------------------------------
 
@@ -130,7 +132,17 @@ class MessageStream(ABC):
         """Handle bytes that are no valid message."""
 
     def write(self, data: bytes) -> None:
-        self.clogged = not self._stream.write(memoryview(data))
+        """Write, or keep the bytes while the stream is clogged: the end of a message cannot wait for its turn."""
+        if self.clogged:
+            self._unwritten += data
+        else:
+            self.clogged = not self._stream.write(memoryview(data))
+
+    def close(self) -> None:
+        """End the stream in order, behind all that was written."""
+        self.over = self._closing = True
+        if not self._unwritten:
+            self._stream.close()
 
     def abort(self) -> None:
         self.over = True
@@ -181,7 +193,11 @@ class MessageStream(ABC):
         self.read_on()
 
     def writable(self) -> None:
-        self.clogged = False
+        data, self._unwritten, self.clogged = self._unwritten, b"", False
+        if data:
+            self.write(data)
+            if self._closing:
+                self._stream.close()
 
     def disconnected(self, error: Exception | None) -> None:
         if self._answers and self._next is _Part.BODY and self._left > _ENDLESS // 2 and error is None:

@@ -123,8 +123,7 @@ class Visit(MessageStream):
         """Go on with the next request, which may have come already."""
         self._connection = None
         if self._last:
-            self.over = True
-            self._stream.close()
+            self.close()
         elif not self.over:
             self._site.wait(self)
             if self._held:
@@ -134,8 +133,7 @@ class Visit(MessageStream):
     def _refuse(self) -> None:
         """Answer as a web server without such a page."""
         self.write(_NOT_FOUND)
-        self.over = True
-        self._stream.close()
+        self.close()
 
     # --- MessageStream ---------------------------------------------------------------------------
 
