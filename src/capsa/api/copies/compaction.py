@@ -40,6 +40,7 @@ class Compaction(Struct, frozen=True):
     """The owner's `packs`, their `size`, and how many bytes of that are `alive`: versions or snapshots need them.
 
     So many were `rewritten`, or would be. That `moved` bytes, and `freed` others in each copy, once the bin is emptied.
+    `pinned` bytes are unused, too, but lie beside versions that this computer may not move.
     """
 
     packs: int
@@ -48,6 +49,7 @@ class Compaction(Struct, frozen=True):
     rewritten: int = 0
     moved: int = 0
     freed: int = 0
+    pinned: int = 0
 
 
 async def preview_compaction(connection: HomeConnection, *, puts: bool = False) -> Compaction:
@@ -138,4 +140,5 @@ def _summary(survey: Survey, rewrites: list[Rewrite]) -> Compaction:
         rewritten=sum(len(one.packs) for one in rewrites),
         moved=sum(one.moved for one in rewrites),
         freed=sum(one.freed for one in rewrites),
+        pinned=sum(use.size - use.alive for use in survey.usage.packs.values() if use.pinned and use.is_sparse),
     )

@@ -39,6 +39,11 @@ class PackUse:
     def pieces(self) -> int:
         return len(self._offsets)
 
+    @property
+    def is_sparse(self) -> bool:
+        """Whether so little of it is needed that it should be rewritten."""
+        return 100 * self.alive < _ALIVE_PERCENT_MAX * self.size
+
     def add_piece(self, offset: int, stored: int) -> bool:
         """Count a piece, unless it was counted before; return whether it is new."""
         place = bisect_left(self._offsets, offset)
@@ -81,7 +86,7 @@ class PackUsage:
 
     def choose(self, moved_max: int, shape: Shape, pieces_max: float = inf) -> Rewrite:
         """Return the emptiest packs, as many as hold so many live bytes and pieces; none if that frees nothing."""
-        sparse = [one for one in self.packs.items() if 100 * one[1].alive < _ALIVE_PERCENT_MAX * one[1].size]
+        sparse = [one for one in self.packs.items() if one[1].is_sparse]
         chosen: dict[BlockId, PackUse] = {}
         moved, pieces, is_all = 0, 0, True
         for pack, use in sorted(sparse, key=lambda one: one[1].alive / one[1].size):

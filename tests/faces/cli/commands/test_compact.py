@@ -305,3 +305,13 @@ def test_compact_frees_nothing_that_costs_more_in_snapshots(ann):
     ann.backup()
     ann("rm", "--from-snapshots", *(f"docs/few/{number}" for number in range(2, 6)))
     assert ann("compact", "--dry-run").last["rewritten"] == ann("compact").last["rewritten"] == 0
+
+
+@pytest.mark.gate
+def test_compact_says_what_keeps_unused_bytes(ann):
+    leave_few(ann)
+    assert not ann("compact", "--dry-run").last["pinned"]
+    ann("share", "docs/many/0")
+    done = ann("compact")
+    assert done.last["pinned"] > 500 * KIB > done.last["freed"]
+    assert "lie beside files that stay in place" in " ".join(done.stderr.split())

@@ -24,6 +24,8 @@ EXAMPLES: Final = (
     ("capsa compact", "get it back now"),
     ("capsa compact --all", "also move what 'capsa put' stored: the caps of such files end"),
 )
+_PINNED_SHARE: Final = 20
+"""Bytes that cannot be freed are worth a word from one in so many on."""
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -44,6 +46,12 @@ async def main(options: Namespace, screen: Screen) -> None:
                 done = await compact(context, puts=options.all, progress=progress)
     screen.document(done)
     screen.result(_describe(done, dry_run=options.dry_run))
+    if _PINNED_SHARE * done.pinned > done.size:
+        puts = "" if options.all else ", stored by 'put' (see --all)"
+        screen.note(
+            f"{show_size(done.pinned)} are unused, but lie beside files that stay in place: these are shared, "
+            f"published, retained, offloaded{puts}, or from another of your computers (run 'capsa compact' there)."
+        )
 
 
 def _describe(done: Compaction, *, dry_run: bool) -> str:
@@ -53,4 +61,4 @@ def _describe(done: Compaction, *, dry_run: bool) -> str:
     packs, moved, freed = count_of(done.rewritten, "pack"), show_size(done.moved), show_size(done.freed)
     if dry_run:
         return f"{used} are in use. Moving {moved} out of {packs} would free {freed} in each copy."
-    return f"Moved {moved} out of {packs}. That frees {freed} in each copy, once these have left the bins."
+    return f"Moved {moved} out of {packs}. That frees {freed} in each copy, when its bin is emptied."
