@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, suppress
-from dataclasses import replace
 from types import TracebackType
 from typing import Self, Unpack
 
@@ -18,6 +16,7 @@ from capsa.api.health.status import Status, read_status, watch_events
 from capsa.api.health.verdict import Health, ask_health
 from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home
 from capsa.api.home.folder import home_folder
+from capsa.api.keystore.held import HeldKeys, Opening
 from capsa.api.keystore.kit import make_kit
 from capsa.api.keystore.unlock import Passphrase, are_lent, look_at_keys, stop_keeping, unlock_home, unlock_with
 from capsa.api.members import network
@@ -65,7 +64,7 @@ class OpenHome:
         self._root = home_folder(home)
         self._passphrase = passphrase
         self._unlock = unlock_with(passphrase)
-        self._unlocking = asyncio.Lock()
+        self._held: HeldKeys | None = None
         self._stack = AsyncExitStack()
         self._connection: HomeConnection | None = None
         self.on_incomplete = on_incomplete
@@ -79,7 +78,9 @@ class OpenHome:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self._connection = None
+        if self._held is not None:
+            self._held.drop()
+        self._connection = self._held = None
         await self._stack.__aexit__(kind, error, trace)
 
     @property
@@ -94,13 +95,14 @@ class OpenHome:
         return GapLog() if self._connection is None else self._connection.link.gaps
 
     async def _unlocked(self) -> HomeConnection:
-        async with self._unlocking:
-            connection, lent = self._open, are_lent(self._open.home, self._passphrase)
-            if connection.opened is None or lent:
-                keys = await self._unlock(connection.home, connection.link)
-                connection = replace(connection, opened=keys, pages={}, snapshots={})
-                self._connection = replace(connection, opened=None, pages={}, snapshots={}) if lent else connection
-            return connection
+        if self._held is None:
+            self._held = HeldKeys(self._open, self._open_keys)
+        return await self._held.connection()
+
+    async def _open_keys(self, connection: HomeConnection) -> Opening:
+        return Opening(
+            await self._unlock(connection.home, connection.link), are_lent(connection.home, self._passphrase)
+        )
 
     # --- the owner's keys
 

@@ -1,10 +1,10 @@
-"""Work through many items with bounded memory: in batches for one request each, or a few at a time."""
+"""Work through many items with bounded memory: in batches, a few at a time, or with one answer for many askers."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable
-from typing import Final, TypeVar
+from typing import Final, Generic, TypeVar
 
 from capsa.runtime import flat_task_group
 
@@ -37,3 +37,28 @@ async def map_concurrently(work: Callable[[T], Awaitable[R]], items: Iterable[T]
     async with flat_task_group() as group:
         tasks = [group.create_task(run(item)) for item in items]
     return [task.result() for task in tasks]
+
+
+class SharedAnswer(Generic[R]):
+    """Answers all who wait by one call of `find` that began after they asked: none gets an older answer."""
+
+    def __init__(self, find: Callable[[], Awaitable[R]]) -> None:
+        self._find = find
+        self._turn = asyncio.Lock()
+        self._begun = 0
+        self._waiting = 0
+        self._last: tuple[int, R] | None = None
+
+    async def __call__(self) -> R:
+        before = self._begun
+        self._waiting += 1
+        try:
+            async with self._turn:
+                if self._last is None or self._last[0] <= before:
+                    self._begun += 1
+                    self._last = self._begun, await self._find()
+                return self._last[1]
+        finally:
+            self._waiting -= 1
+            if not self._waiting:  # it may hold keys
+                self._last = None

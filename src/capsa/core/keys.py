@@ -65,6 +65,8 @@ class Label(StrEnum):
     # The sealing of the index of names, and the key and aad of its table's key (HKDF info, from the catalog key).
     SEAL_NAMES = "capsa/1 seal names"
     NAMES_TABLE = "capsa/1 names table"
+    # The key and aad of the records of unfinished uploads (HKDF info, from the catalog key).
+    UPLOAD_RECORD = "capsa/1 upload record"
     # The aad under which a passphrase's key seals the owner's entropy.
     KEYSTORE = "capsa/1 keystore"
     # Signatures; the kind of a signed value is the last word.

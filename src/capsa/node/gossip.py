@@ -38,6 +38,8 @@ _HEARING_ROUNDS = 64
 """Exchanges within which a member has told all: far more than the bounds of what is kept need."""
 _ASKED_AT_ONCE: Final = 64
 """Members whose lists are asked for at the same time."""
+_STREAM_SECONDS: Final = 0.5
+_STREAM_HEADS: Final = 16
 _INCARNATION = "incarnation"
 FANOUT: Final = 8
 """Nodes that are told news at once in a large network. All but one in e^8 hear it so, the others by exchanged lists."""
@@ -64,6 +66,8 @@ class Gossiper(Component):
         self._answered: dict[str, NodeId] = {}
         """The node that answered last at an address we were given."""
         self._heard_out: set[NodeId] = set()
+        self._streams: dict[NodeId, tuple[float, int]] = {}
+        """When each peer sent its last head, and how many came in a row."""
         self._caught_up = asyncio.Event()
 
     # --- called by the pool and by requests
@@ -82,10 +86,23 @@ class Gossiper(Component):
         Heads that this makes us forget are told to their owner's devices: maybe another copy of a home signed them.
         """
         learned = await self._members.absorb(sync)
-        self.pass_on(learned, session.peer.node)
+        if not self._is_in_stream(learned, session.peer.node):
+            self.pass_on(learned, session.peer.node)
         reply, owner = self._members.gossip.answer(sync), self._members.roster.owner_of(session.peer.node)
         doubtful = [head.signed for head in learned.doubtful if head.owner == owner and not head.grown]
         return replace(reply, heads=(*doubtful, *reply.heads)[:LIST_MAX]) if doubtful else reply
+
+    def _is_in_stream(self, learned: Learned, node: NodeId) -> bool:
+        """Whether news is only one more of many heads in a row that a node sends of its own.
+
+        It tells all its peers itself, and the next exchange of lists brings the newest to any other.
+        """
+        has_more = learned.statements or learned.records or learned.others
+        if has_more or [head.device for head in learned.heads] != [node]:
+            return False
+        last, count = self._streams.get(node, (0.0, 0))
+        self._streams[node] = _, count = loop_time(), count + 1 if loop_time() - last < _STREAM_SECONDS else 1
+        return count > _STREAM_HEADS
 
     def settled(self) -> bool:
         """Whether every known node is connected, or was tried in vain."""

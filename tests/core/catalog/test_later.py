@@ -12,10 +12,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from capsa.core.catalog.entries import NewerEntry, StoredEntry, VersionEntry, encode_entry, order_of, read_entry
+from capsa.core.catalog.live import Siblings
 from capsa.core.catalog.lookup import survey
 from capsa.core.catalog.pages import PAGE_SIZE_MAX, Leaf, Page, PageRef, parse_page, seal_page
 from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import Siblings, UnionCursor, look_up
+from capsa.core.catalog.view import UnionCursor, look_up
 from capsa.core.encoding import encode
 from capsa.core.encryption import SEAL_OVERHEAD, unseal
 from capsa.core.files.pages import Kind

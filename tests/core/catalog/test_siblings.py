@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from capsa.core.catalog.entries import Entry
-from capsa.core.catalog.view import Siblings
+from capsa.core.catalog.live import Siblings
 from tests.core.catalog.samples import DESKTOP, Shelf, removal, version
 from tests.variants import some
 

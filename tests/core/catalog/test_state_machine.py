@@ -19,9 +19,10 @@ from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, StoredEntry
 from capsa.core.catalog.entry_copy import next_share
 from capsa.core.catalog.folds import Fold, Folds
 from capsa.core.catalog.heads import Head, keep, make_head, newest, open_root
+from capsa.core.catalog.live import Siblings
 from capsa.core.catalog.pages import PageRef
 from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import Siblings, UnionCursor, look_up, look_up_all
+from capsa.core.catalog.view import UnionCursor, look_up, look_up_all
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from tests.core.catalog.samples import Shelf, version

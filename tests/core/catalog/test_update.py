@@ -128,8 +128,8 @@ def test_a_repeat_writes_nothing() -> None:
     shelf = Shelf()
     entries = [version(f"k{number}") for number in range(50)]
     first = shelf.insert(None, entries)
-    assert shelf.insert(first.root, reversed(entries)) == replace(first, pages=(), replaced=())
-    assert shelf.insert(first.root, []) == replace(first, pages=(), replaced=())
+    assert shelf.insert(first.root, reversed(entries)) == replace(first, pages=(), replaced=(), opened=())
+    assert shelf.insert(first.root, []) == replace(first, pages=(), replaced=(), opened=())
     assert shelf.insert(None, []) == Update(None, 0, (), ())
 
 

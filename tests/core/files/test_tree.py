@@ -148,11 +148,15 @@ def test_a_tree_higher_than_five_is_refused_while_it_is_built() -> None:
     assert builder.finish(METADATA, DIGEST)[0].height == 5
 
 
-def test_a_chunk_may_not_follow_a_short_one() -> None:
-    builder = TreeBuilder(SECRET, shape=SHAPE)
-    builder.add(_entry(0, 1000))
-    with pytest.raises(AssertionError):
-        builder.add(_entry(1, 24))
+def test_short_chunks_at_the_ends_of_parts_are_found_again():
+    lengths, builder = [1024, 1000, 1024, 1, 1024, 1024, 7, 24, 1024], TreeBuilder(SECRET, shape=SHAPE)
+    pages = [page for index, length in enumerate(lengths) for page in builder.add(_entry(index, length))]
+    root, rest = builder.finish(METADATA, DIGEST)
+    blocks = {page.id: page.block for page in pages + rest}
+    assert root.size == sum(lengths)
+    for index, length in enumerate(lengths):
+        [chunk], _ = _walk(root, blocks, sum(lengths[:index]), sum(lengths[: index + 1]))
+        assert chunk.entry == _entry(index, length)
 
 
 def test_a_page_in_the_wrong_place_is_refused() -> None:

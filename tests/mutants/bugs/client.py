@@ -77,11 +77,9 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/catalog/removal.py",
             """
-    until = max(entry.retain_until for entry in chosen)
+    check_unretained(view.key, chosen, now)
 """,
-            """
-    until = 0
-""",
+            "\n",
         ),
         needs=a_removal_of_what_is_retained,
     ),
@@ -118,7 +116,6 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/catalog/recorder.py",
             """
-        items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in pages]
         return min(await self.signer.commit_all(items))
 """,
             """

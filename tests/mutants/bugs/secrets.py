@@ -78,7 +78,7 @@ SECRETS: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/puts/sealer.py",
             """
-            plain[count:padded] = bytes(padded - count)
+    plain[count:padded] = bytes(padded - count)
 """,
             "\n",
         ),

@@ -327,7 +327,7 @@ class _Run:
     async def _make_way(self, key: str) -> None:
         """See to it that a snapshot shows a file that has become a folder, or a folder that has become a file."""
         async for views in abatched((await self._connection.contents()).scan_folder(key), LIST_MAX):
-            await self._look_for([view for view in views if view.versions])
+            await self._look_for([view for view in views if view.current])
         await self._show_all()
 
     async def _look_for(self, views: Sequence[KeyView]) -> None:

@@ -16,8 +16,8 @@ from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
 from capsa.client.catalog.versions import number_versions, version_id
 from capsa.client.copies.counts import ask_copies, each_copies
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.live import Siblings
 from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import Siblings, UnionCursor
 from capsa.core.files.names import Spellings, prefix_spellings, spellings
 from capsa.errors import UsageError
 
@@ -54,14 +54,13 @@ async def browse(connection: HomeConnection, prefix: str, *, delimiter: str, aft
     keys = KeyRange.under(begin)
     if after:
         is_folder = delimiter and after.endswith(delimiter)
-        keys = KeyRange(KeyRange.under(after).high or "", keys.high) if is_folder else keys.after(after)
-    cursor = UnionCursor(contents.roots.values(), keys)
+        beyond = max(keys.low, KeyRange.under(after).high or "")
+        keys = KeyRange(beyond, keys.high) if is_folder else keys.after(after)
+    cursor = contents.live(keys)
     versions: list[VersionEntry] = []
     folders: list[str] = []
     last = ""
     while (view := await contents.drive(cursor.next_key())) is not None:
-        if not view.versions:
-            continue
         if len(versions) + len(folders) == limit:
             break
         name, found, _ = view.key[len(begin) :].partition(delimiter) if delimiter else ("", "", "")
@@ -108,7 +107,7 @@ async def complete_key(root: Path, prefix: str, unlock: Unlock, limit: int) -> A
     home = Home.open(root)
     with closing(link_to_node(home)) as link:
         owner = Owner(await unlock(home, link), home.network, home.node, 0)
-        contents = await CurrentContents(link, owner, await ask_heads(link), {}).read()
+        contents = await CurrentContents(link, owner, await ask_heads(link)).read()
         names = Siblings(contents.roots.values(), prefix)
         for _ in range(limit):
             if (name := await contents.drive(names.next_name())) is None:

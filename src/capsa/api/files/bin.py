@@ -231,13 +231,12 @@ async def _find(contents: CurrentContents, keys: Sequence[str], version: str | N
 
 
 async def _find_under(connection: HomeConnection, contents: CurrentContents, key: str) -> AsyncIterator[list[_Found]]:
-    """Yield the newest removed version of each key of a folder that has no other now, in batches."""
-    removed = (
-        removed_of(view, contents)[0]
-        async for view in contents.scan_removed(key)
-        if not view.versions and (view.key == key or view.key.startswith(Selection(key).prefix))
-    )
-    async for batch in abatched(removed, RESTORED_MAX):
+    """Yield the hidden or else the newest removed version of each key of a folder that has no other now, in batches."""
+    views = (view async for view in contents.scan_folder(key) if view.hidden or (view.removed and not view.versions))
+    async for some in abatched(views, RESTORED_MAX):
+        if hidden := [view.hidden for view in some if view.hidden]:
+            yield [*hidden]
+        batch = [one for view in some if not view.hidden for one in removed_of(view, contents)[:1]]
         yield [
             SkippedFile(one.removed.version.key, one.state) if one.state is BinState.GONE else one.removed.version
             for one in await examine(connection.link, batch, now=connection.clock.now())

@@ -9,6 +9,7 @@ from msgspec.structs import asdict
 from capsa.api.catalog.lookup import refuse_caps
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import CopiedFile, stored_file_of
+from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import pick
 from capsa.client.catalog.writer import Expected
 from capsa.client.publications.publisher import read_publications
@@ -37,19 +38,9 @@ async def copy_or_move(
     version: str | None = None,
     expected: Expected | None = None,
 ) -> AsyncIterator[CopiedDetails]:
-    """Copy or move a file or a folder, and yield each file; a `target` that ends in a slash, or `.`, is a folder.
-
-    Both keys are looked up in all their spellings, so that two spellings of one name are one key.
-    """
-    if not source or not target:
-        raise UsageError("A key is empty.", "Name a file or a folder.")
-    refuse_caps(source, target)
+    """Copy or move a file or a folder, and yield each file; the keys are as `find_ends` takes them."""
     contents = await connection.contents()
-    found = await contents.spelling(Selection.spellings(source))
-    into = target.endswith(SEPARATOR) or not as_key(target)
-    key = await contents.spelling(Selection.spellings(target))
-    if into and found:
-        key = Selection(key).prefix + last_part(found)
+    found, key = await find_ends(contents, source, target)
     chosen = None if version is None else pick(await contents.look_up(found), version)
     route = Route(found, key, move, new_version, merge or new_version, chosen)
     route.check()
@@ -60,6 +51,20 @@ async def copy_or_move(
     async for moved in files.mover.carry(route, expected):
         file = stored_file_of(moved.stored)
         yield CopiedDetails(**asdict(file), source=moved.source, versions=moved.versions, away=moved.stored.away)
+
+
+async def find_ends(contents: Contents, source: str, target: str) -> tuple[str, str]:
+    """Return the key that is copied or moved, and its new one; a `target` that ends in a slash, or `.`, is a folder.
+
+    Both are looked up in all their spellings, so that two spellings of one name are one key.
+    """
+    if not source or not target:
+        raise UsageError("A key is empty.", "Name a file or a folder.")
+    refuse_caps(source, target)
+    found = await contents.spelling(Selection.spellings(source))
+    into = target.endswith(SEPARATOR) or not as_key(target)
+    key = await contents.spelling(Selection.spellings(target))
+    return found, Selection(key).prefix + last_part(found) if into and found else key
 
 
 async def _check_published(connection: HomeConnection, route: Route) -> None:

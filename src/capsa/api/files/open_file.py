@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+from collections.abc import AsyncGenerator
 from types import TracebackType
 from typing import Final, Self
 
@@ -27,6 +28,7 @@ class AsyncStoredFile:
         self._root = root
         self._room = room
         self._place = 0
+        self._end = root.size
         self._here = b""
         """Bytes that were fetched, which begin at `_start`."""
         self._start = 0
@@ -66,6 +68,13 @@ class AsyncStoredFile:
         self._place = base + offset
         return self._place
 
+    async def pieces(self, wanted: range, size_max: int) -> AsyncGenerator[memoryview, None]:
+        """Yield some of its bytes in pieces, and close it. Nothing behind them is fetched."""
+        async with self:
+            self._place, self._end = wanted.start, wanted.stop
+            while self._place < wanted.stop:
+                yield await self.read_some(min(wanted.stop - self._place, size_max))
+
     async def read(self, size: int = -1) -> bytes:
         """Return the next bytes, fewer than `size` only at the end; all that are left for -1."""
         stop = self.size if size < 0 else min(self._place + size, self.size)
@@ -86,6 +95,8 @@ class AsyncStoredFile:
 
     async def _piece(self) -> memoryview:
         """Return what is here from the place on, at least a byte; fetch it first if need be."""
+        if not self._root.entries:
+            return memoryview(self._root.inline)[self._place :]
         loop = asyncio.get_running_loop()
         self._busy = True
         try:
@@ -114,7 +125,7 @@ class AsyncStoredFile:
                 here = await task
             self._here, self._start = here, start
             end = start + len(here)
-            if goes_on and end < self.size:  # after a jump, the next read may be anywhere
+            if goes_on and end < self._end:  # after a jump, the next read may be anywhere
                 taken = self._room.take(self._step)
                 self._ahead = asyncio.create_task(self._fetch(end, taken)), taken
         return memoryview(self._here)[self._place - self._start :]
@@ -122,7 +133,7 @@ class AsyncStoredFile:
     async def _fetch(self, start: int, size: int) -> bytes:
         out = io.BytesIO()
         async with self._room.fetches:
-            await self._reader.read(self._root, out, start=start, stop=min(start + size, self.size))
+            await self._reader.read(self._root, out, start=start, stop=min(start + size, self._end))
         return out.getvalue()
 
     def _drop_idle(self, loop: asyncio.AbstractEventLoop) -> None:

@@ -17,6 +17,7 @@ from msgspec.structs import replace as replace_options
 
 from capsa.api.files.after_put import finish_put
 from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, PutRun, stored_or_raise
+from capsa.api.files.small_changes import write_small
 from capsa.api.files.sources import PutSources, is_folder, key_of, make_sources
 from capsa.api.files.stream_bridge import arriving
 from capsa.api.home.connection import HomeConnection
@@ -148,7 +149,10 @@ async def write(
     key, mtime_ns = check_new_key(key), _nanoseconds(modified)
     async with AsyncExitStack() as stack:
         if isinstance(data, bytes | bytearray | memoryview):
-            job = _job_of_bytes(key, bytes(data), mtime_ns)
+            if stored := await write_small(connection, key, data := bytes(data), put_options, mtime_ns, expected):
+                progress(stored.size)
+                return stored
+            job = _job_of_bytes(key, data, mtime_ns)
         elif isinstance(data, AsyncIterable):
             arrived, workers = await stack.enter_async_context(arriving(data))
             connection = replace(connection, workers=workers)

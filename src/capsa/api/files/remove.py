@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable, Sequence
 
 from capsa.api.catalog.lookup import find_keys, refuse_caps
+from capsa.api.files.small_changes import remove_plainly
 from capsa.api.home.connection import HomeConnection
 from capsa.api.results import FailedFile, RemovedFile, removal_result
 from capsa.api.snapshots.forget import ShownKeys, find_showing, take_out
@@ -105,6 +106,10 @@ async def remove(
 ) -> list[RemovedFile]:
     """Run a `Removal` of one key or prefix; raise the first error after the rest is done."""
     removal = Removal([key], version=version, recursive=recursive)
+    if version is None and not recursive:
+        [stored] = await find_keys(connection, [spellings(key)])
+        if removed := await remove_plainly(connection, stored, expected):
+            return [removed]
     results = [one async for one in removal.run(connection, expected=expected)]
     for result in results:
         if isinstance(result, FailedFile):

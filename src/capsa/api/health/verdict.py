@@ -20,6 +20,7 @@ from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
 from capsa.api.results import KeysState, moment_if
 from capsa.api.schedule.backups import refresh_backups
+from capsa.client.catalog.cache import CatalogCache
 from capsa.client.catalog.current import ask_heads, find_missing_roots
 from capsa.client.file_count import ask_summary, count_files
 from capsa.core.catalog.heads import Head
@@ -108,11 +109,15 @@ async def assess(connection: HomeConnection, patience: float | None = PATIENCE_S
 
     The catalog is read for `patience` seconds at most, and a large one is not counted, unless that is None.
     """
+    catalog = CatalogCache()
     if connection.opened is None:
         with suppress(HomeError, LockedError):
             keys = await unlock_with(only_unlocked)(connection.home, connection.link)
-            connection = replace(connection, opened=keys, pages={}, snapshots={})
-    return await _assess(connection, patience)
+            connection = replace(connection, opened=keys, catalog=catalog, snapshots={})
+    try:
+        return await _assess(connection, patience)
+    finally:
+        catalog.clear()
 
 
 async def _assess(connection: HomeConnection, patience: float | None) -> Assessment:

@@ -27,8 +27,8 @@ _NEGATIONS: Final = (NOWHERE, "no", "off", "false", "never", "nothing", "nowhere
 _PORT_LIKE: Final = 1000
 """From here on the last part of an IPv6 address may be a port that was put behind one."""
 HTTP_PORT: Final = 4748
+S3_PORT: Final = 4750
 OFF: Final = "off"
-HTTP_EXAMPLE: Final = f"Write it like 127.0.0.1:{HTTP_PORT}, or {OFF}."
 
 
 def listen_addresses(urls: Sequence[str], what: str) -> tuple[str, ...]:
@@ -141,13 +141,13 @@ class HttpAddress(Struct, frozen=True):
         return f"{'https' if self.tls else 'http'}://{f'[{host}]' if ':' in host else host}:{port}"
 
 
-def parse_http(text: str, what: str) -> HttpAddress | None:
+def parse_http(text: str, what: str, usual_port: int = HTTP_PORT) -> HttpAddress | None:
     """Return the address that an option or a setting gives, None for `off`; `what` names it in a `UsageError`.
 
     Beyond this computer, bytes must be encrypted: with `https://`, or by a web server in front, for which `http://` has
     to be written out.
     """
-    typed = text.strip()
+    typed, example = text.strip(), f"Write it like 127.0.0.1:{usual_port}, or {OFF}."
     if typed.lower() in (OFF, "none", "no"):
         return None
     bare = typed if "://" in typed else f"//{f'127.0.0.1:{typed}' if typed.isdecimal() else typed}"
@@ -155,15 +155,17 @@ def parse_http(text: str, what: str) -> HttpAddress | None:
         url = urlsplit(bare)
         host, port = url.hostname or "", url.port
     except ValueError:
-        raise UsageError(f"{what} {text} is not an address.", HTTP_EXAMPLE) from None
+        raise UsageError(f"{what} {text} is not an address.", example) from None
+    if host in ("on", "yes", "true") and port is None:
+        raise UsageError(f"{what} needs an address.", example)
     if url.scheme not in ("", "http", "https") or not host or url.path not in ("", "/") or url.query or url.username:
-        raise UsageError(f"{what} {text} is not an address.", HTTP_EXAMPLE)
+        raise UsageError(f"{what} {text} is not an address.", example)
     if not (url.scheme or _is_here(host)):
         raise UsageError(
             f"{what} {text} can be reached from other computers, and would not be encrypted.",
             f"Write https://{host} to encrypt with tls_certificate, or http://{host} if a web server in front does.",
         )
-    return HttpAddress(host, HTTP_PORT if port is None else port, url.scheme == "https")
+    return HttpAddress(host, usual_port if port is None else port, url.scheme == "https")
 
 
 def is_loopback(address: str) -> bool:
@@ -180,7 +182,7 @@ def _is_here(host: str) -> bool:
         return False
 
 
-def check_http(text: str, what: str) -> str:
+def check_http(text: str, what: str, usual_port: int = HTTP_PORT) -> str:
     """Return an address as it was given; `UsageError` as `parse_http`."""
-    parse_http(text, what)
+    parse_http(text, what, usual_port)
     return text.strip()

@@ -23,12 +23,13 @@ from capsa.api.home.running_node import (
     no_node,
 )
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
+from capsa.client.catalog.cache import CatalogCache
 from capsa.client.catalog.contents import Contents
-from capsa.client.catalog.current import CurrentContents, Owner, read_contents
+from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
+from capsa.client.catalog.spent import SpentIndex
 from capsa.client.link import PATIENCE_SECONDS, HomeLink
-from capsa.core.catalog.pages import Page
+from capsa.client.writes.queue import CommitQueue
 from capsa.core.control.commands import Greet, Greeted
-from capsa.core.ids import BlockId
 from capsa.core.keys import OwnerKeys
 from capsa.errors import HomeInUseError, UnknownKindError
 from capsa.net.session import Session
@@ -63,10 +64,10 @@ class HomeConnection:
     """Those of open files: `workers` may wait for one of them, as when it is stored under another key."""
     room: ReadAheadBudget = field(default_factory=ReadAheadBudget)
     """What open files may hold in memory."""
-    pages: dict[BlockId, Page] = field(default_factory=dict, repr=False)
-    """The last pages of the catalog that were read. They hold keys of files: drop them with those of the owner."""
+    catalog: CatalogCache = field(default_factory=CatalogCache, repr=False)
+    commits: CommitQueue = field(default_factory=CommitQueue, repr=False)
     snapshots: dict[frozenset[object], list[StoredSnapshot]] = field(default_factory=dict, repr=False)
-    """Those of the catalog that was read last, by the roots of its trees. They hold keys, too."""
+    """Those of the catalog that was read last, by the roots of its trees. They hold keys, as the `catalog` does."""
     view: Contents | None = field(default=None, repr=False)
     """The files to read in place of the current catalog: those of a snapshot, or of another member's folder."""
     covered: tuple[str, ...] = ()
@@ -84,7 +85,7 @@ class HomeConnection:
 
     async def contents(self) -> CurrentContents:
         """Read the catalog as it is now."""
-        return await read_contents(self.link, self.owner(), lasting=self.pages)
+        return await self.catalog.read(self.link, self.owner(), await ask_heads(self.link))
 
     async def roster(self) -> Roster:
         """Read who the members are. A node of capsa 0.1.0 cannot tell: then it is what the home's own papers say."""
@@ -103,7 +104,10 @@ class HomeConnection:
         """Return what puts files, and writes the catalog."""
         from capsa.client.puts.file_writer import Files  # here, since most commands only read
 
-        return Files(self.link, self.owner(), workers=self.workers, clock=self.clock, entropy=self.entropy, packs=True)
+        owner, pages = self.owner(), self.catalog.pages
+        return Files(
+            self.link, owner, workers=self.workers, clock=self.clock, entropy=self.entropy, packs=True, pages=pages
+        )
 
     def reader(self, *, listed: bool = False, workers: ThreadWorkers | None = None) -> FileReader:
         """Return what reads files by their caps. A missing block of a file that is `listed` in the catalog is lost."""
@@ -148,12 +152,17 @@ async def connect_home(
                 group.create_task(_serve_until(home, workers, done))
             session, facts = joined or await _join_patiently(home)
             link = link_to_node(home, session, patience=PATIENCE_SECONDS, on_lost=on_lost)
+            catalog, commits = CatalogCache(SpentIndex(home.root)), CommitQueue()
             try:
                 keys = None if unlock is None else await unlock(home, link)
                 facts = facts if lasting else await _settled(link, facts, settle)
                 with closing(ThreadWorkers()) as file_workers:
-                    yield HomeConnection(home, link, facts, workers, keys, file_workers=file_workers)
+                    yield HomeConnection(
+                        home, link, facts, workers, keys, file_workers=file_workers, catalog=catalog, commits=commits
+                    )
             finally:
+                await commits.close()
+                catalog.clear()
                 link.close()
                 done.set()
 

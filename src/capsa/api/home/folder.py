@@ -7,6 +7,8 @@
     papers           the statements and addresses that the home was made with
     store/           segments and index             lock, control.sock
     names/           the index of names: it may be deleted, as may pieces.db, the index of pieces in packs
+    spent            the index of catalog pages without files, which may be deleted, too
+    access.json      keys for programs; uploads/ has their unfinished uploads, s3.address where they find the node
     kept.json        when folders that the node keeps by itself were stored
     drill.json       what became of the last drills
     http.token       the secret of programs that use HTTP, and http.address, where the node answers
@@ -178,6 +180,10 @@ class Home(Struct, frozen=True):
     def secret(self) -> bytes:
         """The network secret, 32 bytes."""
         return _read_secret(self.root, "keys/network", 32)
+
+    @property
+    def keystore_file(self) -> Path:
+        return self.root / _KEYSTORE
 
     def keystore(self) -> Keystore:
         """The keystore, unopened; raises what `parse_keystore` raises."""

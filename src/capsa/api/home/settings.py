@@ -15,8 +15,8 @@ from typing import Any, Final
 from msgspec import Struct
 
 from capsa.api.home.addresses import (
-    HTTP_EXAMPLE,
     NOWHERE,
+    S3_PORT,
     advertised_addresses,
     check_http,
     listen_addresses,
@@ -113,6 +113,7 @@ ABOUT: Final = {
     "lan": ("whether to find members in the local network, and to be found there, without an address", "true"),
     "http": ('where this computer\'s programs and browsers find the node, or "off"', '"127.0.0.1:4748"'),
     "http_hosts": ("names of web servers that pass requests on to it, and encrypt them", '["files.example.net"]'),
+    "s3": ('where programs that speak S3 find the node, or "off"', '"127.0.0.1:4750"'),
     "log": ('how the log is written: "text", or "json" for programs', '"json"'),
     "log_file": ('file to write a log to, besides stderr; "none" means no file', '"/var/log/capsa.log"'),
     "log_size": ("size at which a new log file begins", '"10MB"'),
@@ -183,6 +184,7 @@ class HomeSettings(Struct, frozen=True):
     bin_days: int | None = None
     packs: str | None = None
     passphrase_file: str | None = None
+    s3: str | None = None
 
     @property
     def scheduled(self) -> tuple[FolderRule, ...]:
@@ -390,7 +392,8 @@ class _Setting(Struct, frozen=True):
             "limit_upload": self._rate_limit,
             "limit_download": self._rate_limit,
             "lan": lambda: self._expect(isinstance(value, bool), "is neither true nor false"),
-            "http": lambda: check_http(self._text(HTTP_EXAMPLE), f"http in {path}:"),
+            "http": lambda: check_http(self._text(), f"http in {path}:"),
+            "s3": lambda: check_http(self._text(), f"s3 in {path}:", S3_PORT),
             "http_hosts": self._hosts,
             "log": lambda: self._expect(value in LOG_FORMATS, f"is neither {' nor '.join(LOG_FORMATS)}"),
             "log_file": lambda: "" if value in (NOWHERE, "") else self._file(),
@@ -421,9 +424,9 @@ class _Setting(Struct, frozen=True):
             return "yes" if self.value else "no"
         return self._expect(self.value in ("auto", "yes", "no"), "is none of auto, yes and no")
 
-    def _text(self, hint: str = "") -> str:
+    def _text(self) -> str:
         if not isinstance(self.value, str):
-            raise self._error("is not text.", hint)
+            raise self._error("is not text.")
         return self.value
 
     def _addresses(self, check: Callable[[list[str], str], tuple[str, ...]]) -> tuple[str, ...]:

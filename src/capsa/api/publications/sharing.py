@@ -9,6 +9,7 @@ from msgspec import Struct
 from capsa.api.catalog.lookup import find_view
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.create import share_folder
+from capsa.client.catalog.versions import pick
 from capsa.client.publications.reader import open_shared
 from capsa.core.files.caps import Cap, format_cap
 from capsa.core.files.names import Spellings
@@ -40,7 +41,7 @@ async def share(
             return SharedKey(key, await share_folder(connection, key, at), folder=True)
         kind = Kind.FOLDER
     else:
-        version = (await find_view(contents, (key,))).versions[0]
+        version = pick(await find_view(contents, (key,)), None)
         if (kind := version.kind) is Kind.FILE:
             if version.packing:
                 version = await connection.files().catalog.pin(version)

@@ -131,7 +131,7 @@ async def find_showing(connection: HomeConnection, ranges: Sequence[KeyRange]) -
     for snapshot in snapshots:
         contents = open_snapshot(connection.link, snapshot, pages)
         for keys in ranges:
-            if await contents.views(keys, 1):
+            if await contents.kept(keys, 1):
                 (found.own if snapshot.device in (connection.home.node, *revoked) else found.others).append(snapshot)
                 break
     return found

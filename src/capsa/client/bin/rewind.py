@@ -109,7 +109,7 @@ async def _look_up(files: Files, views: Sequence[KeyView]) -> dict[str, KeyView]
 
 
 def _current(view: KeyView) -> Sequence[VersionEntry]:
-    return view.versions[:1]
+    return () if view.current is None else (view.current,)
 
 
 def _metadata(view: KeyView) -> Sequence[VersionEntry]:

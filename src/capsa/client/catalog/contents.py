@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from typing import Final, TypeVar
 
 from capsa.client.link import HomeLink
+from capsa.core.catalog.live import LiveCursor
 from capsa.core.catalog.lookup import KeyStatus, survey
 from capsa.core.catalog.pages import Inner, Page, PageRef, Steps, open_page
 from capsa.core.catalog.scan import KeyRange
@@ -18,12 +20,39 @@ from capsa.errors import NotFoundError, UnreachableError
 
 PAGES_CACHED_MAX: Final = 128
 """In memory, a page takes up to ten times its encoded 64 KiB."""
-PAGES_LASTING_MAX: Final = 16
-"""Pages that a program keeps between its looks at the catalog: so many hold some thousand files."""
+ITEMS_LASTING_MAX: Final = 40_000
+"""Entries in the pages that a program keeps between its looks at the catalog: about 20 MB."""
 
 _READ_AHEAD: Final = 64
 
 T = TypeVar("T")
+
+
+class LastingPages:
+    """The pages that were used last. They hold keys of files: drop them with those of the owner."""
+
+    def __init__(self) -> None:
+        self._pages: OrderedDict[BlockId, Page] = OrderedDict()
+        self._items = 0
+
+    def get(self, block: BlockId) -> Page | None:
+        """Return a page if it is here."""
+        if (page := self._pages.get(block)) is not None:
+            self._pages.move_to_end(block)
+        return page
+
+    def add(self, block: BlockId, page: Page) -> None:
+        """Keep a page, in place of those that were not used for longest."""
+        self.drop(block)
+        self._pages[block] = page
+        self._items += len(page.items)
+        while self._items > ITEMS_LASTING_MAX:
+            self.drop(next(iter(self._pages)))
+
+    def drop(self, block: BlockId) -> None:
+        """Forget a page, if it is here."""
+        if (page := self._pages.pop(block, None)) is not None:
+            self._items -= len(page.items)
 
 
 class Contents:
@@ -34,22 +63,24 @@ class Contents:
         link: HomeLink,
         roots: Mapping[NodeId, PageRef | None],
         pages: dict[BlockId, Page] | None = None,
-        lasting: dict[BlockId, Page] | None = None,
+        lasting: LastingPages | None = None,
         made: Mapping[BlockId, bytes] | None = None,
     ) -> None:
         """Read the trees that begin at `roots`, by the devices that wrote them. Blocks in `made` are stored nowhere.
 
-        `lasting` are the last few pages that were read for earlier contents, and those that are read from now on.
+        `lasting` pages outlive these contents, and are used in place of `pages`.
         """
         self._link = link
         self._pages = {} if pages is None else pages
-        self._lasting = {} if lasting is None else lasting
+        self._lasting = lasting
         self._made = made or {}
         self._row: Inner | None = None
         """The parent of the leaves that were used last."""
         self._in_a_row: BlockId | None = None
         self._ahead: dict[BlockId, memoryview] = {}
         self.roots = dict(roots)
+        self.spent: set[BlockId] | None = None
+        """The pages that listings skip, if these are known (`capsa.core.catalog.live`)."""
 
     async def drive(self, steps: Steps[T]) -> T:
         """Run a generator of `capsa.core.catalog`, and fetch the pages that it asks for."""
@@ -64,16 +95,21 @@ class Contents:
     async def _page(self, ref: PageRef) -> Page:
         if ref.id in self._link.gaps.pruned:
             return self._link.gaps.pruned[ref.id]
-        if ref.id not in self._pages:
-            page = self._lasting.pop(ref.id, None)
-            if page is None:
-                page = self._opened(open_page(ref, self._made.get(ref.id) or await self._read(ref.id)))
-            _remember(self._lasting, ref.id, page, PAGES_LASTING_MAX)
-            _remember(self._pages, ref.id, page, PAGES_CACHED_MAX)
-        page = self._pages[ref.id]
+        page = self._pages.get(ref.id) if self._lasting is None else self._lasting.get(ref.id)
+        if page is None:
+            page = self._opened(open_page(ref, self._made.get(ref.id) or await self._read(ref.id)))
+            self._remember(ref.id, page)
         if isinstance(page, Inner) and page.height == 1:
             self._row = page
         return page
+
+    def _remember(self, block: BlockId, page: Page) -> None:
+        if self._lasting is not None:
+            self._lasting.add(block, page)
+            return
+        while len(self._pages) >= PAGES_CACHED_MAX:
+            del self._pages[next(iter(self._pages))]
+        self._pages[block] = page
 
     async def _read(self, block: BlockId) -> memoryview:
         """Return a page's block. Compact leaves are small: those that are read in a row come many at a time."""
@@ -142,8 +178,16 @@ class Contents:
         """Return all that is known of each key, in one walk."""
         return await self.drive(look_up_all(self.roots.values(), keys))
 
+    def live(self, keys: KeyRange) -> LiveCursor:
+        """Return a cursor over the keys in a range that have a current version."""
+        return LiveCursor(self.roots.values(), keys, self.spent)
+
     async def views(self, keys: KeyRange, limit: int) -> list[KeyView]:
-        """Return up to `limit` of the keys in a range that have a version, in order."""
+        """Return up to `limit` of the keys in a range that have a current version, in order."""
+        return await self.drive(self.live(keys).next_keys(limit))
+
+    async def kept(self, keys: KeyRange, limit: int) -> list[KeyView]:
+        """Return the same with hidden keys: all that have a version."""
         cursor = UnionCursor(self.roots.values(), keys)
         found: list[KeyView] = []
         while len(found) < limit and (view := await self.drive(cursor.next_key())) is not None:
@@ -152,10 +196,10 @@ class Contents:
         return found
 
     async def scan(self, prefix: str = "") -> AsyncIterator[KeyView]:
-        """Yield the keys that begin with `prefix` and have a version, in order."""
-        async for view in self.scan_all(prefix):
-            if view.versions:
-                yield view
+        """Yield the keys that begin with `prefix` and have a current version, in order."""
+        cursor = self.live(KeyRange.under(prefix))
+        while (view := await self.drive(cursor.next_key())) is not None:
+            yield view
 
     async def scan_all(self, prefix: str = "", after: str = "") -> AsyncIterator[KeyView]:
         """Yield all keys that begin with `prefix`, in order, including removed ones; those behind `after` if given."""
@@ -180,9 +224,3 @@ class Contents:
     async def survey(self, keys: Iterable[str]) -> dict[str, KeyStatus]:
         """Return the status of each key, in one walk."""
         return await self.drive(survey(self.roots.values(), keys))
-
-
-def _remember(pages: dict[BlockId, Page], block: BlockId, page: Page, most: int) -> None:
-    while len(pages) >= most:
-        del pages[next(iter(pages))]
-    pages[block] = page

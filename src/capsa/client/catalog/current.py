@@ -15,7 +15,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import Contents, LastingPages
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
 from capsa.core.catalog.branches import lacks
@@ -61,8 +61,7 @@ class CurrentContents(Contents):
         link: HomeLink,
         owner: Owner,
         heads: Iterable[bytes],
-        pages: dict[BlockId, Page],
-        lasting: dict[BlockId, Page] | None = None,
+        lasting: LastingPages | None = None,
     ) -> None:
         """Read these heads; pages are cached as for `Contents`."""
         self.copies = owner.copies
@@ -72,7 +71,7 @@ class CurrentContents(Contents):
         newest_heads = newest(head for head in self.heads if head.owner == owner.keys.owner)
         self.newest = {device: head for (_, device), head in newest_heads.items()}
         super().__init__(
-            link, {device: open_root(head, owner.keys) for device, head in self.newest.items()}, pages, lasting
+            link, {device: open_root(head, owner.keys) for device, head in self.newest.items()}, lasting=lasting
         )
         self.entries = sum(head.entries for head in self.newest.values())
         self.lamport = max((head.lamport for head in self.newest.values()), default=0)
@@ -91,6 +90,16 @@ class CurrentContents(Contents):
     def all_heads(self) -> list[Head]:
         """Return the newest heads, then the others."""
         return [*self.newest.values(), *self.branches]
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether it is the newest tree of each device and nothing else, with all pages."""
+        return not (self.branches or self.partial or self.gaps or self.awaited)
+
+    def is_doubted(self) -> bool:
+        """Whether it is time to look again if all pages of the other devices are at home."""
+        others = {root.id for device, root in self.roots.items() if root and device != self.owner.device}
+        return bool(others and self._link.gaps.unchecked(others, asyncio.get_running_loop().time()))
 
     def root_of(self, head: Head) -> PageRef | None:
         """Return where the catalog of one of these heads begins."""
@@ -249,12 +258,6 @@ async def find_missing_roots(link: HomeLink, network: NetworkId, home: NodeId) -
                 link.gaps.note(Gap(device, reply.name))
 
 
-async def read_contents(
-    link: HomeLink,
-    owner: Owner,
-    pages: dict[BlockId, Page] | None = None,
-    lasting: dict[BlockId, Page] | None = None,
-) -> CurrentContents:
-    """Return the catalog as it is now; `pages` is the cache to use, `lasting` as for `Contents`."""
-    contents = CurrentContents(link, owner, await ask_heads(link), {} if pages is None else pages, lasting)
-    return await contents.read()
+async def read_contents(link: HomeLink, owner: Owner, lasting: LastingPages | None = None) -> CurrentContents:
+    """Return the catalog as it is now; `lasting` is the cache to use."""
+    return await CurrentContents(link, owner, await ask_heads(link), lasting).read()

@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final, Protocol, TypeVar
 
 from msgspec import Struct
 
 from capsa.client.catalog import forks
+from capsa.client.catalog.contents import LastingPages
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read_contents
 from capsa.client.catalog.folds import TakenOver, fewer, take_over
 from capsa.client.catalog.salvage import Salvage
@@ -23,7 +24,7 @@ from capsa.core.catalog.entries import Dot, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.folds import FOLDS_MAX, Fold, seen_by
 from capsa.core.catalog.heads import Head, make_head
 from capsa.core.catalog.notes import is_note
-from capsa.core.catalog.pages import NewPage, Page
+from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.update import Update, insert
 from capsa.core.claims import RELEASE_CLAIMS_MAX, ClaimItem, make_release, page_claim
 from capsa.core.control.commands import (
@@ -40,7 +41,7 @@ from capsa.core.control.commands import (
 )
 from capsa.core.control.packs import Forms
 from capsa.core.copies.redundancy import Redundancy
-from capsa.core.ids import CLAIM_ID_SIZE, BlockId, ClaimId, NodeId
+from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
 from capsa.core.keys import ENTROPY_SIZE
 from capsa.errors import IntegrityError, LostConnectionError, NoSpaceError, UnknownKindError
 from capsa.net.session import Session
@@ -49,6 +50,8 @@ from capsa.runtime import Clock, Entropy
 RELEASED_MAX: Final = RELEASES_MAX * RELEASE_CLAIMS_MAX
 """Claims released with one head."""
 _TRIES: Final = 3
+_WAITING_PAGES: Final = 64
+"""Replaced pages that one head after the other may leave for a later one to release."""
 
 T = TypeVar("T")
 
@@ -70,20 +73,36 @@ class HeadSpread(Struct, frozen=True):
     withheld: bool
 
 
+class Cargo(Protocol):
+    """Small files that go with the pages of their head, in one message and one claim part."""
+
+    async def send(self, blocks: Sequence[Block], items: Sequence[ClaimItem]) -> list[int]:
+        """Store them with these pages; return the durable copies of each page, or raise."""
+        ...
+
+
 class Recorder:
     """Writes the owner's catalog from this home, one transaction at a time."""
 
     def __init__(
-        self, link: HomeLink, owner: Owner, signer: Signer, *, clock: Clock, entropy: Entropy, packs: bool = False
+        self,
+        link: HomeLink,
+        owner: Owner,
+        signer: Signer,
+        *,
+        clock: Clock,
+        entropy: Entropy,
+        packs: bool = False,
+        pages: LastingPages | None = None,
     ) -> None:
-        """Without `packs`, only forms are written that every capsa reads."""
+        """Without `packs`, only forms are written that every capsa reads. `pages` may be shared with readers."""
         self._forms = None if packs else Forms()
         self.link = link
         self.owner = owner
         self.signer = signer
         self.clock = clock
         self._entropy = entropy
-        self._pages: dict[BlockId, Page] = {}
+        self._pages = pages or LastingPages()
 
     async def contents(self) -> CurrentContents:
         """Return the catalog as it is now."""
@@ -147,15 +166,26 @@ class Recorder:
         device, statements = new_chain(self.owner.keys, self.owner.network, seed, created)
         await self.link.ask_on(session, ChangeChain(device, statements), Done)
 
-    async def store_pages(self, pages: Sequence[NewPage], *, may_use_reserve: bool = True) -> int:
+    async def store_pages(
+        self, pages: Sequence[NewPage], *, may_use_reserve: bool = True, cargo: Cargo | None = None
+    ) -> int:
         """Store pages, each under its own claim; return the durable copies of the worst one, including the home's."""
         copies = self.owner.copies
         if not pages:  # as when what is taken over was there already
             return Redundancy(copies).wanted
         blocks = [Block(page.id, memoryview(page.block)) for page in pages]
-        await keep_small(self.link, pages[0].claim, copies, blocks, record=may_use_reserve)
         items = [ClaimItem(page.claim, copies, 0, (page.id,), (len(page.block),)) for page in pages]
+        if cargo is not None:
+            return min(await cargo.send(blocks, items))
+        await keep_small(self.link, pages[0].claim, copies, blocks, record=may_use_reserve)
         return min(await self.signer.commit_all(items))
+
+    def follow(self, update: Update) -> None:
+        """Keep the pages of a new tree in place of the old ones: the next transaction begins with them."""
+        for old in update.replaced:
+            self._pages.drop(old.id)
+        for new, page in zip(update.pages, update.opened, strict=True):
+            self._pages.add(new.id, page)
 
     async def release(self, claims: Sequence[ClaimId]) -> None:
         """Release claims that no catalog names."""
@@ -216,14 +246,18 @@ class CatalogTransaction:
         *,
         ended: Sequence[ClaimId] = (),
         superseded: Sequence[Replaced] = (),
+        retired: Sequence[Replaced] = (),
         renewing: bool = False,
+        cargo: Cargo | None = None,
+        more_follow: bool = False,
     ) -> HeadSpread:
         """Add at least one entry and publish the new head; the claims of its versions count as recorded.
 
         `ended` are claims of removed versions, at most `RELEASED_MAX` with one for each replaced page: they are
         released as soon as another node has the tree. `superseded` are claims of the same bytes as new ones: they are
-        released at once if all pages have their copies, else once the new claims have theirs. Replaced pages are
-        released at once, too, or kept until a later head for as long as somebody may need them.
+        released at once if all pages have their copies, else once the new claims have theirs, as `retired` ones always
+        are. Replaced pages are released at once, too, or kept until a later head for as long as somebody may need them;
+        if `more_follow`, until they are worth a release.
 
         Some entries of the owner's silent devices are merged with the new ones (`capsa.client.catalog.folds`).
 
@@ -233,8 +267,10 @@ class CatalogTransaction:
         removes = any(isinstance(entry, RemovalEntry) and not is_note(entry) for entry in entries)
         if not renewing and (ended or superseded or removes):
             self.before.check_whole("Nothing can be removed now")
+        # Before the head: if that fails, the node finds these claims in the catalog, and keeps them.
+        await self._recorder.retire(retired)
         shares = await take_over(self.before, self._taken, self.chain, self._recorder.clock.now())
-        return await self._publish(entries, shares, ended, superseded)
+        return await self._publish(entries, shares, ended, superseded, cargo=cargo, more_follow=more_follow)
 
     async def join_branches(self, ended: Sequence[bytes]) -> bool:
         """Copy entries from a branch of a forked catalog; close the `ended` chains when nothing of them remains.
@@ -264,20 +300,24 @@ class CatalogTransaction:
         superseded: Sequence[Replaced] = (),
         *,
         may_use_reserve: bool = True,
+        cargo: Cargo | None = None,
+        more_follow: bool = False,
     ) -> HeadSpread:
         recorder, owner = self._recorder, self._recorder.owner
         update, folds = await self._insert(entries, shares)
         folds = [*folds, *forks.settled(self.before, self.chain)][:FOLDS_MAX]
-        copies = await self._recorder.store_pages(update.pages, may_use_reserve=may_use_reserve)
+        copies = await self._recorder.store_pages(update.pages, may_use_reserve=may_use_reserve, cargo=cargo)
         complete = copies > owner.copies and self._builds_on_complete
         claims = list(ended)
-        replaced = [page.claim for page in update.replaced]
         if complete:  # else others may fall back to an earlier head
-            claims += [*(one.claim for one in superseded), *replaced]
-            replaced = []
+            claims += [one.claim for one in superseded]
         else:
             await recorder.retire(superseded)
-        claims += [ClaimId(claim) for claim in self._taken.due[: RELEASED_MAX - len(claims)]]
+        replaced = [page.claim for page in update.replaced]
+        if claims or not (more_follow and self._can_wait(replaced)):
+            if complete:
+                claims, replaced = [*claims, *replaced], []
+            claims += [ClaimId(claim) for claim in self._taken.due[: RELEASED_MAX - len(claims)]]
         head = self._next_head(update)
         publish = PublishHead(
             head.signed,
@@ -292,8 +332,13 @@ class CatalogTransaction:
         # the older one, and its entries would be reported as stored, but be in no catalog.
         published = await recorder.link.ask_on(self._session, publish, HeadPublished)
         recorder.link.on_recorded(owner.keys)
+        recorder.follow(update)
         known = 1 + published.members
         return HeadSpread(known if complete else min(copies, known), published.withheld)
+
+    def _can_wait(self, replaced: Sequence[ClaimId]) -> bool:
+        """Whether the node would remember these pages, and they are too few for a release of their own."""
+        return self._taken.keeps_replaced and len(replaced) + len(self._taken.due) < _WAITING_PAGES
 
     async def _insert(self, entries: Sequence[Entry], shares: Sequence[TakenOver]) -> tuple[Update, list[Fold]]:
         """Return the new tree, and what it merges from other devices."""

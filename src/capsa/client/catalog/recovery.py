@@ -6,11 +6,11 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.client.catalog.contents import LastingPages
 from capsa.client.catalog.current import CurrentContents, Owner
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
-from capsa.core.catalog.pages import Page
 from capsa.core.control.catalog import Gather, Gathered, HearAll, HeardAll
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.messages import LIST_MAX
@@ -50,7 +50,7 @@ async def recover(link: HomeLink, owner: Owner) -> Recovered:
     while last:
         more = await link.ask(HearAll(last), HeardAll)
         lines, last = lines + list(more.heads), more.last
-    pages: dict[BlockId, Page] = {}
+    pages = LastingPages()
     heads = [Head.parse(line.newest, owner.network) for line in lines]
     lost = [head for head in heads if head.device == owner.device and not await _can_read(link, owner, head, pages)]
     contents = await CurrentContents(link, owner, [head.signed for head in heads if head not in lost], pages).read()
@@ -69,7 +69,7 @@ async def recover(link: HomeLink, owner: Owner) -> Recovered:
     )
 
 
-async def _can_read(link: HomeLink, owner: Owner, head: Head, pages: dict[BlockId, Page]) -> bool:
+async def _can_read(link: HomeLink, owner: Owner, head: Head, pages: LastingPages) -> bool:
     """Whether all pages of a catalog are available."""
     try:
         await _count_keys(CurrentContents(link, owner, [head.signed], pages))

@@ -20,14 +20,14 @@ from capsa.client.catalog.writer import Expected
 from capsa.client.puts.journal import Journal
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import REMOVES_MAX, Entry, RemovalEntry, VersionEntry
+from capsa.core.catalog.histories import Layer, check_unretained
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import SEPARATOR, nothing_under
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.core.text.times import rfc3339
-from capsa.errors import CapsaError, NotFoundError, RefusedError, SurpriseError
+from capsa.errors import CapsaError, NotFoundError, SurpriseError
 
 KEYS_MAX: Final = 4096
 """Keys that are removed together: one head, one set of catalog pages."""
@@ -172,7 +172,7 @@ class _Run:
             if not room:
                 break
             try:
-                held = version_id(view.versions[0]) if view.versions else None
+                held = None if view.current is None else version_id(view.current)
                 if self._expected is not None and not self._expected(held):
                     raise SurpriseError(view.key)
                 wanted = self._version[view.key] if isinstance(self._version, Mapping) else self._version
@@ -182,7 +182,8 @@ class _Run:
                 continue
             share = _Share(view.key, chosen[-room:], len(chosen) <= room)
             fresh.append(share)
-            entries += removal_entries(transaction, len(entries), share.key, share.versions)
+            markers = view.markers if len(share.versions) == len(view.versions) else ()
+            entries += removal_entries(transaction, len(entries), share.key, (*share.versions, *markers))
             ended += [entry.claim for entry in share.versions]
             if len(share.versions) == len(view.versions):
                 emptied.add(view.key)
@@ -216,7 +217,7 @@ class _Run:
 
 
 def removal_entries(
-    transaction: CatalogTransaction, index: int, key: str, versions: Sequence[VersionEntry]
+    transaction: CatalogTransaction, index: int, key: str, versions: Sequence[Layer]
 ) -> list[RemovalEntry]:
     """Return the entries that remove versions of a key; `index` counts the entries before them."""
     dots = sorted(entry.dot for entry in versions)
@@ -231,9 +232,7 @@ async def _choose(contents: Contents, view: KeyView, wanted: str | None, now: fl
     if not view.versions:
         raise await _nothing(contents, view.key)
     chosen = view.versions if wanted is None else (pick(view, wanted),)
-    until = max(entry.retain_until for entry in chosen)
-    if until > now:
-        raise RefusedError(f"{view.key} is retained until {rfc3339(until)}.", "Remove it after that time.")
+    check_unretained(view.key, chosen, now)
     return chosen
 
 
@@ -249,4 +248,4 @@ async def _of_keys(contents: Contents, *, keys: Sequence[str]) -> list[KeyView]:
 
 
 async def _in_range(contents: Contents, *, keys: KeyRange) -> list[KeyView]:
-    return await contents.views(keys, KEYS_MAX)
+    return await contents.kept(keys, KEYS_MAX)

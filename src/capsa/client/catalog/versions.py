@@ -64,7 +64,7 @@ def pick(view: KeyView, wanted: str | None) -> VersionEntry:
     """
     if wanted is None:
         if view.current is None:
-            raise nothing_under(view.key)
+            raise _hidden(view) if view.versions else nothing_under(view.key)
         return view.current
     named = _named(view, wanted, _history(view))
     present = [entry for entry in named if entry in view.versions]
@@ -75,11 +75,13 @@ def pick(view: KeyView, wanted: str | None) -> VersionEntry:
 
 
 def pick_removed(view: KeyView, wanted: str | None) -> VersionEntry:
-    """Return the removed version that `wanted` names, as in `pick`; None: the newest of the removed ones.
+    """Return the removed version that `wanted` names, as in `pick`; None: the hidden one, else the newest.
 
     Raises `NotFoundError` if it does not exist, or was not removed, and `UsageError` if `wanted` is neither number nor
     id.
     """
+    if wanted is None and view.hidden:
+        return view.hidden
     if not view.removed:
         what = "is stored, and not in the bin" if view.versions else "was never stored, or this home does not know it"
         raise NotFoundError(f"{view.key} {what}.", _SEE_BIN)
@@ -138,3 +140,8 @@ def _is_named(entry: VersionEntry, place: int, wanted: str) -> bool:
 
 def _history(view: KeyView) -> str:
     return f"'capsa history {view.key}'"
+
+
+def _hidden(view: KeyView) -> NotFoundError:
+    hint = f"'capsa bin restore {view.key}' brings it back, and {_history(view)} lists its versions."
+    return NotFoundError(f"A program has deleted {view.key}.", hint)

@@ -165,9 +165,7 @@ class Catalog:
         entries, superseded, retired, results = await self._plan(transaction, versions)
         if not entries:
             return Added(results)
-        # Before the head: if that fails, the node finds these claims in the catalog, and keeps them.
-        await self._recorder.retire(retired)
-        published = await transaction.publish(entries, superseded=superseded)
+        published = await transaction.publish(entries, superseded=superseded, retired=retired)
         return Added(results, published.known_by)
 
     async def _plan(

@@ -134,7 +134,7 @@ async def each_copies(
     `prove` as for `ask_copies`.
     """
     batch: list[VersionEntry] = []
-    async for view in contents.scan(prefix):
+    async for view in contents.scan_all(prefix) if all_versions else contents.scan(prefix):
         batch += view.versions if all_versions else view.versions[:1]
         if len(batch) >= BATCH_MAX:
             for copies in await ask_copies(link, batch, home=home, prove=prove):

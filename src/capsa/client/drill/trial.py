@@ -13,7 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.batches import abatched, map_concurrently
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import Contents, LastingPages
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read_contents
 from capsa.client.copies.counts import BATCH_MAX, ask_copies
 from capsa.client.drill.link import DrillLink, Turn
@@ -23,7 +23,7 @@ from capsa.client.puts.jobs import Progress, ignore_progress
 from capsa.client.snapshots.lookup import FOLDER, LISTING, read_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, Relation, compare, newest
-from capsa.core.catalog.pages import Page, PageRef
+from capsa.core.catalog.pages import PageRef
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.catalog import DeviceReport, HeardElsewhere, HearElsewhere, TellDevice
@@ -71,7 +71,7 @@ class Trial:
         self._others = DrillLink(link, self._proven, order.turn)
         self._reader = reader_on(self._others if order.size else DrillLink(link))  # all blocks are too many to note
         self._large, self._looking = asyncio.Lock(), asyncio.Lock()
-        self._home_pages: dict[BlockId, Page] = {}
+        self._home_pages = LastingPages()
         self._missed: defaultdict[Outcome, list[Miss]] = defaultdict(list)
         self._snapshots: dict[VersionEntry, str] = {}
         self._stored = self._files = self._size = self._missing = self._unlisted = 0
@@ -122,7 +122,7 @@ class Trial:
         """Read the catalog by the others' heads, and name what it lacks of that by the heads `known` here."""
         came = self._others.heads
         read = [*newest(came).values(), *(head for head in known if head in came)]  # both sides of a fork, too
-        there = await CurrentContents(self._others, self._owner, [head.signed for head in read], {}).read()
+        there = await CurrentContents(self._others, self._owner, [head.signed for head in read]).read()
         behind = any(
             head not in came and not any(compare(other, head) is Relation.NEWER for other in read) for head in known
         )
@@ -135,7 +135,7 @@ class Trial:
         if behind or there.gaps or there.awaited:
             self._miss(Miss("", reason))
         here = await CurrentContents(self._home, self._owner, [head.signed for head in known], self._home_pages).read()
-        async for views in abatched(here.scan(), BATCH_MAX):
+        async for views in abatched((view async for view in here.scan_all() if view.versions), BATCH_MAX):
             found = await there.look_up_all(view.key for view in views)
             for view in views:
                 if not {*view.versions} <= {*found[view.key].versions, *found[view.key].removed}:

@@ -17,7 +17,7 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.folders import forget_folders
 from capsa.client.catalog.recorder import CatalogTransaction, HeadSpread, Recorder, Replaced
 from capsa.client.catalog.versions import version_id
-from capsa.client.catalog.writer import CONDITION_UNKNOWN, Expected
+from capsa.client.catalog.writer import CONDITION_UNKNOWN, Expected, NewVersion
 from capsa.client.copies.counts import ask_copies
 from capsa.client.files.blocks import blocks_of
 from capsa.client.files.media import media_type_after
@@ -28,6 +28,7 @@ from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import keep_small
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import REMOVES_MAX, Entry, RemovalEntry, VersionEntry
+from capsa.core.catalog.labels import without_rules
 from capsa.core.catalog.lookup import KeyStatus
 from capsa.core.catalog.moves import (
     Route,
@@ -124,7 +125,7 @@ class Mover:
         contents = await self._recorder.contents()
         if route.move:
             contents.check_whole(_NOT_NOW)
-        current = (await contents.look_up(route.source)).current
+        current = route.version or (await contents.look_up(route.source)).current
         is_folder = bool(await contents.views(KeyRange.under(route.source + SEPARATOR), 1))
         if current is None and not is_folder:
             raise nothing_under(route.source)
@@ -166,6 +167,25 @@ class Mover:
         if not done:  # another command was first
             raise nothing_under(route.source)
 
+    async def duplicate(
+        self, version: VersionEntry, key: str, mtime_ns: int, retain_until: int, formers: Iterable[BlockId] = ()
+    ) -> NewVersion:
+        """Claim the bytes of a version for a new one with another key, time or retention; the caller records it.
+
+        The claim also keeps these `formers`, the root pages that it had before it was moved.
+        """
+        route, claim = Route(version.key, key, move=False), self._recorder.new_claim()
+        await self._journal.note_open([claim])
+        one = _Carried(version, replace(as_another(version, key, claim, retain_until), mtime_ns=mtime_ns))
+        one.formers = [*formers]
+        try:
+            await self._write_roots(route, [one])
+            await self._claim(route, [one])
+        except CapsaError:
+            await self._recorder.signer.give_up([claim])
+            raise
+        return NewVersion(one.new, one.durable)
+
     async def _carry_next(
         self, route: Route, keys: KeyRange, expected: Expected | None, *, begun: bool
     ) -> tuple[list[Step], list[_Carried], int | None, bool] | None:
@@ -178,14 +198,14 @@ class Mover:
             route, expected = replace(route, new_version=True), None
         for left in reversed(range(_TRIES)):
             contents = await self._recorder.contents()
-            views = await _first_views(contents, keys, 1 if begun else VERSIONS_MAX, move=route.move)
+            views = await _first_views(contents, keys, 1 if begun else VERSIONS_MAX, route)
             if not views:
                 return None
             steps, whole = _fitting(await self._plan(contents, route, views, expected))
             versions = [(step.target, version) for step in steps for version in step.carried]
             claims = await self._journal.open_again([(key, one.claim) for key, one in versions]) if versions else []
             carried = [
-                _Carried(one, as_another(one, key, claim, 0))
+                _Carried(one, as_another(one if route.move else without_rules(one), key, claim, 0))
                 for (key, one), claim in zip(versions, claims, strict=True)
             ]
             by_key = {view.key: view for view in views}
@@ -206,7 +226,7 @@ class Mover:
     async def _plan(
         self, contents: Contents, route: Route, views: Iterable[KeyView], expected: Expected | None = None
     ) -> list[Step]:
-        present = [view for view in views if view.versions or view.metadata]
+        present = [view for view in views if _has_something(route, view)]
         targets = [route.target_of(view.key) for view in present]
         statuses = await contents.survey(targets)
         steps, now = [], self._recorder.clock.now()
@@ -247,13 +267,13 @@ class Mover:
             await self._find_kept(route, sorted(kept, key=lambda pair: pair[1]))
 
     def _seal(self, carried: Sequence[_Carried], roots: Sequence[Root]) -> list[Block]:
-        """Return the blocks with new root pages for the versions whose name changes."""
+        """Return the blocks with new root pages for the versions whose name or time changes."""
         pages, packed = list[Block](), list[tuple[_Carried, PackedRoot]]()
         for one, before in zip(carried, roots, strict=True):
             name, media_type = last_part(one.new.key), before.media_type
             if before.kind is Kind.FILE:
                 media_type = media_type_after(last_part(one.old.key), name, media_type)
-            root = replace(before, name=name_on_page(name), media_type=media_type)
+            root = replace(before, name=name_on_page(name), media_type=media_type, mtime_ns=one.new.mtime_ns)
             if root != before and isinstance(root, PackedRoot):
                 packed.append((one, root))
             elif root != before:
@@ -347,7 +367,7 @@ class Mover:
 
         def item() -> ClaimItem:
             ids, sizes = zip(*found, strict=True)
-            return ClaimItem(one.new.claim, one.new.copies, 0, ids, sizes)
+            return ClaimItem(one.new.claim, one.new.copies, one.new.retain_until, ids, sizes)
 
         found = list(one.roots.items())
         if one.old.blocks > 1 or (one.new.packing and one.new.root != one.old.root):
@@ -435,9 +455,7 @@ class Mover:
             else:  # nodes that are off keep their copies under the old claim, until the new one has all of its own
                 complete = one.durable > version.copies
                 (superseded if complete else retired).append(Replaced(version.claim, one.new.claim))
-        # Before the head: if that fails, the node finds these claims in the catalog, and keeps them.
-        await self._recorder.retire(retired)
-        return await transaction.publish(entries, ended=ended, superseded=superseded)
+        return await transaction.publish(entries, ended=ended, superseded=superseded, retired=retired)
 
     async def _outcomes(self, steps: Sequence[Step], carried: Sequence[_Carried], known_by: int | None) -> list[Moved]:
         by_claim = {one.old.claim: one for one in carried}
@@ -459,16 +477,21 @@ def _ranges(route: Route) -> list[KeyRange]:
     return KeyRange.of_folder(route.source)[: 1 if route.version else None]
 
 
-async def _first_views(contents: Contents, keys: KeyRange, limit: int, *, move: bool) -> list[KeyView]:
+async def _first_views(contents: Contents, keys: KeyRange, limit: int, route: Route) -> list[KeyView]:
     """Return the first keys of a range that have something to carry, up to about `limit` versions."""
     cursor = UnionCursor(contents.roots.values(), keys)
     views: list[KeyView] = []
     count = 0
     while count < limit and (view := await contents.drive(cursor.next_key())) is not None:
-        if view.versions or view.metadata:
+        if _has_something(route, view):
             views.append(view)
-            count += len(view.versions) + len(view.metadata) if move else 1
+            count += len(view.versions) + len(view.metadata) if route.move else 1
     return views
+
+
+def _has_something(route: Route, view: KeyView) -> bool:
+    """Whether a key has something to carry. A hidden one stays where it is, unless a version of it is asked for."""
+    return bool(view.current or view.metadata or (route.version and view.versions))
 
 
 def _fitting(steps: Sequence[Step]) -> tuple[list[Step], bool]:

@@ -305,7 +305,7 @@ class Restorer:
             version.cap.root
             for version, found in zip(versions, looks, strict=True)
             if not isinstance(found, CapsaError) and not version.packing
-            if found[1] in _TO_BE_FETCHED or (self._order.renews and not attributes_of(version))
+            if found[1] in _TO_BE_FETCHED or (self._order.renews and read_attributes(version) is None)
         ]
         roots = await self._blocks.fetch_several(wanted) if wanted else {}
         for version, found in zip(versions, looks, strict=True):

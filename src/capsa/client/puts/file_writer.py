@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.bin.restorer import BinRestorer
+from capsa.client.catalog.contents import LastingPages
 from capsa.client.catalog.current import Owner
 from capsa.client.catalog.recorder import Recorder
 from capsa.client.catalog.removal import Remover
@@ -41,6 +42,7 @@ from capsa.client.puts.sender import Draft, Sender
 from capsa.client.puts.shedder import Shedder
 from capsa.client.puts.upload import Signer
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.labels import NO_LABELS, labels_of
 from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.files.attributes import look_alike
 from capsa.core.files.pages import DEFAULT_SHAPE, MTIME_MAX_NS, MTIME_MIN_NS, Kind, Shape
@@ -76,8 +78,9 @@ class Files:
         entropy: Entropy,
         shape: Shape = DEFAULT_SHAPE,
         packs: bool = False,
+        pages: LastingPages | None = None,
     ) -> None:
-        """With `packs`, write these and compact pages once those who are to read them can."""
+        """With `packs`, write these and compact pages once those who are to read them can. `pages` is a cache."""
         self._link = link
         self._owner = owner
         self.device = owner.device
@@ -86,14 +89,16 @@ class Files:
         self.entropy = entropy
         self.shape = shape
         self._signer = Signer(link, owner.keys.signing, owner.network, owner.device)
-        self.recorder = recorder = Recorder(link, owner, self._signer, clock=clock, entropy=entropy, packs=packs)
+        self.recorder = recorder = Recorder(
+            link, owner, self._signer, clock=clock, entropy=entropy, packs=packs, pages=pages
+        )
         self.catalog = Catalog(recorder, shape=shape)
         self.journal = Journal(link, owner.keys, entropy)
         self.remover = Remover(recorder, self.journal)
         self.restorer = BinRestorer(recorder, self.catalog, self.journal, shape=shape)
         roots = RootReader(link, workers=workers, shape=shape)
         self._detector = ChangeDetector(self.catalog, self.journal, roots, workers=workers, clock=clock)
-        self._metadata = MetadataUpdater(
+        self.metadata = MetadataUpdater(
             link,
             self.journal,
             roots,
@@ -103,8 +108,8 @@ class Files:
             clock=clock,
             entropy=entropy,
         )
-        self.mover = Mover(recorder, self.journal, roots, self._metadata, workers=workers, entropy=entropy, shape=shape)
-        self.shedder = Shedder(recorder, self._metadata)
+        self.mover = Mover(recorder, self.journal, roots, self.metadata, workers=workers, entropy=entropy, shape=shape)
+        self.shedder = Shedder(recorder, self.metadata)
         self._sender = Sender(link, self._signer, self.journal, self.shedder, workers=workers, clock=clock, shape=shape)
         self._packs = PackWriter(recorder, self._sender, self.shedder, workers=workers, entropy=entropy, shape=shape)
 
@@ -198,7 +203,7 @@ class Files:
         # A stream is not compared before it is sent: it counts as new.
         held = [one.version for one in statuses if one.version and one.what in (What.UNCHANGED, What.NEW)]
         files = [version for version in held if version.kind is Kind.FILE]
-        plain = {version.key for version in files} - await self._metadata.find_private(files)
+        plain = {version.key for version in files} - await self.metadata.find_private(files)
         return [replace(one, not_private=True) if one.job.key in plain else one for one in statuses]
 
     async def _describe_and_detect(
@@ -239,7 +244,7 @@ class Files:
         """Return how to keep each file. One that follows a private version is private, unless the options say no."""
         wanted = self._wanted(options)
         before = [status.version for status in statuses if status.version and options.private is None]
-        private = await self._metadata.find_private(before)
+        private = await self.metadata.find_private(before)
         return [
             (
                 one.job,
@@ -269,7 +274,7 @@ class Files:
             # The updater brings all blocks home at once. If they may not fit, the file is read again instead.
             if status.version and status.metadata and (options.local_copy or status.version.blocks == 1)
         ]
-        stored = await self._metadata.store(changes) if changes else {}
+        stored = await self.metadata.store(changes) if changes else {}
         for one in stored.values():
             progress(one.size)
         left = await self._with_policies([status for status in changed if status.job.key not in stored], options)
@@ -281,7 +286,7 @@ class Files:
         if changed := [
             describe(one.version, one.job.attributes)
             for one in same
-            if one.version and one.job.attributes != attributes_of(one.version)
+            if one.version and one.job.attributes != attributes_of(one.version) and labels_of(one.version) is NO_LABELS
             if options.new_version or one.job.folder_metadata
         ]:
             await self.catalog.note(changed)

@@ -116,6 +116,10 @@ class Journal:
         await self._link.ask(OpenPuts(names, tuple(claims)), PutsOpened)
         return claims
 
+    async def note_open(self, claims: Sequence[ClaimId]) -> None:
+        """Note puts that no repeat continues, and that are independent of others of their keys."""
+        await self._link.ask(OpenPuts(tuple(map(self._hash, claims)), tuple(claims)), PutsOpened)
+
     def _new_claim(self) -> ClaimId:
         return ClaimId(self._entropy.take(CLAIM_ID_SIZE))
 

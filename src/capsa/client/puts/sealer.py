@@ -176,6 +176,16 @@ def read_small(source: Source, size: int) -> memoryview:
     return buffer[:count]
 
 
+def seal_chunk(chunk: Chunk, buffer: bytearray, secret: bytes) -> tuple[Block, BlockRef]:
+    """Encrypt a chunk into a buffer; return the block, and how a page refers to it."""
+    plain, count, padded = chunk.buffer, chunk.length, padme(chunk.length)
+    plain[count:padded] = bytes(padded - count)
+    data = memoryview(buffer)[: sealed_size(count)]
+    key = seal_into(data, secret, Label.SEAL_CHUNK, plain[:padded])
+    block = Block(block_id(data), data)
+    return block, BlockRef(block.id, key, count)
+
+
 class FileSealer:
     """Encrypts one file, chunk by chunk, in constant memory.
 
@@ -216,13 +226,10 @@ class FileSealer:
         """Encrypt each chunk into a buffer, and take its memory back; return the blocks, and completed pages."""
         blocks, pages = [], []
         for chunk, buffer in zip(chunks, buffers, strict=True):
-            plain, count, padded = chunk.buffer, chunk.length, padme(chunk.length)
-            plain[count:padded] = bytes(padded - count)
-            data = memoryview(buffer)[: sealed_size(count)]
-            key = seal_into(data, self._options.secret, Label.SEAL_CHUNK, plain[:padded])
-            self._spare.append(plain)
-            blocks.append(Block(block_id(data), data))
-            pages += self._tree.add(BlockRef(blocks[-1].id, key, count))
+            block, ref = seal_chunk(chunk, buffer, self._options.secret)
+            self._spare.append(chunk.buffer)
+            blocks.append(block)
+            pages += self._tree.add(ref)
         return blocks, pages
 
     def prove(self) -> bool:

@@ -56,7 +56,8 @@ async def read_names(contents: Contents, keys: KeyRange) -> AsyncIterator[Names]
     types, lines = _Types(()), Lines()
     cursor = UnionCursor(contents.roots.values(), keys)
     while (view := await contents.drive(cursor.next_key())) is not None:
-        lines.merge(view.key, (*view.versions, *view.removed, *view.removals), types.place_of)
+        markers = (marker.as_entry() for marker in view.markers)
+        lines.merge(view.key, (*view.versions, *view.removed, *view.removals, *markers), types.place_of)
         if len(lines.keys) == PART_KEYS:
             yield lines.cut(PART_KEYS), types.names
     while lines.keys:

@@ -27,7 +27,7 @@ class Fate(StrEnum):
 
     CURRENT = "current"
     OLDER = "older"
-    """The key has a newer one."""
+    """The key has a newer one, or a program has hidden it."""
     SNAPSHOT = "snapshot"
     """It was removed, and a snapshot shows it."""
     BIN = "bin"
@@ -85,7 +85,7 @@ class Resolver:
             elif hit.removed:
                 found.append(self._removed(hit, version, None if version is None else left[version.root]))
             else:
-                fate = Fate.OLDER if hit.rank else Fate.CURRENT
+                fate = Fate.OLDER if hit.rank or hit.hidden else Fate.CURRENT
                 found.append(FoundLine(hit, fate, version, None if version is None else counted[version.dot]))
         return found
 

@@ -26,6 +26,7 @@ from capsa.client.snapshots.lookup import StoredSnapshot, by_number, open_snapsh
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, Entry, VersionEntry
+from capsa.core.catalog.labels import NO_LABELS, labels_of
 from capsa.core.catalog.pages import Page, PageRef, Place
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
@@ -279,9 +280,10 @@ def _age(snapshot: StoredSnapshot) -> tuple[int, int]:
 
 
 def superseded(view: KeyView, dots: Collection[Dot], now: float) -> list[VersionEntry]:
-    """Return those versions of a key that may go: neither the current one, nor one that is retained."""
+    """Return those versions of a key that may go: not the current one, a retained one, or one that came by S3."""
     moved = {one.id for one in view.removed if one.dot in dots}  # to other packs, and the snapshot did not follow
-    return [one for one in view.versions[1:] if (one.dot in dots or one.id in moved) and one.retain_until <= now]
+    shown = (one for one in view.versions[1:] if one.dot in dots or one.id in moved)
+    return [one for one in shown if one.retain_until <= now and labels_of(one) is NO_LABELS]
 
 
 async def remove_superseded(recorder: Recorder, versions: Sequence[VersionEntry]) -> None:

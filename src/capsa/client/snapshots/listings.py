@@ -97,9 +97,8 @@ async def current_in(contents: Contents, folder: str, span: KeyRange) -> AsyncIt
 
 
 def _shown(view: KeyView) -> Sequence[VersionEntry]:
-    if not view.metadata:
-        return view.versions[:1]
-    return sorted((*view.versions[:1], view.metadata[0]), key=lambda one: one.dot)
+    current = () if view.current is None else view.versions[:1]
+    return sorted((*current, view.metadata[0]), key=lambda one: one.dot) if view.metadata else current
 
 
 def note_name(recorder: Recorder, subject: str) -> str:

@@ -43,14 +43,13 @@ def survey(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[s
     # No key ends with a separator, so a place that does stands for the keys below it. All come in order.
     for place in sorted(asked | folders | {key + SEPARATOR for key in asked}):
         if not place.endswith(SEPARATOR):
-            view = yield from ahead.first_from(place)
-            if view is not None and view.key == place:
+            if (view := (yield from ahead.first_in(KeyRange.only(place)))) is not None:
                 metadata[place] = view.metadata
                 if view.current is not None:
                     currents[place] = view.current
         elif _may_hold_keys(currents.get(place[:-1])):
-            view = yield from ahead.first_from(place)
-            if view is not None and view.key.startswith(place):
+            view = yield from ahead.first_in(KeyRange.under(place))
+            if view is not None:
                 below[place[:-1]] = view.key
     barring = {folder for folder in folders if not _may_hold_keys(currents.get(folder))}
     return {
@@ -75,28 +74,21 @@ class _Ahead:
         self._view: KeyView | None = None
         self._folders: dict[str, KeyView] = {}
         """Keys that the cursor has passed, and that have nothing but a folder's metadata."""
-        self._ended = False
 
-    def first_from(self, key: str) -> Steps[KeyView | None]:
-        """Return the first key from this one on that has a version, or this one if it has a folder's metadata.
+    def first_in(self, keys: KeyRange) -> Steps[KeyView | None]:
+        """Return the first key of a range that has a current version, or its lowest if that has a folder's metadata.
 
-        `key` must not be lower than in earlier calls.
+        The range must not begin lower than in earlier calls. Nothing is read beyond it, however many keys were removed.
         """
-        if key in self._folders:
-            return self._folders.pop(key)
-        if self._view is not None and self._view.key >= key:
-            return self._view
-        self._cursor.skip_to(key)
-        self._view = None
-        while not self._ended and self._view is None:
-            view = yield from self._cursor.next_key()
-            self._ended = view is None
-            if view is None:
-                continue
-            if view.current is not None:
-                self._view = view
-            elif view.metadata:
-                if view.key == key:
-                    return view
+        if keys.low in self._folders:
+            return self._folders.pop(keys.low)
+        if self._view is None or self._view.key < keys.low:
+            self._cursor.skip_to(keys.low)
+            self._view = yield from self._cursor.next_key()
+        while (view := self._view) is not None and view.key in keys:
+            if view.current is not None or view.key == keys.low:
+                return view
+            if view.metadata:
                 self._folders[view.key] = view
-        return self._view
+            self._view = yield from self._cursor.next_key()
+        return None

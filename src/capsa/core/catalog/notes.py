@@ -7,7 +7,7 @@ costs no new claim. In memory, a version and its note are one `DescribedVersion`
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import astuple, replace
@@ -27,7 +27,7 @@ _NOTES: Final = 2**31
 
 
 class DescribedVersion(VersionEntry, frozen=True, array_like=True, gc=False):
-    """A version with its encoded `Attributes`."""
+    """A version with its encoded `Attributes`, or `Labels`."""
 
     attributes: bytes
     packing: Packing | None = None
@@ -93,20 +93,26 @@ def as_entries(version: VersionEntry) -> tuple[VersionEntry] | tuple[VersionEntr
 
 
 def is_note(removal: RemovalEntry) -> bool:
-    """Whether a removal is a note, and removes nothing."""
+    """Whether a removal is a note or a marker, and removes nothing."""
     first = removal.removes[0]
     return not first.sequence and not first.index and first != MOVED
 
 
-def with_notes(version: VersionEntry, notes: Iterable[RemovalEntry]) -> VersionEntry:
-    """Return a version with the attributes in the first of some notes of its key that holds for it."""
-    mark = b"\0" + _mark(version)
-    for note in notes:
-        if note.removes[0].device.startswith(mark):
-            dots = note.removes
-            data = dots[0].device[1:] if len(dots) == 1 else b"".join([dot.device[1:] for dot in dots])
-            return describe(version, data[_START : _START + int.from_bytes(data[_MARK_SIZE:_START], "big")])
-    return version
+def with_note(version: VersionEntry, note: RemovalEntry) -> VersionEntry | None:
+    """Return a version with the attributes in a note; None if that does not hold for it."""
+    dots = note.removes
+    if not dots[0].device.startswith(b"\0" + _mark(version)):
+        return None
+    data = dots[0].device[1:] if len(dots) == 1 else b"".join([dot.device[1:] for dot in dots])
+    return describe(version, data[_START : _START + int.from_bytes(data[_MARK_SIZE:_START], "big")])
+
+
+def with_notes(versions: Iterable[VersionEntry], notes: Sequence[RemovalEntry]) -> Iterator[VersionEntry]:
+    """Yield versions of a key, each with the attributes in the first of some notes that holds for it."""
+    first = {note.removes[0].device[: 1 + _MARK_SIZE]: note for note in reversed(notes)}
+    for version in versions:
+        note = first.get(b"\0" + _mark(version))
+        yield (note and with_note(version, note)) or version
 
 
 def shared_roots(removals: Iterable[RemovalEntry]) -> set[bytes]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Generator
 from dataclasses import dataclass, field
-from operator import ge
+from operator import attrgetter, ge
 from typing import Annotated, Any, Final, TypeAlias, TypeVar, cast
 
 import msgspec
@@ -45,6 +45,8 @@ COMPACT_SIZE: Final = 12 * 1024
 """What compact pages aim at, before they are compressed."""
 HEIGHT_MAX: Final = 8
 """Levels above the leaves. A million entries need two."""
+
+_ENTRIES_OF: Final = attrgetter("entries")
 
 T = TypeVar("T")
 Steps: TypeAlias = "Generator[PageRef, Page, T]"
@@ -108,7 +110,7 @@ class Inner(msgspec.Struct, frozen=True, array_like=True, tag=2):
 
     @property
     def entries(self) -> int:
-        return sum(child.entries for child in self.items)
+        return sum(map(_ENTRIES_OF, self.items))
 
 
 Page: TypeAlias = Leaf | Inner
@@ -244,10 +246,11 @@ class Place(Struct, frozen=True):
     below: Order | None
 
 
-def places_in(parent: Inner, below: Order | None) -> list[Place]:
-    """Return the children of an inner page that itself stays `below`."""
-    bounds = [*(child.first for child in parent.items[1:]), below]
-    return [Place(child, parent.height - 1, bound) for child, bound in zip(parent.items, bounds, strict=True)]
+def places_in(parent: Inner, below: Order | None, start: int = 0, end: int | None = None) -> list[Place]:
+    """Return the children of an inner page that itself stays `below`, or those from `start` up to `end`."""
+    children, height = parent.items, parent.height - 1
+    bounds = [(child.key, child.dot) for child in children[start + 1 : None if end is None else end + 1]]
+    return [Place(child, height, bound) for child, bound in zip(children[start:end], (*bounds, below), strict=False)]
 
 
 def fetch_at(place: Place | PageRef) -> Steps[tuple[Page, Order | None]]:

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
+from collections.abc import Container
+from operator import attrgetter
+
 from msgspec import Struct
 
-from capsa.core.catalog.entries import StoredEntry
-from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at, places_in
+from capsa.core.catalog.entries import Order, StoredEntry
+from capsa.core.catalog.pages import Inner, Leaf, PageRef, Place, Steps, fetch_at, places_in
 from capsa.core.files.names import SEPARATOR
 
 _CHARACTER_LAST = chr(0x10FFFF)
+_KEY = attrgetter("key")
 
 
 class KeyRange(Struct, frozen=True):
@@ -48,6 +53,18 @@ class KeyRange(Struct, frozen=True):
         starts_in_time = self.high is None or place.child.key < self.high
         return starts_in_time and (place.below is None or place.below[0] >= self.low)
 
+    def places_in(self, parent: Inner, below: Order | None) -> list[Place]:
+        """Return those children of an inner page, which itself stays `below`, that may have keys of this range."""
+        start = max(0, bisect_left(parent.items, self.low, key=_KEY) - 1)
+        end = len(parent.items) if self.high is None else bisect_left(parent.items, self.high, key=_KEY)
+        places = places_in(parent, below, start, end)
+        return places if places and self.may_reach(places[0]) else places[1:]
+
+    def entries_in(self, leaf: Leaf) -> tuple[StoredEntry, ...]:
+        """Return the entries of a leaf that lie in this range."""
+        end = None if self.high is None else bisect_left(leaf.items, self.high, key=_KEY)
+        return leaf.items[bisect_left(leaf.items, self.low, key=_KEY) : end]
+
     def __contains__(self, key: str) -> bool:
         return self.low <= key and (self.high is None or key < self.high)
 
@@ -55,8 +72,10 @@ class KeyRange(Struct, frozen=True):
 class Cursor:
     """A place in the tree at `root` (None when empty), moving through a range of keys in order."""
 
-    def __init__(self, root: PageRef | None, keys: KeyRange) -> None:
+    def __init__(self, root: PageRef | None, keys: KeyRange, without: Container[bytes] = ()) -> None:
+        """Leave out the pages whose ids are in `without`, with all below them."""
         self._keys = keys
+        self._without = without
         self._ahead: list[Place | PageRef] = [] if root is None else [root]  # the next one last
 
     def next_leaf(self) -> Steps[tuple[StoredEntry, ...]]:
@@ -69,8 +88,9 @@ class Cursor:
             page, below = yield from fetch_at(self._ahead[-1])
             self._ahead.pop()
             if isinstance(page, Inner):
-                self._ahead += reversed([child for child in places_in(page, below) if self._keys.may_reach(child)])
-            elif found := tuple(entry for entry in page.items if entry.key in self._keys):
+                places = reversed(self._keys.places_in(page, below))
+                self._ahead += [place for place in places if place.child.page.id not in self._without]
+            elif found := self._keys.entries_in(page):
                 return found
         return ()
 
@@ -87,9 +107,9 @@ def count_entries(root: PageRef | None, keys: KeyRange) -> Steps[int]:
     while ahead:
         page, below = yield from fetch_at(ahead.pop())
         if not isinstance(page, Inner):
-            count += sum(entry.key in keys for entry in page.items)
+            count += len(keys.entries_in(page))
             continue
-        for place in filter(keys.may_reach, places_in(page, below)):
+        for place in keys.places_in(page, below):
             if place.child.key in keys and place.below is not None and place.below[0] in keys:
                 count += place.child.entries
             else:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, TypeVar
 
@@ -53,12 +53,14 @@ class Update(Struct, frozen=True):
 
     `pages` are to be stored, children before their parents; `replaced` are pages of the old tree that the new one does
     not need, whose claims may be released once the new pages are safe. `entries` counts the new tree's.
+    `opened` are the new pages as they will be read.
     """
 
     root: PageRef | None
     entries: int
     pages: tuple[NewPage, ...]
     replaced: tuple[PageRef, ...]
+    opened: tuple[Page, ...] = ()
 
 
 def insert(
@@ -106,6 +108,7 @@ class _Writer:
         self._new_claim = new_claim
         self._page_size_max = page_size_max
         self._pages: list[NewPage] = []
+        self._opened: list[Page] = []
         self._replaced: list[PageRef] = []
 
     def insert_into(
@@ -141,7 +144,7 @@ class _Writer:
             children = self._write_inner(children, height)
         root = children[0].page if children else None
         entries = sum(child.entries for child in children)
-        return Update(root, entries, tuple(self._pages), tuple(self._replaced))
+        return Update(root, entries, tuple(self._pages), tuple(self._replaced), tuple(self._opened))
 
     def _write_inner(self, children: Sequence[Child], height: int) -> list[Child]:
         groups = _groups(children, self._page_size_max, _INNER_ITEMS_MIN)
@@ -150,16 +153,22 @@ class _Writer:
     def _write(self, page: Page) -> Child:
         child, new = seal_page(page, self._secret, self._new_claim(), self._compressor)
         self._pages.append(new)
+        self._opened.append(page)
         return child
 
 
 def _merge(present: Sequence[StoredEntry], added: Sequence[StoredEntry]) -> list[StoredEntry]:
-    """Return both in order, without repeats."""
-    merged = {order_of(entry): entry for entry in present}
-    for entry in added:
-        if merged.setdefault(order_of(entry), entry) != entry:
+    """Return both in order, without repeats; those that are `present` are in order."""
+    merged, start = list[StoredEntry](), 0
+    for entry in sorted(added, key=order_of):
+        end = bisect_right(present, order := order_of(entry), lo=start, key=order_of)
+        merged += present[start:end]
+        start = end
+        if not merged or order_of(merged[-1]) != order:
+            merged.append(entry)
+        elif merged[-1] != entry:
             raise IntegrityError("Two catalog entries have the same name.", "This device's catalog has forked.")
-    return [merged[order] for order in sorted(merged)]
+    return [*merged, *present[start:]]
 
 
 def _shares(places: Sequence[Place], added: Sequence[StoredEntry]) -> Iterator[Sequence[StoredEntry]]:

@@ -1,7 +1,8 @@
 """The catalog that an owner sees: the union of all devices' catalogs.
 
 A version is visible if any catalog has it and none has a removal that names it. The current one of a key has the
-highest (Lamport time, dot). The union does not depend on the order of the catalogs, nor on how often one is given.
+highest (Lamport time, dot), unless a marker's is higher. The union does not depend on the order of the catalogs, nor on
+how often one is given.
 """
 
 from __future__ import annotations
@@ -12,11 +13,11 @@ from collections.abc import Callable, Iterable
 from msgspec import Struct
 
 from capsa.core.catalog.entries import MOVED, Dot, Entry, NewerEntry, RemovalEntry, StoredEntry, VersionEntry
-from capsa.core.catalog.notes import is_note, shared_roots, unless_shared, with_notes
-from capsa.core.catalog.pages import PageRef, Steps
+from capsa.core.catalog.markers import Marker, marker_in
+from capsa.core.catalog.notes import is_note, shared_roots, unless_shared, with_note, with_notes
+from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at
 from capsa.core.catalog.scan import Cursor, KeyRange
 from capsa.core.encoding import encode
-from capsa.core.files.names import SEPARATOR
 
 
 class KeyView(Struct, frozen=True):
@@ -24,7 +25,8 @@ class KeyView(Struct, frozen=True):
 
     Entries of a later capsa count as far as this one understands them. `metadata` and `removed_metadata` are those of
     the folder of this name, which are no versions of the key; nor are `snapshots`. Versions have the attributes of
-    their notes, which are not among the `removals`.
+    their notes; neither these nor `markers` are among the `removals`. A key that a marker hides has `versions`, whose
+    claims are kept, but no `current` one.
     """
 
     key: str
@@ -35,6 +37,7 @@ class KeyView(Struct, frozen=True):
     metadata: tuple[VersionEntry, ...] = ()
     removed_metadata: tuple[VersionEntry, ...] = ()
     snapshots: tuple[VersionEntry, ...] = ()
+    markers: tuple[Marker, ...] = ()
 
     @classmethod
     def of(cls, key: str, entries: Iterable[StoredEntry]) -> KeyView:
@@ -61,7 +64,7 @@ class KeyView(Struct, frozen=True):
                 versions.add(known)
         if notes := sorted(filter(is_note, removals), key=_age, reverse=True):
             removals.difference_update(notes)
-            versions = {with_notes(version, notes) for version in versions}
+            versions = set(with_notes(versions, notes))
         if removals and (shared := shared_roots(removals)):
             versions = {unless_shared(version, shared) for version in versions}
         ended = {dot for removal in removals for dot in removal.removes}
@@ -78,6 +81,7 @@ class KeyView(Struct, frozen=True):
             metadata=tuple(entry for entry in folders if entry.dot not in ended),
             removed_metadata=tuple(entry for entry in folders if entry.dot in ended),
             snapshots=tuple(entry for entry in newest_first if entry.is_snapshot and entry.dot not in ended),
+            markers=tuple(one for one in map(marker_in, notes) if one is not None and one.dot not in ended),
         )
 
     @property
@@ -87,8 +91,16 @@ class KeyView(Struct, frozen=True):
 
     @property
     def current(self) -> VersionEntry | None:
-        """Return the version that a reader of the key gets; None if all were removed."""
-        return self.versions[0] if self.versions else None
+        """Return the version that a reader of the key gets; None if all were removed, or the key is hidden."""
+        if not self.versions:
+            return None
+        newest, marker = self.versions[0], self.markers and self.markers[0]
+        return None if marker and (marker.lamport, marker.dot) > (newest.lamport, newest.dot) else newest
+
+    @property
+    def hidden(self) -> VersionEntry | None:
+        """Return the version that would be current without a marker, if one hides the key."""
+        return self.versions[0] if self.versions and self.current is None else None
 
     def has_moved(self, version: VersionEntry) -> bool:
         """Whether a removed version went to another key, and so is not in the bin."""
@@ -103,7 +115,7 @@ def _only_version(entries: tuple[StoredEntry, ...]) -> VersionEntry | None:
         return first
     note = entries[1]
     if isinstance(note, RemovalEntry) and note.lamport == first.lamport and is_note(note):
-        return with_notes(first, (note,))
+        return with_note(first, note)
     return None
 
 
@@ -176,8 +188,15 @@ class _Source:
 
 def look_up(roots: Iterable[PageRef | None], key: str) -> Steps[KeyView]:
     """Return the view of one key over several trees, maybe without versions. Raises as `Cursor.next_leaf`."""
-    found = yield from UnionCursor(roots, KeyRange.only(key)).next_key()
-    return found or KeyView.of(key, ())
+    keys, entries = KeyRange.only(key), list[StoredEntry]()
+    ahead: list[Place | PageRef] = [root for root in roots if root is not None]
+    while ahead:
+        page, below = yield from fetch_at(ahead.pop())
+        if isinstance(page, Inner):
+            ahead += reversed(keys.places_in(page, below))
+        else:
+            entries += keys.entries_in(page)
+    return KeyView.of(key, entries) if entries else KeyView(key, (), (), 0)
 
 
 def look_up_all(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[str, KeyView]]:
@@ -193,30 +212,3 @@ def look_up_all(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[d
             ended = found is None
         views[key] = found if found is not None and found.key == key else KeyView.of(key, ())
     return views
-
-
-class Siblings:
-    """Completes a key: lists those that begin with `prefix`, and those beyond a further slash as their folder, once.
-
-    Folders are skipped, not read: the cost depends on the length of the answer, not on the catalog's.
-    """
-
-    def __init__(self, roots: Iterable[PageRef | None], prefix: str) -> None:
-        self._roots = tuple(roots)
-        self._prefix = prefix
-        self._high = KeyRange.under(prefix).high
-        self._cursor = UnionCursor(self._roots, KeyRange.under(prefix))
-
-    def next_name(self) -> Steps[str | None]:
-        """Return the next key or, ending in a slash, folder; None at the end. Raises as `UnionCursor.next_key`."""
-        while (view := (yield from self._cursor.next_key())) is not None:
-            if not view.versions:
-                continue
-            name, slash, _ = view.key[len(self._prefix) :].partition(SEPARATOR)
-            found = self._prefix + name + slash
-            if slash:
-                beyond = KeyRange.under(found).high
-                assert beyond is not None  # characters above the slash exist
-                self._cursor = UnionCursor(self._roots, KeyRange(beyond, self._high))
-            return found
-        return None

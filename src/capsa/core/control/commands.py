@@ -293,7 +293,7 @@ class HeadLockTaken(Message, frozen=True, array_like=True):
     `complete` is the digest of this home's newest head whose pages had all wanted receipts, or empty; `due` are
     claims of pages that earlier heads replaced, to be released with the next one. The heads come as in `HeadsReply`.
     `folds` says what this home's catalog already holds of their catalogs; `revoked` names devices that were the
-    owner's.
+    owner's. A node that `keeps_replaced` also notes pages that a complete head replaces without releasing them.
     """
 
     code = 115
@@ -304,6 +304,7 @@ class HeadLockTaken(Message, frozen=True, array_like=True):
     last: Blob = b""
     folds: Annotated[tuple[Fold, ...], Meta(max_length=LIST_MAX)] = ()
     revoked: Ids = ()
+    keeps_replaced: bool = False
 
 
 class FreeHeadLock(Message, frozen=True, array_like=True):

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import Buffer
+from capsa.errors import FormatError
 
 ATTRIBUTES_SIZE_MAX: Final = 7900
 """Encoded bytes; ext4 has room for about half as many."""
@@ -112,7 +113,10 @@ class Attributes(Struct, frozen=True, array_like=True, gc=False):
 
 def look_alike(one: bytes, other: bytes) -> bool:
     """Whether encoded attributes show the same to a person; also if either is not known."""
-    return one == other or not (one and other) or Attributes.parse(one).visible == Attributes.parse(other).visible
+    try:
+        return one == other or not (one and other) or Attributes.parse(one).visible == Attributes.parse(other).visible
+    except FormatError:  # one has labels in their place
+        return True
 
 
 def is_acl(name: bytes) -> bool:

@@ -11,6 +11,8 @@ import unicodedata
 from typing import Final
 
 _FIRST: Final = 0x10FE00
+SPELT_FIRST: Final = chr(_FIRST)
+"""No character that spells a byte is lower."""
 _SPELT: Final = re.compile("[\U0010fe00-\U0010feff]")
 _ODD: Final = re.compile("[\x00-\x1f\x7f-\x9f\udc80-\udcff\U0010fe00-\U0010feff]+")
 """Parts of names that need spelling: control characters, bytes that are not UTF-8, and characters that spell bytes."""

@@ -176,11 +176,11 @@ class TreeBuilder:
         return self._size
 
     def add(self, entry: BlockRef) -> list[SealedPage]:
-        """Add the next chunk; return the pages that this completes, lowest first. Only the last chunk may be short.
+        """Add the next chunk; return the pages that this completes, lowest first.
 
+        In the canonical tree, only the last chunk is short; in that of a file that came in parts, the last of each.
         Raises `FormatError`, and adds nothing, if the file is larger than a tree may be.
         """
-        assert self._size % self._shape.chunk_size == 0, "a chunk follows a short one"
         assert 0 < entry.length <= self._shape.chunk_size
         height_of(self._size + entry.length, self._shape)
         self._size += entry.length
@@ -191,7 +191,6 @@ class TreeBuilder:
         """Return the root, for the caller to seal, and the pages below it that were still open, lowest first."""
         assert self._size > self._shape.inline_max, "a small file lies inside its root page"
         height, entries = self._levels.finish()
-        assert height == height_of(self._size, self._shape)
         root = _root(Kind.FILE, metadata, self._shape, size=self._size, digest=digest, height=height, entries=entries)
         return root, self._take_pages()
 

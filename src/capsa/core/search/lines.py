@@ -16,13 +16,18 @@ from typing import Final, NamedTuple, TypeAlias, cast
 
 import msgspec
 
-from capsa.core.catalog.entries import NewerEntry, RemovalEntry, StoredEntry, VersionEntry
+from capsa.core.catalog.entries import Dot, NewerEntry, RemovalEntry, StoredEntry, VersionEntry
+from capsa.core.catalog.markers import marker_in
 from capsa.core.catalog.notes import is_note
 from capsa.core.search.patterns import plain
 
 REMOVED: Final = 1
 UNKNOWN: Final = 2
 """Only a removal names it."""
+MARKER: Final = 4
+"""It is a delete marker, and counts as `UNKNOWN`."""
+HIDDEN: Final = 8
+"""It is not removed, but a marker hides its key."""
 PART_KEYS: Final = 4096
 """Keys in a new part; it is cut in two when it has twice as many."""
 PART_SIZE: Final = 1024 * 1024
@@ -127,7 +132,7 @@ class Lines:
 
 def merge_rows(known: bytes, entries: Iterable[StoredEntry], type_of: Callable[[str], int]) -> bytes:
     """Return the rows of one key with further entries of it."""
-    entries = [entry for entry in entries if not (isinstance(entry, RemovalEntry) and is_note(entry))]
+    entries = [one for one in entries if not (isinstance(one, RemovalEntry) and is_note(one) and not marker_in(one))]
     if len(entries) == 1 and isinstance(entries[0], VersionEntry):  # as nearly all keys have it
         if not _is_file(entries[0]):
             return known
@@ -135,20 +140,30 @@ def merge_rows(known: bytes, entries: Iterable[StoredEntry], type_of: Callable[[
         if known in (b"", row):
             return row
     rows = {Row._make(row) for row in _ROW.iter_unpack(known)}
-    ended = {_dot_of(row) for row in rows if row.state}
+    ended = {_dot_of(row) for row in rows if row.state in (REMOVED, UNKNOWN)}
     versions = {row._replace(state=0) for row in rows if not row.state & UNKNOWN}
+    markers = {row for row in rows if row.state & MARKER}
     for entry in entries:
         found = entry.known if isinstance(entry, NewerEntry) else entry
-        if isinstance(found, RemovalEntry):
-            ended |= {(dot.device[:ID_PART], dot.sequence, dot.index) for dot in found.removes}
+        if isinstance(found, RemovalEntry) and marker_in(found):
+            markers.add(Row(UNKNOWN | MARKER, 0, 0, 0, 0, 0, _CONTENT_NONE, found.lamport, *_short(found.dot)))
+        elif isinstance(found, RemovalEntry):
+            ended.update(map(_short, found.removes))
         elif found is not None and _is_file(found):
             versions.add(Row._make(_ROW.unpack(_pack(found, type_of))))
     present = [row for row in versions if _dot_of(row) not in ended]
+    hiding = [row for row in markers if _dot_of(row) not in ended]
+    if present and hiding and max(map(_age, hiding)) > max(map(_age, present)):
+        present = [row._replace(state=HIDDEN) for row in present]
     removed = [row._replace(state=REMOVED) for row in versions if _dot_of(row) in ended]
     named = {_dot_of(row) for row in versions}
     unknown = [Row(UNKNOWN, 0, 0, 0, 0, 0, _CONTENT_NONE, 0, *dot) for dot in ended - named]
-    ordered = [row for some in (present, removed, unknown) for row in sorted(some, key=_age, reverse=True)]
+    ordered = [row for some in (present, removed, hiding, unknown) for row in sorted(some, key=_age, reverse=True)]
     return b"".join([_ROW.pack(*row) for row in ordered])
+
+
+def _short(dot: Dot) -> tuple[bytes, int, int]:
+    return dot.device[:ID_PART], dot.sequence, dot.index
 
 
 def _is_file(entry: VersionEntry) -> bool:

@@ -12,7 +12,7 @@ from msgspec import Struct
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind
-from capsa.core.search.lines import UNKNOWN, Part
+from capsa.core.search.lines import HIDDEN, REMOVED, UNKNOWN, Part
 from capsa.core.search.patterns import Pattern
 
 KINDS: Final = {"file": Kind.FILE, "link": Kind.LINK, "folder": Kind.FOLDER}
@@ -62,6 +62,7 @@ class Hit(Struct, frozen=True, gc=False):
     """A version that was found; or, with a key that ends with `/`, a folder that has files.
 
     `rank` is its place among the versions of the key: first those that are not `removed`, each the newest first.
+    It is `hidden` if a delete marker hides its key.
     """
 
     key: str
@@ -71,6 +72,7 @@ class Hit(Struct, frozen=True, gc=False):
     mtime_ns: int = 0
     removed: bool = False
     rank: int = 0
+    hidden: bool = False
 
 
 class Selector:
@@ -158,7 +160,7 @@ class Selector:
             or not self._times[0] < time < self._times[1]
         ):
             return ()
-        return (Hit(key, kind, types[place], size, time, bool(state), rank),)
+        return (Hit(key, kind, types[place], size, time, state == REMOVED, rank, state == HIDDEN),)
 
     def _folders(self, key: str, pattern: Pattern) -> Iterator[str]:
         """Yield the folders of a key that fit, but for those that were looked at before."""

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.restore_paths import Selection
-from capsa.core.search.lines import ID_PART, REMOVED, UNKNOWN, Part
+from capsa.core.search.lines import HIDDEN, ID_PART, REMOVED, UNKNOWN, Part
 
 DISTINCT_MAX: Final = 100_000
 """Contents that are remembered to count equal ones once. Of more, a sample is: the sum is then off by about 1 %."""
@@ -96,7 +96,7 @@ class Usage:
                 self.here.add(content, size)
             self.elsewhere.add(content, size * (copies + (not own)))
             sums.versions += 1
-            if text:
+            if text and state != HIDDEN:
                 sums.files += 1
                 sums.size += size
             else:

@@ -213,7 +213,8 @@ def versions_on(leaf: Place) -> Steps[list[VersionEntry]]:
     notes: dict[str, list[RemovalEntry]] = {}
     for note in (entry for entry in page.items if isinstance(entry, RemovalEntry)):
         notes.setdefault(note.key, []).append(note)
-    return [with_notes(entry, notes.get(entry.key, ())) for entry in page.items if isinstance(entry, VersionEntry)]
+    versions = (entry for entry in page.items if isinstance(entry, VersionEntry))
+    return [one for entry in versions for one in with_notes((entry,), notes.get(entry.key, ()))]
 
 
 def layers(prefixes: Sequence[str]) -> list[tuple[KeyRange, int]]:

@@ -107,6 +107,7 @@ class CatalogHandlers(Component):
             last=last,
             folds=self._members.folds()[:LIST_MAX],
             revoked=tuple(self._members.revoked()[:LIST_MAX]),
+            keeps_replaced=True,
         ), ()
 
     async def _free_head_lock(self, session: Session, message: c.FreeHeadLock, payload: memoryview) -> Answer:

@@ -248,6 +248,7 @@ class ClaimRecords:
         self.database.set_value(NEWEST, head)
         if change.complete:
             self._make_complete(head)
+            self.database.each("INSERT OR IGNORE INTO replaced_pages VALUES(?,1)", [(one,) for one in change.replaced])
             return
         for claim in change.replaced:
             needed = not self.database.rows("SELECT 1 FROM pages WHERE claim=?", claim)

@@ -1,0 +1,88 @@
+"""Small writes and removals of one file, which share their commit with those that arrive at the same time.
+
+Only the plain cases are done here. For all others, nothing is returned, and the caller takes the general way.
+"""
+
+from __future__ import annotations
+
+from blake3 import blake3
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import RemovedFile, StoredFile, stored_file_of
+from capsa.client.catalog.versions import version_id
+from capsa.client.catalog.writer import Expected
+from capsa.client.puts.jobs import PutOptions, Stored, check_put_key
+from capsa.client.writes.group import Change
+from capsa.client.writes.intake import Content, Intake, destination_after
+from capsa.core.catalog.entries import REMOVES_MAX
+from capsa.core.catalog.histories import Edit, history_of
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, nearest_mtime
+from capsa.errors import ChangedError, SurpriseError
+
+
+async def write_small(
+    connection: HomeConnection,
+    key: str,
+    data: bytes,
+    options: PutOptions,
+    mtime_ns: int | None,
+    expected: Expected | None,
+) -> StoredFile | None:
+    """Store bytes that fit into a root page, under a new key or as a new version with other content."""
+    if len(data) > INLINE_SIZE_MAX or not options.wait:
+        return None
+    check_put_key(key)
+    if (seen := await _look(connection, key, expected)) is None:
+        return None
+    before = seen.current
+    if before and not (options.new_version and before.kind is Kind.FILE and before.digest != blake3(data).digest()):
+        return None
+    files = connection.files()
+    mtime_ns = int(connection.clock.now() * 1e9) if mtime_ns is None else nearest_mtime(mtime_ns)
+    arrival = await Intake(files, await destination_after(files, key, before, options)).file(Content(data), mtime_ns)
+
+    def decide(view: KeyView) -> Edit:
+        _check_same(view, seen)
+        return Edit()
+
+    try:
+        changed = await connection.commits.submit(files, Change(key, decide, arrival, expected is not None))
+    except ChangedError:
+        return None
+    assert changed.version is not None
+    return stored_file_of(Stored.of(changed.version, arrival.durable, changed.known_by, new_bytes=arrival.new_bytes))
+
+
+async def remove_plainly(connection: HomeConnection, key: str, expected: Expected | None) -> RemovedFile | None:
+    """Remove a file that has few versions."""
+    seen = await _look(connection, key, expected)
+    if seen is None or not 0 < len(seen.versions) <= REMOVES_MAX:
+        return None
+
+    def decide(view: KeyView) -> Edit:
+        _check_same(view, seen)
+        return Edit(tuple(history_of(seen)))
+
+    files = connection.files()
+    try:
+        await connection.commits.submit(files, Change(key, decide))
+    except ChangedError:
+        return None
+    await files.journal.forget([key])
+    return RemovedFile(key, len(seen.versions), sum(version.size for version in seen.versions))
+
+
+async def _look(connection: HomeConnection, key: str, expected: Expected | None) -> KeyView | None:
+    """Return the view of a key, unless the catalog has gaps or forks; `SurpriseError` if it is not as expected."""
+    if not (contents := await connection.contents()).is_plain:
+        return None
+    view = await contents.look_up(key)
+    if expected is not None and not expected(None if view.current is None else version_id(view.current)):
+        raise SurpriseError(key)
+    return view
+
+
+def _check_same(view: KeyView, seen: KeyView) -> None:
+    if (view.versions, view.markers) != (seen.versions, seen.markers):
+        raise ChangedError(f"{view.key} was changed meanwhile.")

@@ -1,0 +1,54 @@
+"""What a program keeps between its looks at the catalog, so that a look costs one question while nothing changes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+from capsa.client.catalog.contents import LastingPages
+from capsa.client.catalog.current import CurrentContents, Owner
+from capsa.client.catalog.spent import SpentIndex
+from capsa.client.link import HomeLink
+
+IDLE_SECONDS: Final = 60.0
+"""After so long without a look, all is dropped: a program that waits needs no memory for it."""
+
+
+class CatalogCache:
+    """The catalog that was read last, and its pages. They hold keys: `clear` it when those of the owner are dropped."""
+
+    def __init__(self, spent: SpentIndex | None = None) -> None:
+        self.pages = LastingPages()
+        self.companion: object = None
+        """What a reader has made of the last catalog, and wants dropped with it."""
+        self._spent = spent
+        self._last: tuple[Sequence[bytes], CurrentContents] | None = None
+        self._timer: asyncio.TimerHandle | None = None
+        self._used = False
+
+    async def read(self, link: HomeLink, owner: Owner, heads: Sequence[bytes]) -> CurrentContents:
+        """Return the catalog according to these heads."""
+        self._used = True
+        if self._timer is None:
+            self._expire()
+        if self._last is None or self._last[0] != heads or not self._last[1].is_plain or self._last[1].is_doubted():
+            contents = await CurrentContents(link, owner, heads, self.pages).read()
+            if self._spent is not None and contents.is_plain:
+                contents.spent = self._spent.pages_of(contents.entries)
+            self._last = heads, contents
+        return self._last[1]
+
+    def clear(self) -> None:
+        """Drop all that is kept."""
+        if self._timer is not None:
+            self._timer.cancel()
+        if self._spent is not None:
+            self._spent.save()
+        self.pages, self.companion, self._last, self._timer = LastingPages(), None, None, None
+
+    def _expire(self) -> None:
+        if self._used:
+            self._used, self._timer = False, asyncio.get_running_loop().call_later(IDLE_SECONDS, self._expire)
+        else:
+            self.clear()

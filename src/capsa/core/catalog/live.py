@@ -1,0 +1,98 @@
+"""Read the keys that have a current version, and skip the pages that are known to have none.
+
+A page is *spent* once all its keys were found removed or hidden. It stays so: pages never change, and whatever shows a
+key again is a new entry, which lies in a new page. So the index of spent pages is a set of ids, and is never out of
+date. A spent page may still remove versions in other pages: it only tells which keys need no look.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import partial
+from typing import Final
+
+from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at
+from capsa.core.catalog.scan import Cursor, KeyRange
+from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.files.names import SEPARATOR
+from capsa.core.ids import BlockId
+
+_PASSED_FEW: Final = 8
+"""So many keys are read sooner than the next page that is not spent is found."""
+
+
+class LiveCursor:
+    """A place among the keys of a range that have a current version."""
+
+    def __init__(self, roots: Iterable[PageRef | None], keys: KeyRange, spent: set[BlockId] | None = None) -> None:
+        """Skip the pages in `spent`, and add those that are found to be."""
+        self._roots = tuple(roots)
+        self._keys = keys
+        self._spent = spent
+        self._cursor = UnionCursor(self._roots, keys)
+        self._scout: UnionCursor | None = None
+
+    def skip_to(self, key: str) -> None:
+        """Leave out the keys before this one."""
+        self._cursor.skip_to(key)
+
+    def next_key(self) -> Steps[KeyView | None]:
+        """Return the view of the next key that has a current version; None at the end. Raises as `Cursor.next_leaf`."""
+        first, passed = "", 0
+        while (view := (yield from self._cursor.next_key())) is not None and view.current is None:
+            first, passed = first or view.key, passed + 1
+            if self._spent is not None and not passed % _PASSED_FEW:
+                yield from self._skip_spent(view.key, self._spent)
+        if self._spent is not None and passed >= _PASSED_FEW:
+            dead = KeyRange(first, self._keys.high if view is None else view.key)
+            for root in filter(None, self._roots):
+                yield from _note_spent(root, dead, self._spent)
+        return view
+
+    def next_keys(self, count: int) -> Steps[list[KeyView]]:
+        """Return the views of so many of the next keys, fewer at the end."""
+        views: list[KeyView] = []
+        while len(views) < count and (view := (yield from self.next_key())) is not None:
+            views.append(view)
+        return views
+
+    def _skip_spent(self, after: str, spent: set[BlockId]) -> Steps[None]:
+        self._scout = self._scout or UnionCursor(self._roots, self._keys, partial(Cursor, without=spent))
+        self._scout.skip_to(after + "\0")
+        if (found := (yield from self._scout.next_entries())) is None:
+            self._cursor = UnionCursor((), self._keys)
+        else:
+            self._cursor.skip_to(found[0])
+
+
+def _note_spent(root: PageRef, dead: KeyRange, spent: set[BlockId]) -> Steps[None]:
+    """Add the pages that lie within a range without current versions: also those below others, which are replaced."""
+    ahead: list[Place | PageRef] = [root]
+    while ahead:
+        page, below = yield from fetch_at(ahead.pop())
+        for place in dead.places_in(page, below) if isinstance(page, Inner) else ():
+            if place.height and place.child.page.id not in spent:
+                ahead.append(place)
+            if place.child.key in dead and (dead.high is None if place.below is None else place.below[0] in dead):
+                spent.add(place.child.page.id)
+
+
+class Siblings:
+    """Completes a key: lists those that begin with `prefix`, and those beyond a further slash as their folder, once.
+
+    Folders are skipped, not read: the cost depends on the length of the answer, not on the catalog's.
+    """
+
+    def __init__(self, roots: Iterable[PageRef | None], prefix: str) -> None:
+        self._prefix = prefix
+        self._cursor = LiveCursor(roots, KeyRange.under(prefix))
+
+    def next_name(self) -> Steps[str | None]:
+        """Return the next key or, ending in a slash, folder; None at the end. Raises as `Cursor.next_leaf`."""
+        if (view := (yield from self._cursor.next_key())) is None:
+            return None
+        name, slash, _ = view.key[len(self._prefix) :].partition(SEPARATOR)
+        found = self._prefix + name + slash
+        if slash:
+            self._cursor.skip_to(KeyRange.under(found).high or "")
+        return found

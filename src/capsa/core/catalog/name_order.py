@@ -1,0 +1,140 @@
+"""Read a catalog in the order of exact names (`capsa.core.files.exact_names`), which S3 promises.
+
+That differs from the order of keys in two ways. The folder `a` is called `a/`, and so comes behind `a.txt`. And spelled
+parts are stored behind all other parts that begin with the same ASCII: each such range is read by a cursor of its own.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Iterator
+from heapq import heappop, heappush
+from itertools import count
+from typing import Final, Protocol, TypeAlias
+
+from msgspec import Struct
+
+from capsa.core.catalog.pages import Steps
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.exact_names import name_of_key, stored_form
+from capsa.core.files.filenames import SPELT_FIRST
+from capsa.core.files.names import SEPARATOR
+
+_BEYOND_ASCII: Final = re.compile(r"[^\x00-\x7f][^/]*")
+"""The rest of a part, from its first character that is not ASCII."""
+
+
+class KeyCursor(Protocol):
+    """Reads the keys of a range in their order."""
+
+    def next_key(self) -> Steps[KeyView | None]: ...
+
+    def skip_to(self, key: str) -> None: ...
+
+
+Endings: TypeAlias = Callable[[KeyView], Iterable[str]]
+"""Says under which names a key is listed: by nothing as a file, by a slash as a folder."""
+
+
+class _Stream(Struct):
+    """A cursor whose keys below `high` are in the order of their names."""
+
+    cursor: KeyCursor
+    high: str | None
+
+
+class NameCursor:
+    """A place among the names that begin with a prefix."""
+
+    def __init__(self, open_cursor: Callable[[KeyRange], KeyCursor], endings: Endings, prefix: str, low: str) -> None:
+        """Begin at the name `low`."""
+        self._open_cursor = open_cursor
+        self._endings = endings
+        self._prefix = prefix
+        folder, slash, rest = prefix.rpartition(SEPARATOR)
+        self._high = KeyRange.under(stored_form(folder) + slash + _BEYOND_ASCII.sub("", rest)).high
+        self._numbers = count()
+        self._begin(max(low, prefix))
+
+    def skip_to(self, low: str) -> None:
+        """Leave out the names before this one."""
+        if self._forks or not low.isascii() or _folders_behind(low):
+            self._begin(low)
+            return
+        self._low = low
+        for stream in (*self._unread, *(stream for *_, stream in self._heap if stream)):
+            stream.cursor.skip_to(low)
+
+    def next_name(self) -> Steps[tuple[str, KeyView] | None]:
+        """Return the next name, and its key; None at the end. Raises as `Cursor.next_leaf`."""
+        while True:
+            while self._unread:
+                yield from self._read(self._unread.pop())
+            if not self._heap:
+                return None
+            name, _, view, stream = heappop(self._heap)
+            if stream is not None:
+                self._unread.append(stream)
+            if view is not None and name >= self._low:
+                return (name, view) if name.startswith(self._prefix) else None
+
+    def _begin(self, low: str) -> None:
+        self._low = low
+        self._heap: list[tuple[str, int, KeyView | None, _Stream | None]] = []
+        self._forks: set[str] = set()
+        ranges = [*self._ranges_from(low), *(KeyRange.only(stored_form(name)) for name in _folders_behind(low))]
+        self._unread = [_Stream(self._open_cursor(keys), keys.high) for keys in ranges]
+
+    def _ranges_from(self, low: str) -> Iterator[KeyRange]:
+        """Yield the ranges of keys whose names are not lower than this."""
+        done, high = "", self._high
+        *folders, last = low.split(SEPARATOR)
+        for part, slash in (*((folder, SEPARATOR) for folder in folders), (last, "")):
+            if not part.isascii():
+                self._forks.add(fork := done + _BEYOND_ASCII.sub("", part) + SPELT_FIRST)
+                spelt = _spelt(part)
+                if slash and stored_form(part) == spelt:
+                    yield KeyRange(done + part + slash, fork if high is None else min(fork, high))
+                    done += spelt + slash
+                    continue
+                yield KeyRange(done + spelt + slash, high)
+                high = fork if high is None else min(fork, high)
+            done += part + slash
+        yield KeyRange(done, high)
+
+    def _read(self, stream: _Stream) -> Steps[None]:
+        """Put the next key of a stream into the heap; the stream goes on when its place there is reached."""
+        while (view := (yield from stream.cursor.next_key())) is not None:
+            if stream.high is not None and view.key >= stream.high:
+                return
+            if (name := name_of_key(view.key)) is None:
+                continue
+            if not view.key.isascii():
+                self._fork(stream, view.key)
+            endings = tuple(self._endings(view))
+            heappush(self._heap, (name, next(self._numbers), view if "" in endings else None, stream))
+            if SEPARATOR in endings:
+                heappush(self._heap, (name + SEPARATOR, next(self._numbers), view, None))
+            return
+
+    def _fork(self, stream: _Stream, key: str) -> None:
+        """Hand the spelled parts that may come before this key to streams of their own."""
+        for found in _BEYOND_ASCII.finditer(key):
+            fork = key[: found.start()] + SPELT_FIRST
+            if key < fork and fork not in self._forks and (stream.high is None or fork < stream.high):
+                self._forks.add(fork)
+                self._unread.append(_Stream(self._open_cursor(KeyRange(fork, stream.high)), stream.high))
+                stream.high = fork
+
+
+def _folders_behind(low: str) -> list[str]:
+    """Return the names that are lower than this one, but not with a slash behind them."""
+    return [low[:end] for end in range(1, len(low)) if low[end] < SEPARATOR or low[end:] == SEPARATOR]
+
+
+def _spelt(part: str) -> str:
+    """Return where a part would lie among the spelled ones; as a bound, it may have control characters."""
+    return "".join(
+        chr(byte if byte < 0x80 else ord(SPELT_FIRST) + byte) for byte in part.encode(errors="surrogatepass")
+    )

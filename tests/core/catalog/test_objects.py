@@ -1,0 +1,118 @@
+"""Labels, delete markers, and what a program's write or deletion keeps."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from capsa.core.catalog.entries import Dot, RemovalEntry, read_entry
+from capsa.core.catalog.histories import Edit, Keeping, delete, history_of, overwrite
+from capsa.core.catalog.labels import NO_LABELS, Labels, Versioning, labels_of, lasting_id, with_labels
+from capsa.core.catalog.markers import Marker, marker_in
+from capsa.core.catalog.notes import as_entries, attributes_of, describe
+from capsa.core.catalog.view import KeyView
+from capsa.core.encoding import encode
+from capsa.core.files.uploads import PartRecord, UploadRecord, open_record, seal_record
+from capsa.core.keys import OwnerKeys
+from capsa.errors import IntegrityError, UsageError
+from tests.core.catalog.samples import DESKTOP, LAPTOP, removal, version
+
+VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "objects.json").read_text())
+KEYS = OwnerKeys.from_entropy(bytes(range(32)))
+NOW = 1_800_000_000
+
+
+def marker(sequence, device=LAPTOP, *, replaceable=False):
+    return Marker("k", Dot(device, sequence, 0), sequence, bytes([sequence]) * 16, NOW * 10**9, replaceable)
+
+
+def stored(sequence, *, replaceable=False, until=0):
+    return with_labels(replace(version("k", sequence), retain_until=until), Labels(replaceable=replaceable))
+
+
+def view_of(*layers):
+    entries = [[one.as_entry()] if isinstance(one, Marker) else as_entries(one) for one in layers]
+    return KeyView.of("k", [entry for some in entries for entry in some])
+
+
+@pytest.mark.parametrize("vector", VECTORS["labels"], ids=lambda vector: vector["name"])
+def test_labels_are_frozen(vector):
+    labels = msgspec.convert(vector["fields"], Labels)
+    assert labels_of(describe(version("k"), bytes.fromhex(vector["encoded"]))) == labels
+    assert attributes_of(with_labels(version("k"), labels)).hex() == vector["encoded"]
+
+
+def test_labels_may_grow():
+    assert labels_of(describe(version("k"), bytes.fromhex(VECTORS["later_labels"]))).md5 == bytes(range(16))
+
+
+@pytest.mark.parametrize("encoded", VECTORS["no_labels"])
+def test_attributes_and_garbage_are_no_labels(encoded):
+    assert labels_of(describe(version("k"), bytes.fromhex(encoded))) is NO_LABELS
+
+
+def test_labels_that_no_note_holds_are_refused():
+    with pytest.raises(UsageError, match="metadata"):
+        with_labels(version("k"), Labels(headers=(("a", "x" * 8000),)))
+
+
+def test_a_marker_is_frozen_and_neither_a_removal_nor_a_note_is_one():
+    assert encode(marker(3).as_entry()).hex() == VECTORS["marker"]
+    assert marker_in(read_entry(bytes.fromhex(VECTORS["marker"]))) == marker(3)
+    assert marker_in(removal(version("k", device=b"\xff" * 32))) is None
+    assert marker_in(as_entries(stored(1))[1]) is None
+
+
+@pytest.mark.parametrize(("name", "kind"), [("upload", UploadRecord), ("part", PartRecord)])
+def test_the_records_of_uploads_are_frozen_and_open_only_in_their_place(name, kind):
+    vector = VECTORS[name]
+    sealed, record = bytes.fromhex(vector["sealed"]), msgspec.convert(vector["fields"], kind)
+    assert seal_record(KEYS, vector["place"], record, sealed[:12]) == sealed
+    assert open_record(KEYS, vector["place"], kind, sealed) == record
+    for place, data in ((vector["place"] + "0", sealed), (vector["place"], sealed[:-1]), (vector["place"], b"")):
+        with pytest.raises(IntegrityError):
+            open_record(KEYS, place, kind, data)
+
+
+def test_a_marker_hides_a_key_until_a_later_version_comes_or_it_is_removed():
+    hidden = view_of(stored(1), marker(2))
+    assert (hidden.current, hidden.versions, hidden.removed) == (None, (stored(1),), ())
+    assert view_of(stored(1), marker(2), stored(3)).current == stored(3)
+    end = RemovalEntry("k", Dot(DESKTOP, 1, 0), 3, (marker(2).dot,))
+    assert KeyView.of("k", [*as_entries(stored(1)), marker(2).as_entry(), end]).current == stored(1)
+
+
+def test_the_history_has_markers_in_their_places():
+    layers = [stored(4), marker(3, DESKTOP), marker(2), stored(1)]
+    assert history_of(view_of(*layers)) == history_of(view_of(*reversed(layers))) == layers
+
+
+@pytest.mark.parametrize("versioning", Versioning)
+def test_a_program_that_may_not_delete_ends_nothing(versioning):
+    view, keeping = view_of(stored(1, replaceable=True)), Keeping.of(versioning, may_destroy=False)
+    assert overwrite(view, keeping, NOW) == Edit()
+    assert delete(view, keeping, marker(2), NOW) == Edit((), marker(2))
+
+
+def test_without_versioning_a_write_replaces_only_what_a_program_stored_so():
+    old = stored(3, replaceable=True)
+    view = view_of(version("k", 1), stored(2), old, stored(4, replaceable=True, until=NOW + 1))
+    assert overwrite(view, Keeping.NOTHING, NOW) == overwrite(view, Keeping.UNREPLACEABLE, NOW) == Edit((old,))
+
+
+def test_without_versioning_a_deletion_brings_no_older_version_to_light():
+    plain, retained = version("k", 2), stored(1, until=NOW + 1)
+    assert delete(view_of(plain), Keeping.NOTHING, marker(3), NOW) == Edit((plain,))
+    assert delete(view_of(plain, retained), Keeping.NOTHING, marker(3), NOW) == Edit((plain,), marker(3))
+    assert delete(view_of(plain, marker(3)), Keeping.NOTHING, marker(4), NOW) == Edit()
+
+
+def test_a_renewed_version_keeps_its_id_and_its_copy_does_not():
+    renewed = version("k", 2)
+    labels = Labels(renewal=(renewed.claim, b"first"))
+    assert lasting_id(renewed, labels) == b"first"
+    assert lasting_id(version("copy"), labels) == version("copy").id
