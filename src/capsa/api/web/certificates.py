@@ -24,6 +24,7 @@ from capsa.runtime import Clock
 from capsa.stores.ownership import write_file
 
 _FILE: Final = "http.certificate"
+_PUBLIC_FILE: Final = "certificate.pem"
 _LASTS: Final = timedelta(days=800)
 """Phones take none that lasts longer than 825 days."""
 _RENEWED: Final = timedelta(days=30)
@@ -52,12 +53,21 @@ def own_certificate(root: Path, clock: Clock) -> OwnCertificate:
     return OwnCertificate(path, certificate.fingerprint(hashes.SHA256())[:_SHOWN].hex(":").upper())
 
 
+def public_certificate(root: Path, clock: Clock) -> Path:
+    """Return a file with the certificate of a home, without its key: programs that are to trust it get a copy."""
+    certificate = x509.load_pem_x509_certificate(own_certificate(root, clock).path.read_bytes())
+    write_file(path := root / _PUBLIC_FILE, certificate.public_bytes(Encoding.PEM))
+    return path
+
+
 def _make(now: datetime) -> tuple[x509.Certificate, ec.EllipticCurvePrivateKey]:
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "capsa")])
     own = socket.gethostname()
-    names: list[x509.GeneralName] = [x509.IPAddress(ipaddress.ip_address(host)) for host in own_hosts()]
-    names += [x509.DNSName(host) for host in (own, f"{own}.local") if host.isascii()]
+    names: list[x509.GeneralName] = [
+        x509.IPAddress(ipaddress.ip_address(host)) for host in (*own_hosts(), "127.0.0.1", "::1")
+    ]
+    names += [x509.DNSName(host) for host in (own, f"{own}.local", "localhost") if host.isascii()]
     certificate = (
         x509.CertificateBuilder()
         .subject_name(name)

@@ -1,6 +1,7 @@
 """Where a home's node answers HTTP, and the token by which it knows its owner's programs.
 
 http.address   where the node answers, or did so last; empty or absent if it answers nowhere
+s3.address     the same for S3
 http.token     a secret that allows all that the owner can do through HTTP
 """
 
@@ -23,7 +24,6 @@ from capsa.errors import RefusedError, UnreachableError, from_os_error
 from capsa.runtime import Entropy
 from capsa.stores.ownership import write_file
 
-_ADDRESS_FILE: Final = "http.address"
 _TOKEN_FILE: Final = "http.token"
 _TOKEN_SIZE: Final = 32
 
@@ -63,31 +63,32 @@ def _listen(address: HttpAddress, port: int) -> tuple[socket.socket, str]:
 
 def _last_port(root: Path) -> int:
     with suppress(ValueError):
-        return urlsplit(_saved_address(root)).port or HTTP_PORT
+        return urlsplit(saved_address(root)).port or HTTP_PORT
     return HTTP_PORT
 
 
-def _saved_address(root: Path) -> str:
+def saved_address(root: Path, door: str = "http") -> str:
+    """Return where the node answers, or did so last; nothing if it does not."""
     try:
-        return (root / _ADDRESS_FILE).read_text()
+        return (root / f"{door}.address").read_text()
     except OSError:
         return ""
 
 
-def save_address(root: Path, url: str) -> None:
+def save_address(root: Path, url: str, door: str = "http") -> None:
     """Write down where the node answers HTTP, for this home's commands; nothing for a node that does not."""
-    if url == _saved_address(root):
+    if url == saved_address(root, door):
         return
     try:
-        write_file(root / _ADDRESS_FILE, url.encode())
+        write_file(root / f"{door}.address", url.encode())
     except OSError:  # the disk is full: commands would show the token to whatever answers at the old address
         with suppress(OSError):
-            (root / _ADDRESS_FILE).unlink()
+            (root / f"{door}.address").unlink()
 
 
 async def find_address(root: Path) -> str | None:
     """Return the URL at which the home's running node answers HTTP, empty if it does not; None if no node runs."""
-    return _saved_address(root) if await has_node(Home.open(root)) else None
+    return saved_address(root) if await has_node(Home.open(root)) else None
 
 
 def read_token(root: Path) -> str:

@@ -1,9 +1,11 @@
-"""Let through only what the owner asked for: from a program with the token, or from the node's own page."""
+"""Let through only what the owner asked for: from a program with the token or a key, or from the node's own page."""
 
 from __future__ import annotations
 
+import hmac
 import ipaddress
 import socket
+from base64 import b64decode
 from collections.abc import Collection
 from email.utils import formatdate
 from typing import Final
@@ -15,8 +17,11 @@ from starlette.requests import HTTPConnection
 from starlette.responses import Response
 from starlette.types import Message, Receive, Scope, Send
 
+from capsa.api.view.door import Door
+from capsa.core.access import AccessKey
 from capsa.errors import CapsaError
 from capsa.faces.http.logins import Logins
+from capsa.faces.http.operations import PROGRAM
 from capsa.faces.http.problems import problem, refuse
 from capsa.faces.http.strictness import SAFE_METHODS
 from capsa.runtime import Clock
@@ -44,6 +49,8 @@ class Access:
         self._cookie = cookie
         self._clock = clock
         self._hosts = frozenset(hosts)
+        self.door: Door | None = None
+        """Knows the keys of programs; without it, none has any."""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
@@ -78,9 +85,29 @@ class Access:
 
     def _knows(self, scope: Scope, headers: Headers) -> bool:
         scheme, _, token = headers.get("authorization", "").partition(" ")
-        if scheme.lower() == "bearer":
-            return self._logins.is_token(token.strip())
+        if scheme.lower() == "bearer" and self._logins.is_token(token.strip()):
+            return True
+        if scheme.lower() in ("bearer", "basic"):
+            # A web server in front may ask browsers for a password of its own, and pass that on.
+            if self.door is not None and (key := _find_key(self.door, scheme.lower(), token.strip())) is not None:
+                scope[PROGRAM] = self.door, self.door.files(key)
+                return True
+            if scheme.lower() == "bearer":
+                return False
         return self._logins.is_cookie(HTTPConnection(scope).cookies.get(self._cookie, ""))
+
+
+def _find_key(door: Door, scheme: str, token: str) -> AccessKey | None:
+    """Return the key of a program that sends its id and secret as a login, or its secret as a token."""
+    identifier, secret = None, token.encode("latin-1")
+    if scheme == "basic":
+        try:
+            login, _, secret = b64decode(secret, validate=True).partition(b":")
+        except ValueError:
+            return None
+        identifier = login.decode("latin-1")
+    keys = (key for key in door.access_keys.all() if identifier in (None, key.id))
+    return next((key for key in keys if hmac.compare_digest(key.secret.encode(), secret)), None)
 
 
 def _is_own_name(host: str, others: Collection[str]) -> bool:

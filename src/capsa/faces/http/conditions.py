@@ -15,6 +15,7 @@ from capsa.errors import UsageError
 from capsa.faces.http.strictness import SAFE_METHODS
 
 _TAG: Final = re.compile(r'\*|"[^"]*"')
+_ONE_RANGE: Final = re.compile(r"bytes=\s*([0-9]{0,19})-([0-9]{0,19})\s*", re.ASCII | re.IGNORECASE)
 
 
 class Conditions(Struct, frozen=True):
@@ -98,3 +99,19 @@ def _is_later(file: File, date: datetime) -> bool:
 
 def _names(tags: frozenset[str], version: str | None) -> bool:
     return version is not None and ("*" in tags or etag(version) in tags)
+
+
+def parse_range(text: str, size: int) -> range | None:
+    """Return the bytes that a `Range` asks for (RFC 9110, 14.2): empty if the file lacks them, None for all of it.
+
+    Several ranges are answered with the whole file, as allowed.
+    """
+    found = _ONE_RANGE.fullmatch(text)
+    if found is None or not (found[1] or found[2]):
+        return None
+    if not found[1]:
+        return range(max(size - int(found[2]), 0), size) if int(found[2]) else range(0)
+    first, last = int(found[1]), int(found[2]) if found[2] else size - 1
+    if found[2] and last < first:
+        return None
+    return range(first, min(last + 1, size)) if first < size else range(0)

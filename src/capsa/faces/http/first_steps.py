@@ -31,7 +31,7 @@ from capsa.faces.http.logins import Logins
 from capsa.faces.http.operations import Call, Confidential, Routes, as_json
 from capsa.faces.http.routes.login_links import keep_logged_in
 from capsa.faces.http.routes.login_links import routes as login_routes
-from capsa.faces.http.runner import answer
+from capsa.faces.http.serving import answer
 
 _COOKIE: Final = "capsa-first-steps"
 HOMES_MAX: Final = 100

@@ -18,10 +18,14 @@ from starlette.routing import Route
 from starlette.types import Message, Receive
 
 from capsa.api import AsyncClient
+from capsa.api.view.files import FileView
+from capsa.core.access import DeniedError
 from capsa.core.ids import format_id
 from capsa.errors import UsageError
 from capsa.faces.http.strictness import SAFE_METHODS, check_head, decode_strictly
 
+PROGRAM: Final = "capsa.program"
+"""Where the scope of a request with a program's key has its client and its view."""
 BODY_MAX: Final = 1024 * 1024
 """Bytes of a JSON request."""
 _BODY_SECONDS: Final = 30
@@ -45,10 +49,11 @@ class Confidential(Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A request, with the home that it is about."""
+    """A request, with the home that it is about, and the `files` that its sender reaches."""
 
     client: AsyncClient
     request: Request
+    files: FileView
 
     @property
     def key(self) -> str:
@@ -65,7 +70,8 @@ class Operation(Struct, frozen=True):
 
     `returns` is the type of a JSON answer, `gives` the media type of another one. `sends_file`: the request's body is
     the content of a file, else JSON as `takes` says. `headers` are those of requests that matter, and `also` are
-    further statuses that are no errors, and what they mean. `open` ones need no login.
+    further statuses that are no errors, and what they mean. `open` ones need no login; those
+    `for_programs` also take a program's key, and reach files through `Call.files` alone.
 
     One that changes something refuses all parameters, fields and conditions that it does not declare here.
     """
@@ -83,6 +89,7 @@ class Operation(Struct, frozen=True):
     headers: tuple[str, ...] = ()
     also: tuple[tuple[int, str], ...] = ()
     open: bool = False
+    for_programs: bool = False
 
 
 class Routes(list[Operation]):
@@ -132,6 +139,9 @@ def _route(path: str, operations: tuple[Operation, ...], client: AsyncClient) ->
 
 
 async def _answer(operation: Operation, client: AsyncClient, request: Request) -> Response:
+    client, files = request.scope.get(PROGRAM) or (client, FileView(client))
+    if PROGRAM in request.scope and not operation.for_programs:
+        raise DeniedError("A key for programs serves only the routes for files.", "Use the owner's token.")
     _check_text(request)
     changes = request.method not in SAFE_METHODS
     if changes:
@@ -142,7 +152,7 @@ async def _answer(operation: Operation, client: AsyncClient, request: Request) -
         given["body"] = _understood(lambda: decode_strictly(data or b"{}", operation.takes))
     arguments = {name: value for name, value in given.items() if not isinstance(value, Nothing)}
     mark = client.gaps.mark
-    result = await operation.handler(Call(client, request), **arguments)
+    result = await operation.handler(Call(client, request, files), **arguments)
     if request.method == "HEAD" and isinstance(result, StreamingResponse):
         result.body_iterator = _nothing()  # the connection takes no other request until the stream has ended
     response = result if isinstance(result, Response) else as_json(result, operation.status)

@@ -10,6 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from capsa import errors
+from capsa.core.access import DeniedError
 from capsa.errors import CapsaError
 from capsa.faces.http.operations import TooLongError, as_json
 from capsa.faces.http.strictness import PackedError
@@ -22,6 +23,7 @@ _STATUSES: Final[tuple[tuple[type[CapsaError], int], ...]] = (
     (errors.UsageError, 400),
     (errors.NotFoundError, 404),
     (errors.SurpriseError, 412),
+    (DeniedError, 403),
     (errors.RefusedError, 409),
     (errors.ChangedError, 409),
     (errors.LockedError, 423),

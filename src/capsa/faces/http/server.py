@@ -8,7 +8,7 @@ import socket
 import ssl
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from pathlib import Path
-from typing import Final
+from typing import ClassVar, Final
 
 from capsa.api.home.addresses import parse_http
 from capsa.api.home.settings import HomeSettings
@@ -22,6 +22,8 @@ END_SECONDS: Final = 2
 
 class HttpServer:
     """A page and an API at a socket that listens already."""
+
+    name: ClassVar[str] = "http"
 
     def __init__(
         self,
@@ -54,7 +56,7 @@ class HttpServer:
         The address stays written down: the next node of the home takes the same port.
         """
         try:
-            await asyncio.to_thread(save_address, self._root, self.url)
+            await asyncio.to_thread(save_address, self._root, self.url, self.name)
             try:
                 if self._prepare is not None:
                     await self._prepare()
@@ -63,8 +65,8 @@ class HttpServer:
             finally:
                 self.close()  # else connections would wait for an answer for ever
         except Exception:  # noqa: BLE001 - the files of others matter more than a page
-            save_address(self._root, "")
-            _log.exception("the node no longer answers HTTP")
+            save_address(self._root, "", self.name)
+            _log.exception("the node no longer answers %s", self.name.upper())
 
     async def _first_connection(self) -> None:
         loop, there = asyncio.get_running_loop(), asyncio.Event()

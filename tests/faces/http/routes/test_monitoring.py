@@ -52,6 +52,6 @@ async def test_a_node_whose_disk_failed_does_not_serve() -> None:
         async def find_failure(self) -> str:
             return "Input/output error."
 
-    call = Call(cast(AsyncClient, Node()), Request({"type": "http"}))
+    call = Call(cast(AsyncClient, Node()), Request({"type": "http"}), None)
     with pytest.raises(UnreachableError, match="Input/output error"):
         await get_health(call)

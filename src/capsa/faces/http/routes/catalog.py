@@ -102,10 +102,10 @@ async def find_holders(call: Call, query: Which) -> Holders:
     return await call.client.holders(call.key, version=query.version)
 
 
-@routes.add("GET", "/api/v1/versions/{key:path}")
+@routes.add("GET", "/api/v1/versions/{key:path}", for_programs=True)
 async def list_versions(call: Call) -> Versions:
     """List the versions of a file."""
-    return Versions(tuple(await call.client.history(call.key)))
+    return Versions(tuple(await call.files.history(call.key)))
 
 
 @routes.add("GET", "/api/v1/trash")
@@ -170,10 +170,10 @@ class Copied(Struct, frozen=True):
     files: tuple[CopiedFile, ...]
 
 
-@routes.add("POST", "/api/v1/copy")
+@routes.add("POST", "/api/v1/copy", for_programs=True)
 async def copy_files(call: Call, body: Copy) -> Copied:
     """Copy a file or a folder."""
-    files = await call.client.copy(
+    files = await call.files.copy(
         body.source,
         body.to,
         version=body.version,
@@ -184,10 +184,10 @@ async def copy_files(call: Call, body: Copy) -> Copied:
     return Copied(tuple(files))
 
 
-@routes.add("POST", "/api/v1/move")
+@routes.add("POST", "/api/v1/move", for_programs=True)
 async def move_files(call: Call, body: Move) -> Copied:
     """Rename or move a file or a folder."""
-    files = await call.client.move(
+    files = await call.files.move(
         body.source, body.to, new_version=body.new_version, merge=body.merge, expected=body.expected
     )
     return Copied(tuple(files))

@@ -19,8 +19,9 @@ from starlette.responses import Response, StreamingResponse
 from capsa.api import AsyncStoredFile, PutArguments
 from capsa.api.results import File, Listing, RemovedFile, StoredFile
 from capsa.core.files.names import as_key
+from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.errors import ChangedError, NotFoundError, SurpriseError, UsageError
-from capsa.faces.http.conditions import Conditions, conditions_of, etag
+from capsa.faces.http.conditions import Conditions, conditions_of, etag, parse_range
 from capsa.faces.http.operations import Call, Routes, as_json
 from capsa.faces.http.problems import problem
 from capsa.faces.http.strictness import CONDITIONS
@@ -41,7 +42,6 @@ _STORED_POLICY: Final = "default-src 'none'; img-src 'self'; media-src 'self'; s
 _FILE: Final = "/api/v1/files/{key:path}"
 _SAME: Final = (304, "The file is still the one that the sender has.")
 
-_ONE_RANGE: Final = re.compile(r"bytes=\s*([0-9]{0,19})-([0-9]{0,19})\s*", re.ASCII | re.IGNORECASE)
 
 routes = Routes()
 
@@ -109,10 +109,10 @@ class Removed(Struct, frozen=True):
     removed: tuple[RemovedFile, ...]
 
 
-@routes.add("GET", "/api/v1/files")
+@routes.add("GET", "/api/v1/files", for_programs=True)
 async def list_files(call: Call, query: Browse) -> Listing:
     """List files and folders, in order."""
-    return await call.client.browse(
+    return await call.files.browse(
         query.prefix, delimiter=query.delimiter, after=query.after, limit=query.limit, at=query.at
     )
 
@@ -124,6 +124,7 @@ async def list_files(call: Call, query: Browse) -> Listing:
     gives="*/*",
     headers=(*CONDITIONS, "If-Modified-Since"),
     also=(_SAME,),
+    for_programs=True,
 )
 @routes.add(
     "GET",
@@ -131,22 +132,24 @@ async def list_files(call: Call, query: Browse) -> Listing:
     gives="*/*",
     headers=("Range", "If-Range", *CONDITIONS, "If-Modified-Since"),
     also=((206, "The part that was asked for."), _SAME),
+    for_programs=True,
 )
 async def get_file(call: Call, query: Which) -> Response:
     """Fetch a file, or a part of it.
 
     For `HEAD`, send only what is known of it.
     """
-    file = await call.client.look_up(call.key, version=query.version, at=query.at)
+    file = await call.files.look_up(call.key, version=query.version, at=query.at)
     headers = _headers(file, call.request.app.state.clock.now(), download=query.download)
     conditions = conditions_of(call.request)
     if conditions.is_same(file):
         return Response(status_code=304, headers={name: headers[name] for name in ("etag", "cache-control")})
     if not conditions.hold(file):
         raise SurpriseError(call.key)
-    same = partial(call.client.open, call.key, version=file.version)  # a newer one may come before it is opened
+    # A newer version may come before it is opened.
+    same = partial(call.files.open, call.key, version=file.version if query.at is None else None, at=query.at)
     return await send_content(
-        call.request, file.size, headers, same if query.at is None else partial(call.client.open, file.cap)
+        call.request, file.size, headers, partial(call.client.open, file.cap) if query.at and file.cap else same
     )
 
 
@@ -158,18 +161,22 @@ async def get_file(call: Call, query: Which) -> Response:
     sends_file=True,
     headers=CONDITIONS,
     also=((200, "It was stored already, with these bytes."),),
+    for_programs=True,
 )
 async def put_file(call: Call, query: Keep) -> Response:
     """Store a file, as a new version if there is one."""
     if "content-range" in call.request.headers:  # RFC 9110, 14.5: else the part would be taken for the whole
         raise UsageError("A file cannot be stored in parts like this.", "Send all of it, or see /api/v1/uploads.")
+    await call.files.check_write(call.key, query.options)
     expected = await check_conditions(call, call.key, conditions_of(call.request))  # before the file is sent
     if (size := int(call.request.headers.get("content-length", 0))) >= _LARGE:
         await call.client.check_room(size)
     cut_off = ChangedError("The upload was cut off, and nothing was stored.", "Send the file again.")
-    stored = await call.client.write(
+    pieces = content_of(call.request, cut_off)
+    is_small = "content-length" in call.request.headers and size <= INLINE_SIZE_MAX
+    stored = await call.files.write(
         call.key,
-        content_of(call.request, cut_off),
+        b"".join([piece async for piece in pieces]) if is_small else pieces,  # small ones share their commit
         modified=query.modified,
         expected=expected,
         **query.options,
@@ -179,7 +186,7 @@ async def put_file(call: Call, query: Keep) -> Response:
     return response
 
 
-@routes.add("DELETE", _FILE, headers=CONDITIONS)
+@routes.add("DELETE", _FILE, headers=CONDITIONS, for_programs=True)
 async def remove_file(call: Call, query: Remove) -> Removed:
     """Remove a file or a folder.
 
@@ -195,7 +202,7 @@ async def remove_file(call: Call, query: Remove) -> Removed:
         file = await _look_up(call, call.key)
         if file is None or file.kind == "folder":
             raise UsageError("Conditions cannot be heeded for a folder.", "Remove its files one by one.")
-    removed = await call.client.remove(call.key, version=query.version, recursive=recursive, expected=expected)
+    removed = await call.files.remove(call.key, version=query.version, recursive=recursive, expected=expected)
     return Removed(tuple(removed))
 
 
@@ -209,7 +216,7 @@ async def send_content(
     if_range = request.headers.get("if-range")
     text = request.headers.get("range") if request.method == "GET" else None  # RFC 9110, 14.2
     if text is not None and if_range in (None, headers["etag"]):
-        part = _parse_range(text, size)
+        part = parse_range(text, size)
         if part is not None and not part:
             response = problem(416, "The file has no such part.", f"It has {size:,} bytes.")
             response.headers["content-range"] = f"bytes */{size}"
@@ -223,32 +230,7 @@ async def send_content(
     stored = await open_file()
     if headers["content-type"].startswith("text/"):
         headers["content-type"] += await _charset_of(stored)
-
-    async def pieces() -> AsyncIterator[memoryview]:
-        async with stored:
-            stored.seek(wanted.start)
-            left = len(wanted)
-            while left and (piece := await stored.read_some(min(left, _PIECE))):
-                left -= len(piece)
-                yield piece
-
-    return StreamingResponse(pieces(), status, headers)
-
-
-def _parse_range(text: str, size: int) -> range | None:
-    """Return the bytes that a `Range` asks for (RFC 9110, 14.2): empty if the file lacks them, None for all of it.
-
-    Several ranges are answered with the whole file, as allowed.
-    """
-    found = _ONE_RANGE.fullmatch(text)
-    if found is None or not (found[1] or found[2]):
-        return None
-    if not found[1]:
-        return range(max(size - int(found[2]), 0), size) if int(found[2]) else range(0)
-    first, last = int(found[1]), int(found[2]) if found[2] else size - 1
-    if found[2] and last < first:
-        return None
-    return range(first, min(last + 1, size)) if first < size else range(0)
+    return StreamingResponse(stored.pieces(wanted, _PIECE), status, headers)
 
 
 async def _charset_of(stored: AsyncStoredFile) -> str:
@@ -278,7 +260,7 @@ async def check_conditions(call: Call, key: str, conditions: Conditions) -> Call
 
 async def _look_up(call: Call, key: str) -> File | None:
     with suppress(NotFoundError):
-        return await call.client.look_up(key)
+        return await call.files.current(key)
     return None
 
 

@@ -243,12 +243,12 @@ class Together(Struct, frozen=True):
     failed: tuple[Failure, ...]
 
 
-@routes.add("POST", "/api/v1/files", sends_file=True)
+@routes.add("POST", "/api/v1/files", sends_file=True, for_programs=True)
 async def put_several(call: Call, query: KeepSeveral) -> Together:
     """Store small files."""
     async with uploads_of(call).batches:
         files = _split(await _read(call.request))
-        outcomes = await call.client.write_several(files, **query.options)
+        outcomes = await call.files.write_several(files, **query.options)
     failed = tuple(Failure(one.key, problem_of(one.error)) for one in outcomes if isinstance(one, FailedFile))
     return Together(tuple(one for one in outcomes if isinstance(one, StoredFile)), failed)
 

@@ -1,0 +1,133 @@
+"""The keys for programs of one home, in its `access.json`: they hold at this computer's doors alone."""
+
+from __future__ import annotations
+
+import fcntl
+import math
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from capsa.core.access import AccessKey, Right, is_reserved
+from capsa.core.files.names import typed_new_key
+from capsa.core.ids import to_base32
+from capsa.core.members.statements import check_name
+from capsa.core.text.quantities import parse_duration, parse_retention
+from capsa.errors import HomeError, NotFoundError, RefusedError, UsageError, from_os_error
+from capsa.runtime import Entropy
+from capsa.stores.ownership import write_file
+
+FILE: Final = "access.json"
+KEYS_MAX: Final = 1000
+_FILE_SIZE_MAX: Final = 8 * 1024 * 1024
+_ID_SIZE: Final = 9
+_SECRET_SIZE: Final = 25
+"""Bytes: as text they have the 40 characters of a secret at AWS, and an id has its 20."""
+
+
+class AccessKeys:
+    """Reads the file again whenever it has changed, so that a removal works at once."""
+
+    def __init__(self, root: Path) -> None:
+        self._path = root / FILE
+        self._name = os.fspath(self._path)
+        self._stamp: object = None
+        self._keys: dict[str, AccessKey] = {}
+
+    def all(self) -> list[AccessKey]:
+        """Return the keys, the oldest first; `HomeError` if the file is damaged."""
+        return list(self._by_id().values())
+
+    def find(self, identifier: str) -> AccessKey | None:
+        """Return the key with this id, even if it has expired."""
+        return self._by_id().get(identifier)
+
+    def add(self, key: AccessKey) -> None:
+        """Keep a new key, durably; `RefusedError` if its name is taken."""
+        with self._changing() as keys:
+            if any(one.name.casefold() == key.name.casefold() for one in keys):
+                raise RefusedError(f"There is a key called {key.name} already.", "Remove it, or choose another name.")
+            if len(keys) >= KEYS_MAX:
+                raise RefusedError(f"This computer has {KEYS_MAX:,} keys for programs.", "Remove some.")
+            keys.append(key)
+
+    def remove(self, name: str) -> AccessKey:
+        """Remove the key with this name or id, durably, and return it; `NotFoundError`."""
+        with self._changing() as keys:
+            for key in keys:
+                if name.casefold() in (key.name.casefold(), key.id.casefold()):
+                    keys.remove(key)
+                    return key
+            raise NotFoundError("No key has this name.", "'capsa access list' lists them.")
+
+    @contextmanager
+    def _changing(self) -> Iterator[list[AccessKey]]:
+        """Give the keys, and write them back; no other command does so meanwhile."""
+        try:
+            folder = os.open(self._path.parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+            try:
+                fcntl.flock(folder, fcntl.LOCK_EX)
+                yield (keys := self.all())
+                write_file(self._path, msgspec.json.format(msgspec.json.encode(keys, order="deterministic")) + b"\n")
+            finally:
+                os.close(folder)
+        except OSError as error:
+            raise from_os_error(error, f"{self._path} cannot be written") from None
+
+    def _by_id(self) -> dict[str, AccessKey]:
+        try:
+            found = os.stat(self._name)  # noqa: PTH116 - for each request
+            if (stamp := (found.st_ino, found.st_ctime_ns, found.st_size)) != self._stamp:
+                with self._path.open("rb") as file:
+                    keys = msgspec.json.decode(file.read(_FILE_SIZE_MAX), type=list[AccessKey])
+                self._keys, self._stamp = {key.id: key for key in keys}, stamp
+        except FileNotFoundError:
+            return {}
+        except OSError as error:
+            raise from_os_error(error, f"{self._path} cannot be read") from None
+        except ValueError:
+            raise HomeError(f"{self._path} is damaged.", "Remove it, and make the keys for programs again.") from None
+        return self._keys
+
+
+def new_access_key(
+    name: str,
+    folder: str | None,
+    rights: frozenset[Right],
+    *,
+    expires: str | None = None,
+    longest_lock: str | None = None,
+    now: float,
+    entropy: Entropy,
+) -> AccessKey:
+    """Return a key for a `folder` as it was typed, or for all; `UsageError`."""
+    if not check_name(name).strip():
+        raise UsageError("The name of the key is empty.", "Call it after its program, such as restic.")
+    key = "" if folder is None else _folder_key(folder)
+    if (Right.LOCK in rights) != (longest_lock is not None):
+        raise UsageError(
+            "The right to lock and --longest-lock belong together: locked files fill other members' disks until then.",
+            "Give both, as in --can read,add,lock --longest-lock 90d.",
+        )
+    return AccessKey(
+        name,
+        f"CAPSA{to_base32(entropy.take(_ID_SIZE)).upper()}",
+        to_base32(entropy.take(_SECRET_SIZE)),
+        key,
+        rights,
+        math.floor(now),
+        0 if expires is None else parse_retention(expires, now)[0],
+        0 if longest_lock is None else parse_duration(longest_lock),
+    )
+
+
+def _folder_key(typed: str) -> str:
+    if not typed.strip("./"):  # a script's variable may have been empty
+        raise UsageError("--folder names no folder.", "Name one, or give --all-folders.")
+    if is_reserved(key := typed_new_key(typed, folder=True)):
+        raise UsageError(f"No program may reach {key}.", "Choose a name that begins with neither '.capsa-' nor '@'.")
+    return key

@@ -1,0 +1,63 @@
+"""A home as programs reach it: by keys of their own, and while no person is there to give a passphrase."""
+
+from __future__ import annotations
+
+import os
+from typing import Final
+
+from capsa.api.async_client import AsyncClient
+from capsa.api.home.connection import HomeConnection
+from capsa.api.keystore.held import Opening
+from capsa.api.keystore.unattended import open_unattended
+from capsa.api.keystore.unlock import are_lent, ask_how_long
+from capsa.api.runtime import SystemClock
+from capsa.api.view.access_keys import AccessKeys
+from capsa.api.view.files import FileView
+from capsa.api.view.guard import BackedUpFolders, Guard, Sight
+from capsa.api.view.objects import ObjectView
+from capsa.api.view.uploads import Uploads
+from capsa.client.batches import SharedAnswer
+from capsa.client.writes.intake import IntakeRoom
+from capsa.core.access import AccessKey
+from capsa.core.files.pages import DEFAULT_SHAPE
+
+_UNATTENDED_SECONDS: Final = 300.0
+"""How long keys from a file or the keychain are used, before it is looked whether that still opens them."""
+
+
+class Door(AsyncClient):
+    """Gives requests their views. Use it in an `async with` statement."""
+
+    def __init__(self, home: str | os.PathLike[str]) -> None:
+        super().__init__(home, on_incomplete=lambda error: None)
+        self.clock = SystemClock()
+        self.access_keys = AccessKeys(self._root)
+        self.uploads = Uploads(self._root)
+        self._backed_up = BackedUpFolders(self._root)
+        self._room = IntakeRoom(DEFAULT_SHAPE)
+        self._look = SharedAnswer(self._look_now)
+
+    def files(self, key: AccessKey) -> FileView:
+        """Return the files that a key reaches, as people name them."""
+        return FileView(self, (self._guard(key), self._look))
+
+    async def objects(self, key: AccessKey) -> ObjectView:
+        """Return them by their exact names, as they are now; `LockedError` if the owner's keys cannot be opened."""
+        return ObjectView(self._guard(key), await self._look(), self._look, self._room)
+
+    def _guard(self, key: AccessKey) -> Guard:
+        key.check_valid(self.clock.now())
+        return Guard(key, self.access_keys, self._backed_up, self.clock)
+
+    async def _look_now(self) -> Sight:
+        connection = await self._unlocked()
+        contents = await connection.contents()
+        if not isinstance(sight := connection.catalog.companion, Sight) or sight.contents is not contents:
+            sight = connection.catalog.companion = Sight(connection, contents)
+        return sight
+
+    async def _open_keys(self, connection: HomeConnection) -> Opening:
+        keys = await open_unattended(connection)
+        if not are_lent(connection.home, None):
+            return Opening(keys)
+        return Opening(keys, bool(await ask_how_long(connection.link)), _UNATTENDED_SECONDS)

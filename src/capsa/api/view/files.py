@@ -1,0 +1,233 @@
+"""Files by the keys that people type: all of them for the owner, and for a program what its key reaches.
+
+A program learns no cap, and not how many bytes were new: that would tell it what other folders hold.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterable, AsyncIterator, Sequence
+from datetime import datetime
+from typing import TypeVar, Unpack
+
+from msgspec.structs import replace
+
+from capsa.api.async_client import AsyncClient
+from capsa.api.files.moves import find_ends
+from capsa.api.files.open_file import AsyncStoredFile
+from capsa.api.files.put import NewFile, PutArguments, make_put_options
+from capsa.api.results import CopiedFile, FailedFile, File, Listing, RemovedFile, StoredFile, Version
+from capsa.api.view.guard import Guard, Look, Sight
+from capsa.client.batches import map_concurrently
+from capsa.client.catalog.versions import version_id
+from capsa.client.catalog.writer import UNPLACED, Expected
+from capsa.client.writes.group import Change
+from capsa.core.access import DeniedError, Right
+from capsa.core.catalog.histories import Edit
+from capsa.core.catalog.labels import FolderRules, labels_of
+from capsa.core.catalog.markers import Marker
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.names import SEPARATOR, as_key, check_new_key, nothing_under, prefix_spellings, spellings
+from capsa.core.files.restore_paths import Selection
+from capsa.core.messages import LIST_MAX
+from capsa.errors import SurpriseError, UsageError
+
+_Stored = TypeVar("_Stored", StoredFile, CopiedFile)
+
+
+class FileView:
+    """Its methods are those of `AsyncClient`. For a `program`, they also raise `DeniedError`."""
+
+    def __init__(self, client: AsyncClient, program: tuple[Guard, Look] | None = None) -> None:
+        self._client = client
+        self._program = program
+
+    # --- reading
+
+    async def browse(self, prefix: str, *, delimiter: str, after: str, limit: int, at: str | None = None) -> Listing:
+        """List a folder, a part at a time; for a program, what lies around its folder stands for that."""
+        if self._program is None:
+            return await self._client.browse(prefix, delimiter=delimiter, after=after, limit=limit, at=at)
+        guard, look = self._program
+        prefix = guard.narrow(await (await look()).contents.spelling(prefix_spellings(prefix), prefix=True))
+        found = await self._client.browse(prefix, delimiter=delimiter, after=after, limit=limit, at=at)
+        files = tuple(self._shown(file) for file in found.files if guard.key.reaches(file.key))
+        return Listing(files, tuple(filter(guard.key.reaches, found.folders)), found.next)
+
+    async def look_up(self, key: str, *, version: str | None = None, at: str | None = None) -> File:
+        """Return one file."""
+        return self._shown(await self._client.look_up(await self._readable(key), version=version, at=at))
+
+    async def current(self, key: str) -> File:
+        """Return a file as it is now, for the condition of a change: a program need not be allowed to read it."""
+        if self._program is not None:
+            guard, look = self._program
+            guard.key.check_reach(key := await (await look()).contents.spelling(spellings(key)), as_folder=True)
+        return self._shown(await self._client.look_up(key))
+
+    async def history(self, key: str) -> list[Version]:
+        """Return the versions of a file, newest first."""
+        return [
+            replace(one, file=self._shown(one.file)) for one in await self._client.history(await self._readable(key))
+        ]
+
+    async def open(self, key: str, *, version: str | None = None, at: str | None = None) -> AsyncStoredFile:
+        """Open a file for reading."""
+        return await self._client.open(await self._readable(key), version=version, at=at)
+
+    async def _readable(self, key: str) -> str:
+        if self._program is not None:
+            guard, look = self._program
+            guard.check_read(key := await (await look()).contents.spelling(spellings(key)))
+        return key
+
+    def _shown(self, file: File) -> File:
+        return file if self._program is None else replace(file, cap="")
+
+    # --- writing
+
+    async def write(
+        self,
+        key: str,
+        data: bytes | AsyncIterable[bytes],
+        *,
+        modified: datetime | None = None,
+        expected: Expected | None = None,
+        **options: Unpack[PutArguments],
+    ) -> StoredFile:
+        """Store a file."""
+        await self.check_write(key, options)
+        if self._program is not None and not isinstance(data, bytes):
+            data = _while_valid(data, self._program[0])
+        return self._told(await self._client.write(key, data, modified=modified, expected=expected, **options))
+
+    async def write_several(
+        self, files: Sequence[NewFile], **options: Unpack[PutArguments]
+    ) -> list[StoredFile | FailedFile]:
+        """Store many small files together."""
+        allowed, refused = [], list[StoredFile | FailedFile]()
+        for file in files:
+            try:
+                await self.check_write(file.key, options)
+                allowed.append(file)
+            except (DeniedError, UsageError) as error:
+                refused.append(FailedFile(file.key, error))
+        stored = await self._client.write_several(allowed, **options)
+        return refused + [one if isinstance(one, FailedFile) else self._told(one) for one in stored]
+
+    async def check_write(self, key: str, options: PutArguments) -> None:
+        """Raise why a program may not store a file so."""
+        if self._program is None:
+            return
+        guard, look = self._program
+        await guard.check_change(sight := await look(), check_new_key(key), Right.ADD)
+        if "copies" in options:
+            raise DeniedError("A program cannot choose the number of copies.")
+        now = sight.connection.clock.now()
+        if until := make_put_options(now, options).retain_until:
+            guard.key.check_lock(until, now)
+        else:
+            await _check_no_default_retention(sight, key)
+
+    async def copy(
+        self,
+        source: str,
+        target: str,
+        *,
+        version: str | int | None,
+        new_version: bool,
+        merge: bool,
+        expected: Expected | None,
+    ) -> list[CopiedFile]:
+        """Copy a file or a folder."""
+        source, target = await self._ends(source, target, move=False)
+        copied = await self._client.copy(
+            source, target, version=version, new_version=new_version, merge=merge, expected=expected
+        )
+        return [self._told(one) for one in copied]
+
+    async def move(
+        self, source: str, target: str, *, new_version: bool, merge: bool, expected: Expected | None
+    ) -> list[CopiedFile]:
+        """Rename a file or a folder."""
+        source, target = await self._ends(source, target, move=True)
+        moved = await self._client.move(source, target, new_version=new_version, merge=merge, expected=expected)
+        return [self._told(one) for one in moved]
+
+    async def _ends(self, source: str, target: str, *, move: bool) -> tuple[str, str]:
+        if self._program is not None:
+            guard, look = self._program
+            source, target = await find_ends((sight := await look()).contents, source, target)
+            guard.check_read(source)
+            if move:
+                await guard.check_change(sight, source, Right.DELETE, as_folder=True)
+                await _check_not_lockable(sight, source)
+            guard.key.check_reach(target)
+            await guard.check_change(sight, target, Right.ADD, as_folder=True)
+            await _check_no_default_retention(sight, target)
+            if await _rules_of(sight, target) and (await sight.contents.look_up(source)).current:
+                raise DeniedError(f"This would replace the settings of the bucket {target}.", "Name a folder in it.")
+        return source, target
+
+    def _told(self, stored: _Stored) -> _Stored:
+        return stored if self._program is None else replace(stored, cap="", new_bytes=0)
+
+    # --- removing
+
+    async def remove(
+        self, key: str, *, version: str | None, recursive: bool, expected: Expected | None
+    ) -> list[RemovedFile]:
+        """Remove a file or a folder. A program that may not delete only hides them: no version goes."""
+        if self._program is not None:
+            guard, look = self._program
+            sight = await look()
+            key = await sight.contents.spelling(Selection.spellings(key) if recursive else spellings(key))
+            right = guard.removal_right() if version is None else Right.DELETE
+            await guard.check_change(sight, key, right, as_folder=recursive)
+            if right is not Right.DELETE:
+                return await _hide(sight, key, expected, recursive=recursive)
+            await _check_not_lockable(sight, key)
+        return await self._client.remove(key, version=version, recursive=recursive, expected=expected)
+
+
+async def _rules_of(sight: Sight, key: str) -> FolderRules | None:
+    entry = None if SEPARATOR in key else (await sight.contents.look_up(key)).current
+    return None if entry is None else labels_of(entry).rules
+
+
+async def _check_not_lockable(sight: Sight, key: str) -> None:
+    if (rules := await _rules_of(sight, key)) and rules.lockable:
+        raise DeniedError(f"{key} is a bucket with Object Lock.", "Empty it, then remove it through S3.")
+
+
+async def _check_no_default_retention(sight: Sight, key: str) -> None:
+    top = as_key(key).partition(SEPARATOR)[0]
+    if (rules := await _rules_of(sight, top)) and rules.retention:
+        raise DeniedError(f"{top} retains all that programs store in it.", "Give a retention, or use S3.")
+
+
+async def _hide(sight: Sight, key: str, expected: Expected | None, *, recursive: bool) -> list[RemovedFile]:
+    """Set markers on a file or on the files in a folder; the settings of that stay."""
+    connection, files = sight.connection, sight.files
+
+    def decide(view: KeyView) -> Edit:
+        if expected is not None and not expected(None if view.current is None else version_id(view.current)):
+            raise SurpriseError(key)
+        marker = Marker(view.key, UNPLACED, 0, files.recorder.new_claim(), int(connection.clock.now() * 1e9))
+        return Edit(marker=marker) if view.current else Edit()
+
+    async def hide(one: str) -> RemovedFile:
+        await connection.commits.submit(files, Change(one, decide, has_condition=expected is not None))
+        return RemovedFile(one, 0, 0)
+
+    keys = [view.key async for view in sight.contents.scan(Selection(key).prefix)] if recursive else []
+    if (current := (await sight.contents.look_up(key)).current) is not None and not labels_of(current).rules:
+        keys.append(key)
+    if not keys:
+        raise nothing_under(key)
+    return await map_concurrently(hide, keys, LIST_MAX)
+
+
+async def _while_valid(pieces: AsyncIterable[bytes], guard: Guard) -> AsyncIterator[bytes]:
+    async for piece in pieces:
+        guard.check_valid()
+        yield piece

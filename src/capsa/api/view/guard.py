@@ -1,0 +1,118 @@
+"""Decide whether a program may do something now: by its key, and by the folders that are backed up."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Awaitable, Callable
+from functools import cached_property
+from pathlib import Path
+from typing import TypeAlias
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.settings import SETTINGS_FILE, settings_or_defaults
+from capsa.api.view.access_keys import AccessKeys
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.puts.file_writer import Files
+from capsa.client.snapshots.lookup import FOLDER, read_snapshots
+from capsa.core.access import AccessKey, DeniedError, Right
+from capsa.core.catalog.labels import FolderRules
+from capsa.core.catalog.scan import KeyRange, count_entries
+from capsa.core.files.names import SEPARATOR
+from capsa.runtime import Clock
+
+
+class Sight:
+    """A connection with open keys, and the catalog at one moment. Requests share it until that changes."""
+
+    def __init__(self, connection: HomeConnection, contents: CurrentContents) -> None:
+        self.connection = connection
+        self.contents = contents
+        self.rules: dict[str, FolderRules] = {}
+        """Those of the top-level folders that were found."""
+
+    @cached_property
+    def files(self) -> Files:
+        """Return what writes the catalog."""
+        return self.connection.files()
+
+
+Look: TypeAlias = Callable[[], Awaitable[Sight]]
+"""Returns the catalog as it is now."""
+
+
+class BackedUpFolders:
+    """The keys of the folders that this computer backs up, or of which any has left a snapshot."""
+
+    def __init__(self, root: Path) -> None:
+        self._root = root
+        self._settings = os.fspath(root / SETTINGS_FILE)
+        self._scheduled: tuple[object, frozenset[str]] = None, frozenset()
+        self._found: tuple[object, frozenset[str]] = None, frozenset()
+        self._roots: object = None
+
+    async def find(self, sight: Sight) -> frozenset[str]:
+        """Return them. Snapshots are read again only if their part of the catalog has more entries."""
+        contents = sight.contents
+        if (roots := [root and root.id for root in contents.roots.values()]) != self._roots:
+            keys = KeyRange.under(FOLDER + SEPARATOR)
+            counts = [await contents.drive(count_entries(root, keys)) for root in contents.roots.values()]
+            if counts != self._found[0] or not contents.is_plain:
+                snapshots = await read_snapshots(sight.connection.link, contents, without_lost=True)
+                owned = frozenset(one.prefix for one in snapshots if one.run and one.run.owns)
+                self._found = counts if contents.is_plain else None, owned
+            self._roots = roots if contents.is_plain else None
+        return self._found[1] | self._in_settings()
+
+    def _in_settings(self) -> frozenset[str]:
+        try:
+            found = os.stat(self._settings)  # noqa: PTH116 - for each request
+        except OSError:
+            return frozenset()
+        if (stamp := (found.st_ino, found.st_ctime_ns, found.st_size)) != self._scheduled[0]:
+            self._scheduled = stamp, frozenset(rule.key for rule in settings_or_defaults(self._root).keep or ())
+        return self._scheduled[1]
+
+
+class Guard:
+    """Watches over one request of a program. Its methods raise `DeniedError`."""
+
+    def __init__(self, key: AccessKey, keys: AccessKeys, backed_up: BackedUpFolders, clock: Clock) -> None:
+        self.key = key
+        self._keys = keys
+        self._backed_up = backed_up
+        self._clock = clock
+
+    def check_valid(self) -> None:
+        """Check that the key still holds: an upload may outlast it."""
+        if self._keys.find(self.key.id) is None:
+            raise DeniedError(f"The key {self.key.name} was removed.")
+        self.key.check_valid(self._clock.now())
+
+    def check_read(self, key: str) -> None:
+        """Check that it may read a file."""
+        self.key.need(Right.READ)
+        self.key.check_reach(key)
+
+    def narrow(self, prefix: str) -> str:
+        """Return the beginning of the keys that it may list, of those that begin with `prefix`."""
+        self.key.need(Right.READ)
+        if self.key.leads_to_folder(prefix):
+            return self.key.folder and self.key.folder + SEPARATOR
+        self.key.check_reach(prefix)
+        return prefix
+
+    def removal_right(self) -> Right:
+        """Return by which right it removes files: with `ADD` alone, that only hides them."""
+        return Right.DELETE if Right.DELETE in self.key.rights or Right.ADD not in self.key.rights else Right.ADD
+
+    async def check_change(self, sight: Sight, key: str, *rights: Right, as_folder: bool = False) -> None:
+        """Check that it may change a file by these rights; `as_folder`, also all that lies in it."""
+        self.check_valid()
+        self.key.need(*rights)
+        self.key.check_reach(key, as_folder=as_folder)
+        inside = key + SEPARATOR
+        for folder in await self._backed_up.find(sight):
+            if inside.startswith(folder + SEPARATOR) or (as_folder and folder.startswith(inside)):
+                raise DeniedError(
+                    f"{folder} is backed up by capsa, so programs can only read it.", "Use another folder."
+                )

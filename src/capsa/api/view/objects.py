@@ -1,0 +1,335 @@
+"""Files as objects: by their exact names (`capsa.core.files.exact_names`), with labels, versions and delete markers.
+
+A write succeeds only once another node has the file and its name, unless no copies are wanted: programs delete their
+originals after that. An answer that gaps in the catalog could make wrong is an `IncompleteError`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Iterable
+from dataclasses import replace as replace_fields
+from functools import partial
+from typing import Final, TypeAlias
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.api.files.open_file import AsyncStoredFile
+from capsa.api.view.guard import Guard, Look, Sight
+from capsa.client.catalog.writer import UNPLACED, ClashError
+from capsa.client.puts.jobs import PutOptions
+from capsa.client.writes.group import Arrival, Change, Changed
+from capsa.client.writes.intake import Content, Destination, Intake, IntakeRoom, Observer, destination_after
+from capsa.core.access import Right
+from capsa.core.catalog import histories
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.histories import Edit, Keeping, Layer, history_of, is_replaceable
+from capsa.core.catalog.labels import NO_LABELS, FolderRules, Labels, Versioning, labels_of, lasting_id, with_labels
+from capsa.core.catalog.markers import Marker
+from capsa.core.catalog.moves import former_roots
+from capsa.core.catalog.name_order import NameCursor
+from capsa.core.catalog.notes import attributes_of
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.files.exact_names import key_of_name, stored_form
+from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR
+from capsa.core.files.pages import Kind
+from capsa.core.ids import CLAIM_ID_SIZE, Buffer, format_id
+from capsa.errors import CapsaError, ChangedError, NotFoundError, UsageError
+
+REPLACEABLE_ID: Final = "null"
+"""The id of the version of a key that was stored without versioning."""
+_BEYOND_NAMES: Final = KEY_SIZE_MAX + 2
+"""No name has so many characters: further ones change no comparison."""
+_UNKNOWN: Final = "It is not known whether this exists"
+
+Condition: TypeAlias = Callable[[VersionEntry | None], None]
+"""Sees the version that a change is about when that is recorded, and refuses by raising."""
+
+
+class NoFolderError(NotFoundError):
+    """There is no such top-level folder."""
+
+
+class Listed(Struct, frozen=True, gc=False):
+    """A name with its `layers`, the newest first; without any, it stands for all names that begin so."""
+
+    name: str
+    layers: tuple[Layer, ...] = ()
+
+
+def id_of(layer: Layer) -> str:
+    """Return the id by which programs ask for a version or a marker."""
+    if is_replaceable(layer):
+        return REPLACEABLE_ID
+    return format_id(layer.id if isinstance(layer, Marker) else lasting_id(layer, labels_of(layer)))
+
+
+class ObjectView:
+    """What one request of a program sees, and may change. Its methods raise `DeniedError`, and `NoFolderError`."""
+
+    def __init__(self, guard: Guard, sight: Sight, look: Look, room: IntakeRoom) -> None:
+        self.guard = guard
+        self.sight = sight
+        self.room = room
+        self._look = look
+
+    @property
+    def now(self) -> float:
+        return self.sight.connection.clock.now()
+
+    async def refresh(self) -> None:
+        """Look again, after a wait for the program."""
+        self.sight = await self._look()
+
+    # --- reading
+
+    async def rules(self, name: str) -> FolderRules:
+        """Return the settings of the top-level folder that a name begins with. A program's own always exists."""
+        top, sight, program = name.partition(SEPARATOR)[0], self.sight, self.guard.key
+        key = stored_form(top)
+        is_own = bool(program.folder) and program.leads_to_folder(key + SEPARATOR)
+        if not is_own:
+            program.check_reach(key, as_folder=True)
+        if (rules := sight.rules.get(key)) is not None:
+            return rules
+        entry = (await sight.contents.look_up(key)).current
+        if entry is not None and entry.kind is Kind.FOLDER:
+            return sight.rules.setdefault(key, labels_of(entry).rules or FolderRules())
+        if await sight.contents.is_folder(key):
+            return sight.rules.setdefault(key, FolderRules())
+        sight.contents.check_whole(_UNKNOWN)
+        if not is_own:
+            raise NoFolderError(f"There is no folder {top}.")
+        return FolderRules()
+
+    async def layers(self, name: str, right: Right = Right.READ) -> list[Layer]:
+        """Return the versions and markers of an object, the newest first, to a program with this right."""
+        try:
+            key = key_of_name(name)
+        except UsageError:  # so it was never stored
+            return []
+        if self.guard.key.leads_to_folder(key + SEPARATOR) and not self.guard.key.reaches(stored_form(name)):
+            return []  # programs ask whether their folder is a file
+        self.guard.key.need(right)
+        self.guard.key.check_reach(key, as_folder=_is_folder(name))
+        layers = _layers(await self.sight.contents.look_up(key), _is_folder(name))
+        if not layers or isinstance(layers[0], Marker):
+            self.sight.contents.check_whole(_UNKNOWN)
+        return layers
+
+    async def open(self, version: VersionEntry) -> AsyncStoredFile:
+        """Open a version of a file that `layers` returned."""
+        connection = self.sight.connection
+        reader = connection.reader(listed=True, workers=connection.file_workers)
+        return AsyncStoredFile(reader, await reader.inlined(await reader.open(version.cap)), connection.room)
+
+    async def listing(
+        self, prefix: str, delimiter: str, low: str, limit: int, *, history: bool = False
+    ) -> list[Listed]:
+        """Return up to `limit` names from `low` on that begin with a prefix, in the order of their bytes.
+
+        Those that have the `delimiter` behind the prefix are listed once, up to that; unless this is lower than `low`.
+        Each has its current version or, with `history`, all layers. Links, and files that have no name, are left out.
+        """
+        contents, stored = self.sight.contents, stored_form(prefix)
+        within = prefix if (narrowed := self.guard.narrow(stored)) == stored else narrowed
+        contents.check_whole("The listing would be incomplete")
+        within, low = within[:_BEYOND_NAMES], low[:_BEYOND_NAMES]
+        if history:
+            cursor = NameCursor(partial(UnionCursor, contents.roots.values()), _all_endings, within, low)
+        else:
+            cursor = NameCursor(contents.live, _current_ending, within, low)
+        found: list[Listed] = []
+        while len(found) < limit and (item := await contents.drive(cursor.next_name())) is not None:
+            name, view = item
+            end = name.find(delimiter, len(prefix)) if delimiter else -1
+            if end >= 0:
+                found += [Listed(common)] if (common := name[: end + len(delimiter)]) >= low else []
+                cursor.skip_to(KeyRange.under(common).high or "")
+            elif SEPARATOR in view.key:  # else it is the top-level folder itself
+                found.append(Listed(name, tuple(_layers(view, _is_folder(name))) if history else view.versions[:1]))
+        return found
+
+    # --- writing
+
+    async def destination(self, name: str, retain_until: int, condition: Condition | None = None) -> Destination:
+        """Return how an object is to be stored; raise why it cannot be, as far as is known before its bytes come."""
+        key = await self._check_write(name, retain_until)
+        view = await self.sight.contents.look_up(key)
+        _check_target(view, name, condition)
+        files = self.sight.files
+        return await destination_after(files, key, view.current, PutOptions(retain_until=retain_until))
+
+    async def write(
+        self,
+        name: str,
+        pieces: AsyncIterator[Buffer],
+        observe: Observer,
+        finish: Callable[[], Labels],
+        *,
+        retain_until: int = 0,
+        condition: Condition | None = None,
+    ) -> VersionEntry:
+        """Store an object, as a new version even of the same bytes.
+
+        `finish` is called behind the last byte: it checks them, and returns their labels. If anything raises, the key
+        stays as it was.
+        """
+        to = await self.with_default_retention(name, await self.destination(name, retain_until, condition))
+        intake = Intake(self.sight.files, to, self.room)
+        try:
+            content = await intake.take(pieces, observe)
+            arrival = await self.arrive(name, intake, to, content, finish())
+        except CapsaError:
+            await intake.give_up()
+            raise
+        return await self.record(name, arrival, condition)
+
+    async def with_default_retention(self, name: str, to: Destination) -> Destination:
+        """Return a destination that is retained as its folder's settings say, unless it has a retention."""
+        seconds = (await self.rules(name)).retention
+        return replace_fields(to, retain_until=int(self.now) + 1 + seconds) if seconds and not to.retain_until else to
+
+    async def arrive(self, name: str, intake: Intake, to: Destination, content: Content, labels: Labels) -> Arrival:
+        """Return the version of an object whose bytes have all come."""
+        if _is_folder(name) and content.size:
+            raise UsageError("A name that ends with a slash is a folder, and can have no content.")
+        await self.refresh()
+        await self._check_write(name, 0)
+        mtime_ns = self.room.unique_time(self.now)
+        arrival = intake.folder(mtime_ns) if _is_folder(name) else await intake.file(content, mtime_ns)
+        private = to.secret != self.sight.connection.keys.convergence
+        arrival.entry = with_labels(arrival.entry, await self._labelled(name, labels, private=private))
+        return arrival
+
+    async def copy(
+        self, source: VersionEntry, name: str, labels: Labels, *, retain_until: int, condition: Condition | None
+    ) -> VersionEntry:
+        """Store a version that `layers` returned under a name, with these labels; only its root page is sent."""
+        to = await self.with_default_retention(name, await self.destination(name, retain_until, condition))
+        if (source.kind is Kind.FOLDER) != _is_folder(name):
+            raise UsageError("Only the name of a folder ends with a slash.")
+        mover = self.sight.files.mover
+        labels = await self._labelled(name, labels, private=labels_of(source).may_be_private)
+        source = with_labels(replace(source, copies=max(source.copies, to.copies)), labels)
+        new = await mover.duplicate(source, to.key, self.room.unique_time(self.now), to.retain_until)
+        return await self.record(name, Arrival(new.entry, durable=new.durable), condition)
+
+    async def record(self, name: str, arrival: Arrival, condition: Condition | None) -> VersionEntry:
+        """Add a version that has arrived to the catalog."""
+        keeping = Keeping.UNREPLACEABLE if is_replaceable(arrival.entry) else Keeping.ALL
+
+        def decide(view: KeyView) -> Edit:
+            _check_target(view, name, condition)
+            return histories.overwrite(view, keeping, self.now, folder=_is_folder(name))
+
+        changed = await self.submit(
+            Change(arrival.entry.key, decide, arrival, condition is not None, needs_holder=True)
+        )
+        assert changed.version is not None
+        return changed.version
+
+    async def retain(self, version: VersionEntry, until: int) -> None:
+        """Retain a version that `layers` returned for longer; it keeps its id and its place in the history."""
+        await self.guard.check_change(self.sight, version.key, Right.LOCK, as_folder=version.kind is Kind.FOLDER)
+        self.guard.key.check_lock(until, self.now)
+        labels = labels_of(version)
+        before = await self.sight.contents.look_up(version.key)
+        histories.place_of_renewal(before, version, 0)  # refuse before anything is retained
+        mover, formers = self.sight.files.mover, former_roots(before, version)
+        new = await mover.duplicate(version, version.key, version.mtime_ns, until, formers)
+        entry = new.entry
+        if labels is not NO_LABELS or not attributes_of(version):  # the attributes of a file matter more than its id
+            entry = with_labels(entry, replace(labels, renewal=(entry.claim, lasting_id(version, labels))))
+
+        def decide(view: KeyView) -> Edit:
+            if version not in view.versions:
+                raise ChangedError(f"{version.key} was changed meanwhile.", "Try again.")
+            return Edit(renews=version)
+
+        await self.submit(Change(version.key, decide, Arrival(entry, durable=new.durable), needs_holder=True))
+
+    async def submit(self, change: Change) -> Changed:
+        """Record a change that was checked."""
+        return await self.sight.connection.commits.submit(self.sight.files, change)
+
+    async def _check_write(self, name: str, retain_until: int) -> str:
+        key = key_of_name(name)
+        await self.rules(name)
+        await self.guard.check_change(self.sight, key, Right.ADD, as_folder=_is_folder(name))
+        if retain_until:
+            self.guard.key.check_lock(retain_until, self.now)
+        return key
+
+    async def _labelled(self, name: str, labels: Labels, *, private: bool) -> Labels:
+        replaceable = await self._keeping(name) is not Keeping.ALL
+        return replace(labels, replaceable=replaceable, may_be_private=private, renewal=None, rules=None)
+
+    async def _keeping(self, name: str) -> Keeping:
+        return Keeping.of((await self.rules(name)).versioning, may_destroy=Right.DELETE in self.guard.key.rights)
+
+    # --- deleting
+
+    async def delete(self, name: str, version: str | None, condition: Condition | None) -> Edit:
+        """Delete an object as its folder's settings and the program's rights say, or remove one layer of it by its id.
+
+        Deleting what is not there is no error. Raises `RetainedError` for a layer that cannot be removed yet.
+        """
+        rules, keeping, is_folder = await self.rules(name), await self._keeping(name), _is_folder(name)
+        try:
+            key = key_of_name(name)
+        except UsageError:  # so it was never stored
+            return Edit()
+        right = self.guard.removal_right() if version is None else Right.DELETE
+        await self.guard.check_change(self.sight, key, right, as_folder=is_folder)
+        identifier = self.sight.connection.entropy.take(CLAIM_ID_SIZE)
+        marker = Marker(key, UNPLACED, 0, identifier, int(self.now * 1e9), keeping is not Keeping.ALL, is_folder)
+
+        def decide(view: KeyView) -> Edit:
+            layers = _layers(view, is_folder)
+            meant = layers[:1] if version is None else [one for one in layers if id_of(one) == version][:1]
+            if condition is not None and meant and isinstance(meant[0], VersionEntry):
+                condition(meant[0])
+            if version is not None:
+                return Edit(tuple(meant))
+            is_there = bool(meant) and meant[0] == view.current
+            if not is_there and (rules.versioning is Versioning.UNSET or view.current is not None):
+                return Edit()
+            return histories.delete(view, keeping, marker, self.now)
+
+        return (await self.submit(Change(key, decide, has_condition=condition is not None))).edit
+
+
+def _is_folder(name: str) -> bool:
+    return name.endswith(SEPARATOR)
+
+
+def _ending(layer: Layer) -> str | None:
+    if isinstance(layer, Marker):
+        return SEPARATOR if layer.on_folder else ""
+    return None if layer.kind is Kind.LINK else SEPARATOR if layer.kind is Kind.FOLDER else ""
+
+
+def _current_ending(view: KeyView) -> Iterable[str]:
+    return () if (ending := _ending(view.versions[0])) is None else (ending,)
+
+
+def _all_endings(view: KeyView) -> Iterable[str]:
+    return [ending for ending in ("", SEPARATOR) if _layers(view, bool(ending))]
+
+
+def _layers(view: KeyView, of_folder: bool) -> list[Layer]:
+    """Return the history of a key as a file, or as a folder; nothing while its current version is something else."""
+    wanted = SEPARATOR if of_folder else ""
+    if view.current is not None and _ending(view.current) != wanted:
+        return []
+    layers = [one for one in history_of(view) if _ending(one) == wanted]
+    return layers if view.current is not None or (layers and isinstance(layers[0], Marker)) else []
+
+
+def _check_target(view: KeyView, name: str, condition: Condition | None) -> None:
+    if view.current is not None and (view.current.kind is Kind.FOLDER) != _is_folder(name):
+        raise ClashError(name, view.key if _is_folder(name) else view.key + SEPARATOR)
+    if condition is not None:
+        condition(view.current)

@@ -1,0 +1,137 @@
+"""Top-level folders as programs list, make, set up and remove them. Their settings are labels of their own entries."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+
+from msgspec import Struct
+
+from capsa.api.view.objects import NoFolderError, ObjectView
+from capsa.client.puts.jobs import PutOptions
+from capsa.client.writes.group import Change
+from capsa.client.writes.intake import Intake, destination_after
+from capsa.core.access import Right, is_reserved
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.histories import Edit, history_of
+from capsa.core.catalog.labels import FolderRules, Labels, labels_of, with_labels
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.exact_names import key_of_name, name_of_key, stored_form
+from capsa.core.files.names import SEPARATOR
+from capsa.core.files.pages import Kind
+from capsa.errors import CapsaError, ChangedError, RefusedError
+
+
+class TopFolder(Struct, frozen=True):
+    """A top-level folder, and when it was made; if that is not known, when the first file in it was modified."""
+
+    name: str
+    mtime_ns: int
+
+
+class NotEmptyError(RefusedError):
+    """A folder has files, or versions that are hidden."""
+
+
+class TakenError(RefusedError):
+    """A file has the name of a folder that is to be made."""
+
+
+async def list_top_folders(view: ObjectView) -> list[TopFolder]:
+    """Return those that a program reaches, by their names."""
+    program, contents = view.guard.key, view.sight.contents
+    if program.folder:
+        return [TopFolder(program.folder.partition(SEPARATOR)[0], program.created * 10**9)]
+    program.need(Right.READ)
+    contents.check_whole("The listing would be incomplete")
+    found: dict[str, int] = {}
+    cursor = contents.live(KeyRange())
+    while (one := await contents.drive(cursor.next_key())) is not None:
+        top, slash, _ = one.key.partition(SEPARATOR)
+        if (slash or one.versions[0].kind is Kind.FOLDER) and not is_reserved(top) and (name := name_of_key(top)):
+            found.setdefault(name, one.versions[0].mtime_ns)
+        if slash:
+            cursor.skip_to(KeyRange.under(top + SEPARATOR).high or "")
+    return [TopFolder(name, found[name]) for name in sorted(found)]
+
+
+async def is_unused(view: ObjectView, name: str) -> bool:
+    """Whether the catalog has no such folder, and the program could make it."""
+    try:
+        await view.rules(name)
+    except NoFolderError:
+        return True
+    key, contents = key_of_name(name), view.sight.contents
+    is_own = key == view.guard.key.folder
+    return is_own and (await contents.look_up(key)).current is None and not await contents.is_folder(key)
+
+
+async def make_top_folder(view: ObjectView, name: str, rules: FolderRules) -> None:
+    """Make a folder that `is_unused`."""
+    key = key_of_name(name)
+    rights = (Right.ADD, Right.LOCK) if rules.lockable else (Right.ADD,)
+    await view.guard.check_change(view.sight, key, *rights, as_folder=True)
+    before = (await view.sight.contents.look_up(key)).current
+    if before is not None:
+        raise TakenError(f"{name} is a file.", "Choose another name.")
+    await _write_rules(view, key, None, rules)
+
+
+async def change_rules(view: ObjectView, name: str, change: Callable[[FolderRules], FolderRules]) -> None:
+    """Give a folder the settings that `change` returns for those that it has."""
+    key, before = key_of_name(name), await view.rules(name)
+    view.guard.key.check_reach(key, as_folder=True)
+    view.guard.key.need(Right.DELETE)
+    rules = change(before)
+    if (rules.lockable, rules.retention) != (before.lockable, before.retention):
+        view.guard.key.check_lock(view.now + rules.retention, view.now)
+    await view.guard.check_change(view.sight, key, as_folder=True)
+    if rules != before:
+        await _write_rules(view, key, (await view.sight.contents.look_up(key)).current, rules)
+
+
+async def remove_top_folder(view: ObjectView, name: str) -> None:
+    """Remove a folder; `NotEmptyError`."""
+    key = key_of_name(name)
+    await view.rules(name)
+    await view.guard.check_change(view.sight, key, Right.DELETE, as_folder=True)
+    view.sight.contents.check_whole("Nothing can be removed now")
+    async for one in view.sight.contents.scan_all(key + SEPARATOR):
+        if one.versions:
+            hint = "" if one.current else f"Files in it are only hidden: 'capsa rm -r {name}' removes them."
+            raise NotEmptyError(f"{name} is not empty.", hint)
+    await view.submit(Change(key, lambda now: Edit(tuple(history_of(now)) if _is_folder(now.current) else ())))
+
+
+@asynccontextmanager
+async def keeping_top_folder(view: ObjectView, name: str) -> AsyncIterator[None]:
+    """Let a folder outlast the deletion of its last file, also one that only its files had made."""
+    await view.rules(name)
+    key = stored_form(name)
+    is_implied = not view.guard.key.folder and (await view.sight.contents.look_up(key)).current is None
+    yield
+    if is_implied:
+        with suppress(CapsaError):  # the deletion is done
+            await view.refresh()
+            if await is_unused(view, name):
+                await _write_rules(view, key, None, FolderRules())
+
+
+async def _write_rules(view: ObjectView, key: str, before: VersionEntry | None, rules: FolderRules) -> None:
+    files = view.sight.files
+    intake = Intake(files, await destination_after(files, key, None, PutOptions()))
+    arrival = intake.folder(before.mtime_ns if before else view.room.unique_time(view.now))
+    arrival.entry = with_labels(arrival.entry, Labels(rules=rules))
+
+    def decide(now: KeyView) -> Edit:
+        is_same = now.current is not None and labels_of(now.current).rules == rules  # two programs made it at once
+        if now.current != before and not is_same:
+            raise ChangedError(f"{key} was changed meanwhile.", "Try again.")
+        return Edit((now.current,) if now.current and now.current.retain_until <= view.now else ())
+
+    await view.submit(Change(key, decide, arrival, needs_holder=True))
+
+
+def _is_folder(version: VersionEntry | None) -> bool:
+    return version is not None and version.kind is Kind.FOLDER

@@ -1,0 +1,327 @@
+"""Objects that come in parts, in any order. Each part is encrypted as it arrives; the end only writes pages and claims.
+
+The home's folder `uploads` has a folder for each upload, with its encrypted record and those of its parts, so that it
+outlasts the node. An upload's id is the claim under which its blocks wait, and begins with its time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import shutil
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+from blake3 import blake3
+from msgspec import Struct
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.view.objects import Condition, ObjectView
+from capsa.client.batches import map_concurrently
+from capsa.client.files.media import HEAD_SIZE
+from capsa.client.writes.intake import Content, Destination, Intake, Observer
+from capsa.core.access import DeniedError, Right
+from capsa.core.batches import BATCH_MAX, batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.labels import Checksum, Labels
+from capsa.core.encryption import padme
+from capsa.core.files.chunks import open_chunk
+from capsa.core.files.exact_names import key_of_name, stored_form
+from capsa.core.files.pages import CHUNK_SIZE, INLINE_SIZE_MAX, BlockRef
+from capsa.core.files.uploads import NONCE_SIZE, PartRecord, R, UploadRecord, open_record, seal_record
+from capsa.core.ids import CLAIM_ID_SIZE, Buffer, ClaimId
+from capsa.errors import BusyError, CapsaError, IntegrityError, NotFoundError, from_os_error
+from capsa.runtime import Lane
+from capsa.stores.durable_files import sync_folder
+from capsa.stores.ownership import make_folder, write_file
+
+FOLDER: Final = "uploads"
+LIFETIME_SECONDS: Final = 6 * 86400
+"""Nodes keep blocks that no claim covers for a day longer."""
+UPLOADS_MAX: Final = 10_000
+_RECORD: Final = "upload"
+_TIME_SIZE: Final = 5
+_ID: Final = re.compile(f"[0-9a-f]{{{2 * CLAIM_ID_SIZE}}}")
+_HASHED_AT_ONCE: Final = 256 * 1024 * 1024
+"""Bytes of other parts that the sender of one waits for."""
+_SWEEP_SECONDS: Final = 60
+
+
+class NoUploadError(NotFoundError):
+    """An upload was never begun, is over, or has expired."""
+
+    def __init__(self) -> None:
+        super().__init__("There is no such upload: it is over, or has expired.", "Begin it again.")
+
+
+class Upload(Struct, frozen=True):
+    """An unfinished upload."""
+
+    id: str
+    record: UploadRecord
+
+    @property
+    def begun(self) -> int:
+        """Return its Unix time."""
+        return _begun(self.id)
+
+    @property
+    def claim(self) -> ClaimId:
+        return ClaimId(bytes.fromhex(self.id))
+
+
+@dataclass
+class _Progress:
+    """The BLAKE3 of the first parts of an upload, which needs one pass in order; `hashed` tells each by its chunks."""
+
+    turn: asyncio.Lock = field(default_factory=asyncio.Lock)
+    hasher: blake3 = field(default_factory=blake3)
+    hashed: list[bytes] = field(default_factory=list)
+    head: bytes = b""
+
+
+class Uploads:
+    """The unfinished uploads of a home. Each belongs to the program that began it."""
+
+    def __init__(self, root: Path) -> None:
+        self._folder = root / FOLDER
+        self._progress: dict[str, _Progress] = {}
+        self._swept = 0.0
+        self._count = 0
+
+    async def begin(
+        self,
+        view: ObjectView,
+        name: str,
+        headers: tuple[tuple[str, str], ...],
+        retain_until: int,
+        sums: Checksum | None,
+    ) -> Upload:
+        """Begin an upload, whose checksum is to be of the kind of `sums`."""
+        to, connection = await view.destination(name, retain_until), view.sight.connection
+        if self._count >= UPLOADS_MAX or abs(view.now - self._swept) > _SWEEP_SECONDS:
+            self._count = len(await self._sweep(view))
+        if self._count >= UPLOADS_MAX:
+            raise BusyError(f"{UPLOADS_MAX:,} uploads are unfinished.", "Complete or abort some.")
+        self._count += 1
+        algorithm, composite = (sums.algorithm, sums.composite) if sums else ("", False)
+        record = UploadRecord(
+            name, view.guard.key.id, to.copies, to.secret, retain_until, headers, algorithm, composite
+        )
+        upload = Upload((int(view.now).to_bytes(_TIME_SIZE, "big") + to.claim[_TIME_SIZE:]).hex(), record)
+        await view.sight.files.journal.note_open([upload.claim])
+        await self._write(connection, upload.id, _RECORD, record)
+        return upload
+
+    async def find(self, view: ObjectView, name: str, identifier: str) -> Upload:
+        """Return an upload to an object; `NoUploadError`. A program that may delete also finds those of others."""
+        await view.rules(name)
+        view.guard.key.check_reach(stored_form(name))
+        is_due = _ID.fullmatch(identifier) and view.now < _begun(identifier) + LIFETIME_SECONDS
+        found = await self._read(view.sight.connection, identifier, [_RECORD], UploadRecord) if is_due else []
+        if not found or found[0].name != name:
+            raise NoUploadError
+        if found[0].program != view.guard.key.id and Right.DELETE not in view.guard.key.rights:
+            raise DeniedError("Another program began this upload.")
+        return Upload(identifier, found[0])
+
+    async def all(self, view: ObjectView, prefix: str) -> list[Upload]:
+        """Return the uploads to names that begin so, by name and age."""
+        within, found = view.guard.narrow(stored_form(prefix)), []
+        for identifier in await self._sweep(view):
+            with suppress(IntegrityError):
+                records = await self._read(view.sight.connection, identifier, [_RECORD], UploadRecord)
+                found += [Upload(identifier, one) for one in records if one.name.startswith(prefix)]
+        reached = (one for one in found if within == stored_form(prefix) or one.record.name.startswith(within))
+        return sorted(reached, key=lambda one: (one.record.name, one.id))
+
+    async def parts(self, view: ObjectView, upload: Upload, numbers: Sequence[int]) -> list[PartRecord]:
+        """Return those of these parts that have come."""
+        return await self._read(view.sight.connection, upload.id, [str(one) for one in numbers], PartRecord)
+
+    async def numbers(self, view: ObjectView, upload: Upload) -> list[int]:
+        """Return the numbers of the parts that have come, in order."""
+        names = await view.sight.connection.workers.run(Lane.READ, _names_in, self._folder / upload.id)
+        return sorted(int(name) for name in names if name.isdecimal())
+
+    async def add_part(
+        self,
+        view: ObjectView,
+        upload: Upload,
+        number: int,
+        pieces: AsyncIterator[Buffer],
+        observe: Observer,
+        finish: Callable[[], Labels],
+    ) -> PartRecord:
+        """Take a part, durably, in place of an earlier one of this number; the rest is as for `ObjectView.write`."""
+        record, connection = upload.record, view.sight.connection
+        await view.guard.check_change(view.sight, key := key_of_name(record.name), Right.ADD)
+        to = Destination(key, upload.claim, record.copies, record.secret)
+        try:
+            chunks = await Intake(view.sight.files, to, view.room).take_part(pieces, observe)
+        except CapsaError:
+            await self.find(view, record.name, upload.id)  # the node takes no blocks of one that was aborted
+            raise
+        sums = finish()
+        view.guard.check_valid()
+        algorithm, checksum = (sums.checksum.algorithm, sums.checksum.value) if sums.checksum else ("", b"")
+        part = PartRecord(number, int(view.now), sums.md5, algorithm, checksum, tuple(chunks))
+        await self._write(connection, upload.id, str(number), part)
+        with suppress(CapsaError):  # the end tells of it
+            await self._hash_ahead(view, upload)
+        return part
+
+    async def complete(
+        self,
+        view: ObjectView,
+        upload: Upload,
+        parts: Sequence[PartRecord],
+        labels: Labels,
+        condition: Condition | None,
+    ) -> VersionEntry:
+        """Store these parts as the object, and end the upload. If that fails, it can be tried again."""
+        record, connection = upload.record, view.sight.connection
+        progress = self._progress.setdefault(upload.id, _Progress())
+        async with progress.turn:
+            await self.find(view, record.name, upload.id)  # it may have ended meanwhile
+            # A claim of its own for each try: an earlier one may have been released.
+            new = await view.destination(record.name, 0, condition)
+            to = Destination(new.key, new.claim, record.copies, record.secret, record.retain_until)
+            to = await view.with_default_retention(record.name, to)
+            intake = Intake(view.sight.files, to, view.room)
+            try:
+                arrival = await view.arrive(
+                    record.name, intake, to, await _content(connection, progress, parts), labels
+                )
+            except CapsaError:
+                await intake.give_up()
+                raise
+            version = await view.record(record.name, arrival, condition)
+            await self._end(connection, upload.id)
+            return version
+
+    async def abort(self, view: ObjectView, upload: Upload) -> None:
+        """End an upload, and free its blocks."""
+        async with self._progress.setdefault(upload.id, _Progress()).turn:
+            await self._end(view.sight.connection, upload.id)
+
+    async def _hash_ahead(self, view: ObjectView, upload: Upload) -> None:
+        """Hash the parts that have lined up, unless another request does so: little is left for the end."""
+        progress, size = self._progress.setdefault(upload.id, _Progress()), 0
+        if not progress.turn.locked():
+            async with progress.turn:
+                while size < _HASHED_AT_ONCE and (found := await self.parts(view, upload, [len(progress.hashed) + 1])):
+                    await _hash(view.sight.connection, progress, found[0])
+                    size += found[0].size
+
+    async def _sweep(self, view: ObjectView) -> list[str]:
+        """End the uploads that have expired; return the ids of the others."""
+        self._swept, connection = view.now, view.sight.connection
+        found = [
+            name for name in await connection.workers.run(Lane.READ, _names_in, self._folder) if _ID.fullmatch(name)
+        ]
+        for identifier in (expired := {one for one in found if view.now >= _begun(one) + LIFETIME_SECONDS}):
+            await self._end(connection, identifier)
+        return [one for one in found if one not in expired]
+
+    async def _end(self, connection: HomeConnection, identifier: str) -> None:
+        await connection.workers.run(Lane.DISK, _remove, self._folder / identifier)
+        self._progress.pop(identifier, None)
+        await connection.files().recorder.signer.give_up([ClaimId(bytes.fromhex(identifier))])
+
+    async def _write(
+        self, connection: HomeConnection, identifier: str, name: str, record: UploadRecord | PartRecord
+    ) -> None:
+        folder = self._folder / identifier
+        sealed = seal_record(connection.keys, f"{identifier}/{name}", record, connection.entropy.take(NONCE_SIZE))
+
+        def write() -> None:
+            if name == _RECORD:
+                make_folder(self._folder)
+                make_folder(folder)
+                sync_folder(self._folder)
+            write_file(folder / name, sealed)
+
+        try:
+            await connection.workers.run(Lane.DISK, write)
+        except FileNotFoundError:  # it ended while the part came
+            raise NoUploadError from None
+        except OSError as error:
+            raise from_os_error(error, "The record of an upload cannot be written") from None
+
+    async def _read(self, connection: HomeConnection, identifier: str, names: Sequence[str], kind: type[R]) -> list[R]:
+        def read() -> list[R]:
+            records = []
+            for place in (f"{identifier}/{name}" for name in names):
+                with suppress(FileNotFoundError):
+                    records.append(open_record(connection.keys, place, kind, (self._folder / place).read_bytes()))
+            return records
+
+        try:
+            return await connection.workers.run(Lane.READ, read)
+        except OSError as error:
+            raise from_os_error(error, "The record of an upload cannot be read") from None
+
+
+async def _content(connection: HomeConnection, progress: _Progress, parts: Sequence[PartRecord]) -> Content:
+    chunks = [chunk for part in parts for chunk in part.chunks]
+    if sum(chunk.length for chunk in chunks) <= INLINE_SIZE_MAX:
+        inline = bytearray()
+        await _read_back(connection, chunks, inline.extend)
+        return Content(bytes(inline))
+    if progress.hashed != [_mark(part) for part in parts[: len(progress.hashed)]]:  # one was sent again, or left out
+        progress.hasher, progress.hashed, progress.head = blake3(), [], b""
+    for part in parts[len(progress.hashed) :]:
+        await _hash(connection, progress, part)
+    return Content(chunks=chunks, digest=progress.hasher.digest(), head=progress.head)
+
+
+async def _hash(connection: HomeConnection, progress: _Progress, part: PartRecord) -> None:
+    hasher = progress.hasher.copy()  # a part counts whole, or not at all
+
+    def take(plain: Buffer) -> None:
+        hasher.update(plain)
+        if not progress.hashed and not progress.head:
+            progress.head = bytes(plain[:HEAD_SIZE])
+
+    await _read_back(connection, part.chunks, take)
+    progress.hasher = hasher
+    progress.hashed.append(_mark(part))
+
+
+async def _read_back(connection: HomeConnection, chunks: Sequence[BlockRef], take: Observer) -> None:
+    buffer = memoryview(bytearray(padme(CHUNK_SIZE)))
+
+    def open_all(some: Sequence[BlockRef], blocks: Sequence[Buffer]) -> None:
+        for chunk, block in zip(some, blocks, strict=True):
+            take(open_chunk(chunk, block, buffer))
+
+    for some in batched(chunks, BATCH_MAX):
+        try:
+            blocks = await map_concurrently(lambda chunk: connection.link.fetch(chunk.id, chunk.length), some)
+        except NotFoundError:  # the bin was emptied
+            raise NoUploadError from None
+        await connection.workers.run(Lane.CARE, open_all, some, blocks)
+
+
+def _mark(part: PartRecord) -> bytes:
+    return blake3(b"".join(chunk.id for chunk in part.chunks)).digest()
+
+
+def _begun(identifier: str) -> int:
+    return int(identifier[: 2 * _TIME_SIZE], 16)
+
+
+def _names_in(folder: Path) -> list[str]:
+    with suppress(OSError):
+        return [path.name for path in folder.iterdir()]
+    return []
+
+
+def _remove(folder: Path) -> None:
+    with suppress(OSError):
+        (folder / _RECORD).unlink()  # first: what is left of it without this is no upload
+    shutil.rmtree(folder, ignore_errors=True)

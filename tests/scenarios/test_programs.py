@@ -1,0 +1,269 @@
+"""Programs write many objects at once, while holders sleep or are full, the power fails, and clocks jump."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from contextlib import suppress
+from itertools import count
+from unittest import mock
+
+import pytest
+
+from capsa.api.view.access_keys import AccessKeys
+from capsa.api.view.guard import BackedUpFolders, Guard, Sight
+from capsa.api.view.objects import ObjectView
+from capsa.api.view.uploads import LIFETIME_SECONDS, NoUploadError, Uploads
+from capsa.client.catalog.recorder import CatalogTransaction
+from capsa.client.writes.group import NoHolderError
+from capsa.client.writes.intake import PLAIN_BUFFERS, IntakeRoom
+from capsa.core.access import AccessKey, Right
+from capsa.core.catalog.labels import Labels
+from capsa.core.catalog.markers import Marker
+from capsa.core.files.pages import DEFAULT_SHAPE
+from capsa.errors import CapsaError
+from capsa.testing.world import homes
+from capsa.testing.world.inspection import holdings, lose_disk
+from capsa.testing.world.members import Circle
+from capsa.testing.world.world import simulate
+from tests.node.network import noise
+
+pytestmark = pytest.mark.gate
+
+KEEPER = AccessKey("keeper", "K", "secret", "b", frozenset((Right.READ, Right.ADD)))
+DESTROYER = AccessKey("destroyer", "D", "secret", "b", frozenset(Right))
+
+
+async def pieces_of(data):
+    yield data
+
+
+class Program:
+    """The view of one key at a simulated home."""
+
+    def __init__(self, connection, key):
+        root = connection.home.root
+        self.connection, self.uploads, self._room = connection, Uploads(root), IntakeRoom(DEFAULT_SHAPE)
+        self._guard = Guard(key, AccessKeys(root), BackedUpFolders(root), connection.clock)
+
+    async def _look(self):
+        return Sight(self.connection, await self.connection.contents())
+
+    async def view(self):
+        return ObjectView(self._guard, await self._look(), self._look, self._room)
+
+    async def put(self, name, data):
+        return await (await self.view()).write(name, pieces_of(data), lambda piece: None, Labels)
+
+    async def delete(self, name):
+        await (await self.view()).delete(name, None, None)
+
+    async def history(self, name):
+        """Return the contents of its versions, and None for each marker."""
+        view, found = await self.view(), []
+        for layer in await view.layers(name):
+            if isinstance(layer, Marker):
+                found.append(None)
+            else:
+                async with await view.open(layer) as file:
+                    found.append(await file.read())
+        return found
+
+
+class Street:
+    """Ann, who wants two copies, with Bob and Cat."""
+
+    def __init__(self, world, folder):
+        self.world, self.folder, self._homes = world, folder, {}
+        self.circle = Circle(world, ["ann", "bob", "cat"], copies=2)
+
+    def as_program(self, name, work, key=DESTROYER):
+        if name not in self._homes:
+            self._homes[name] = homes.lay_out_home(self.circle, name, self.folder / name)
+            for one in (KEEPER, DESTROYER):
+                AccessKeys(self.folder / name).add(one)
+
+        async def main(client):
+            connection = await homes.connect(
+                client, self._homes[name], self.circle.members[name].keys, client.host.clock
+            )
+            try:
+                return await work(Program(connection, key))
+            finally:
+                await connection.commits.close()
+                connection.catalog.clear()
+
+        return main
+
+    async def run(self, name, work, key=DESTROYER):
+        return await self.circle.run(name, self.as_program(name, work, key))
+
+    async def add_computer(self, name):
+        self.circle.add(self.circle.another(name, of="ann", via="bob"))
+        self.circle.start(name)
+        await self.circle.met(name, "bob", "cat")
+        await asyncio.sleep(60)
+
+
+def in_street(folder, main, seed=0):
+    async def whole(world):
+        street = Street(world, folder)
+        await street.circle.gather()
+        await main(street)
+
+    simulate(whole, seed)
+
+
+def test_writes_that_arrive_together_share_a_head_and_one_that_fails_stops_no_other(tmp_path):
+    async def work(program):
+        await program.put("b/file", b"")
+        names = [f"b/{number}" for number in range(40)]
+        with mock.patch.object(
+            CatalogTransaction, "publish", autospec=True, side_effect=CatalogTransaction.publish
+        ) as spy:
+            done = await asyncio.gather(
+                *(program.put(name, name.encode()) for name in (*names, "b/file/below", "b/x", "b/x/y")),
+                return_exceptions=True,
+            )
+        assert spy.call_count <= 3
+        assert [isinstance(one, CapsaError) for one in done] == [*[False] * 40, True, False, True]
+        assert [await program.history(name) for name in names] == [[name.encode()] for name in names]
+
+    in_street(tmp_path, lambda street: street.run("ann", work))
+
+
+@pytest.mark.parametrize("trouble", ["asleep", "full"])
+def test_a_write_fails_unless_another_node_takes_it(tmp_path, trouble):
+    async def main(street):
+        async def fail(name):
+            await street.circle.host(name).stop()
+            if trouble == "full":
+                street.circle.change(name, capacity=1)
+                street.circle.start(name)
+                await street.circle.met("ann", name)
+
+        async def work(program):
+            for data in (b"first", b"second"):  # so that the next one travels with its pages
+                await program.put("b/k", data)
+            await fail("bob")
+            await program.put("b/k", b"one holder is enough")
+            await fail("cat")
+            for data in (b"small", noise(100_000)):
+                with pytest.raises(NoHolderError):
+                    await program.put("b/k", data)
+            assert await program.history("b/k") == [b"one holder is enough"]
+
+        await street.run("ann", work)
+
+    in_street(tmp_path, main)
+
+
+def test_a_stream_of_writes_leaves_its_replaced_pages_to_later_heads(tmp_path, monkeypatch):
+    monkeypatch.setattr("capsa.client.catalog.recorder._WAITING_PAGES", 8)
+
+    async def work(program):
+        for number in range(30):
+            await program.put(f"b/{number}", b"")
+
+    async def main(street):
+        await street.run("ann", work)
+        await street.circle.host("bob").stop()
+        assert 31 < len(await holdings(street.circle, "bob")) <= 31 + 8
+
+    in_street(tmp_path, main)
+
+
+def test_senders_that_stall_do_not_stop_the_others(tmp_path):
+    async def stalling():
+        yield noise(70_000)
+        await asyncio.Event().wait()
+
+    async def work(program):
+        writes = ((await program.view()).write("b/slow", stalling(), len, Labels) for _ in range(PLAIN_BUFFERS))
+        stalled = [asyncio.create_task(write) async for write in writes]
+        await asyncio.sleep(1)
+        async with asyncio.timeout(60):
+            await program.put("b/k", noise(70_000))
+        for task in stalled:
+            task.cancel()
+        await asyncio.wait(stalled)
+
+    in_street(tmp_path, lambda street: street.run("ann", work))
+
+
+def test_an_unfinished_upload_expires(tmp_path):
+    async def work(program):
+        uploads, view = program.uploads, await program.view()
+        upload = await uploads.begin(view, "b/k", (), 0, None)
+        await uploads.add_part(view, upload, 1, pieces_of(noise(100_000)), lambda piece: None, Labels)
+        assert await uploads.all(view, "b/") == [upload]
+        with mock.patch.object(ObjectView, "now", view.now + LIFETIME_SECONDS):
+            with pytest.raises(NoUploadError):
+                await uploads.find(view, "b/k", upload.id)
+            assert await uploads.all(view, "b/") == []
+        assert not list((tmp_path / "ann" / "uploads").iterdir())
+
+    in_street(tmp_path, lambda street: street.run("ann", work))
+
+
+def test_two_computers_agree_on_what_is_hidden(tmp_path):
+    async def main(street):
+        await street.add_computer("laptop")
+        await street.run("ann", lambda program: program.put("b/k", b"1"), KEEPER)
+        await asyncio.sleep(60)
+        await street.run("laptop", lambda program: program.delete("b/k"), KEEPER)
+        await asyncio.sleep(60)
+        assert await street.circle.get_key("ann", "b/k") is None
+        await street.run("ann", lambda program: program.put("b/k", b"2"), KEEPER)
+        await asyncio.sleep(60)
+        assert await street.run("laptop", lambda program: program.history("b/k")) == [b"2", None, b"1"]
+
+    in_street(tmp_path, main)
+
+
+@pytest.mark.parametrize("seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.full) for seed in range(4, 40))])
+def test_what_was_acknowledged_outlives_power_failures_and_the_loss_of_the_computer(tmp_path, seed):
+    chance, numbers, key = random.Random(seed), count(), (KEEPER, DESTROYER)[seed % 2]
+    names = [f"b/{number}" for number in range(6)]
+    possible = {name: [None] for name in names}  # what was acknowledged last, and all that was tried since
+    kept, progress = {name: [] for name in names}, asyncio.Event()
+
+    async def write(program, name):
+        for _ in range(6):
+            data = chance.choice([None, *(noise(size, f"{next(numbers)}") for size in (10, 10, 4000, 70_000))])
+            possible[name].append(data)
+            with suppress(CapsaError):
+                await (program.delete(name) if data is None else program.put(name, data))
+                if data is not None:  # a deletion needs no holder
+                    possible[name] = [data]
+                    kept[name].append(data)
+                    progress.set()
+
+    async def check(program):
+        for name in names:
+            history = await program.history(name)
+            assert next(iter(history), None) in possible[name]
+            assert key is DESTROYER or set(kept[name]) <= set(history)
+
+    async def main(street):
+        circle = street.circle
+        for last in (False, False, False, True):
+            work = street.as_program("ann", lambda one: asyncio.gather(*(write(one, name) for name in names)), key)
+            command = circle.command("ann", work, failed=lambda error: None)
+            progress.clear()
+            await progress.wait()
+            await asyncio.sleep(chance.uniform(0, 0.3))
+            command.clock.offset = chance.choice([0, 0, -3600, 3600])
+            await circle.cut_power(holder := chance.choice(["bob", "cat"]))
+            await asyncio.sleep(chance.uniform(0, 0.3))
+            await circle.cut_power("ann")
+            circle.start(holder)
+            if not last:
+                circle.start("ann")
+                await circle.met()
+                await street.run("ann", check)
+        lose_disk(street.world, circle.host("ann"))
+        await street.add_computer("new")
+        await street.run("new", check)
+
+    in_street(tmp_path, main, seed)
