@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import ctypes
-import os
 import shutil
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+
+from tests.loopback import loopback_alone
 
 
 @pytest.fixture
@@ -35,36 +34,15 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
         subprocess.run(["umount", "--lazy", str(place)], check=True)
 
 
-_CLONE_NEWNET = 0x40000000
-"""From sched.h; `os.unshare` came with Python 3.12."""
-
-
-@contextmanager
-def _loopback_alone() -> Iterator[None]:
-    libc = ctypes.CDLL(None, use_errno=True)
-
-    def check(result: int) -> None:
-        if result:
-            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-
-    with Path("/proc/self/ns/net").open() as before:
-        check(libc.unshare(_CLONE_NEWNET))
-        try:
-            subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-            yield
-        finally:
-            check(libc.setns(before.fileno(), _CLONE_NEWNET))
-
-
 @pytest.fixture
 def own_loopback() -> Iterator[None]:
     """A loopback device on which only this test and its processes send; making it needs root."""
-    with _loopback_alone():
+    with loopback_alone():
         yield
 
 
 @pytest.fixture(scope="module")
 def shared_loopback() -> Iterator[None]:
     """The same for all tests of a module: a library's threads stay in the network in which it started them."""
-    with _loopback_alone():
+    with loopback_alone():
         yield

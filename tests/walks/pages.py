@@ -17,7 +17,19 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 README = ROOT / "README.md"
-_NAMES = ("install", "browser", "tutorial", "files", "backup", "upgrade", "operate", "transports", "recover", "http")
+_NAMES = (
+    "install",
+    "browser",
+    "tutorial",
+    "files",
+    "backup",
+    "upgrade",
+    "operate",
+    "transports",
+    "recover",
+    "http",
+    "s3",
+)
 PAGES = (README, *(ROOT / "docs" / f"{name}.md" for name in _NAMES))
 """The pages whose shell blocks must belong to walks, in the order in which they are read."""
 EACH = "each"

@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import Final
 
 from tests.fuzz.target import Target
-from tests.fuzz.targets import notes, packs, pages, signed, store, text, web, wire
+from tests.fuzz.targets import notes, packs, pages, s3, signed, store, text, web, wire
 
 TARGETS: Final[list[Target]] = [
     *store.TARGETS,
     *wire.TARGETS,
     *web.TARGETS,
+    *s3.TARGETS,
     *signed.TARGETS,
     *pages.TARGETS,
     *packs.TARGETS,

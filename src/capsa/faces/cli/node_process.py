@@ -10,8 +10,8 @@ import signal
 import socket
 import sys
 import threading
-from collections.abc import Callable, Sequence
-from contextlib import closing, nullcontext, suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, closing, suppress
 from functools import partial
 from pathlib import Path
 from types import TracebackType
@@ -28,6 +28,7 @@ from capsa.faces.cli.logs.setup import end_logging, start_logging
 from capsa.faces.cli.output import OutputClosedError, Screen, forget
 from capsa.faces.cli.runner import Complaints, signals_of_end
 from capsa.faces.http.server import HttpServer
+from capsa.faces.s3.server import s3_server
 
 END_SECONDS: Final = 4.0
 """After which the process waits no longer: with the last lines of its log, it has ended within 5."""
@@ -88,16 +89,19 @@ def keep_running(
     remembered = completed(given, root)
     start_logging(remembered)
     try:
-        server = serve(root, remembered)
-        with EndDeadline(partial(_end_at_once, again)) as deadline, closing(server) if server else nullcontext():
+        with EndDeadline(partial(_end_at_once, again)) as deadline, ExitStack() as listening:
+            servers: dict[str, HttpServer] = {}
+            for make in (serve, s3_server):
+                if (server := make(root, remembered)) is not None:
+                    servers[server.name] = listening.enter_context(closing(server))
             _note_absurd(remembered, root, screen)
             node = run_node(
                 root,
                 remembered,
-                lambda ready: _ready(ready, root, remembered, screen, None if server is None else server.url),
+                lambda ready: _ready(ready, root, remembered, screen, {name: one.url for name, one in servers.items()}),
                 lambda held: screen.note(f"{held.message} Waiting for it to end, {LOCK_SECONDS:g} seconds at most."),
                 deadline=deadline,
-                beside=beside if server is None else (*beside, server.run),
+                beside=(*beside, *(server.run for server in servers.values())),
                 until_exit=True,
             )
             starts_again = asyncio.run(node)
@@ -178,7 +182,7 @@ def _note_absurd(options: HomeSettings, root: Path, screen: Screen) -> None:
         )
 
 
-def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen, http: str | None) -> None:
+def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen, urls: Mapping[str, str]) -> None:
     """Say so; and remember the options now that they have proved to work.
 
     A node that cannot write them down, as on a full disk, serves all the same; and so does one whose output is closed,
@@ -188,16 +192,18 @@ def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen, http
         write_settings(root, options)
     except CapsaError as error:
         screen.note(f"The options could not be saved: {error.message}")
-    node, listen = format_id(ready.node), list(ready.listen)
+    node, listen, http, s3 = format_id(ready.node), list(ready.listen), urls.get("http"), urls.get("s3")
     where = f"listens on {', '.join(listen)}" if listen else "does not listen"
     room = f"up to {show_size(options.capacity)}" if options.capacity else "nothing"
     limit = limit_in_bytes(options.owner_limit, options.capacity or 0)
     most = f", up to {show_size(limit)} for each owner" if options.capacity and limit is not None else ""
     try:
-        screen.document({"event": "ready", "node": node, "listen": listen, "http": http, "pid": os.getpid()})
+        screen.document({"event": "ready", "node": node, "listen": listen, "http": http, "s3": s3, "pid": os.getpid()})
         screen.say(f"Node {node} is up: {where}, keeps {room} for others{most}.")
         if http is not None:
             screen.say(f"Its page is at {http}: 'capsa web' opens it.")
+        if s3 is not None:
+            screen.say(f"It answers S3 at {s3}: 'capsa access add' makes a key.")
     except (OutputClosedError, OSError):
         forget(sys.stdout)
     _notify_manager()

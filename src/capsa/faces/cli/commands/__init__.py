@@ -71,6 +71,7 @@ PURPOSES: Final = {
     },
     "keys": {
         "kit": "make a recovery page to print: words, card, and what to do",
+        "access": "make, list or remove keys for programs, such as clients of S3",
         "drill": "try a recovery, without losing anything",
         "unlock": "let the running node keep the keys unlocked",
         "lock": "let the running node forget the keys",

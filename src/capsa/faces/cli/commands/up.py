@@ -7,7 +7,14 @@ from argparse import ArgumentParser, Namespace
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.addresses import NOWHERE, advertised_addresses, check_http, listen_addresses, peer_addresses
+from capsa.api.home.addresses import (
+    NOWHERE,
+    S3_PORT,
+    advertised_addresses,
+    check_http,
+    listen_addresses,
+    peer_addresses,
+)
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import LOG_FORMATS, HomeSettings, check_relay
 from capsa.core.members.statements import check_name
@@ -30,6 +37,7 @@ EXAMPLES: Final = (
     ("capsa up", "listen on port 4747, and use up to half of the free space for others"),
     ("capsa up --capacity 200GB --zone attic", "use at most 200 GB, and name the place of this computer"),
     ("capsa up --listen none --peer tcp://192.0.2.7:4747", "behind a router: only connect to others"),
+    ("capsa up --s3 127.0.0.1:4750", "let programs store files here by S3, with keys of 'capsa access'"),
 )
 
 
@@ -56,6 +64,9 @@ def add_options(parser: ArgumentParser) -> None:
     )
     parser.add_argument(
         "--http", metavar="ADDR|off", help="where browsers and programs find the node (default: 127.0.0.1:4748)"
+    )
+    parser.add_argument(
+        "--s3", metavar="ADDR|off", help="where programs that speak S3 find it, such as 127.0.0.1:4750 (default: off)"
     )
     parser.add_argument("--log", choices=LOG_FORMATS, help="write the log as text, or as one JSON document a line")
     parser.add_argument(
@@ -86,6 +97,7 @@ def settings_of(options: Namespace) -> HomeSettings:
         limit_download=None if options.limit_download is None else parse_rate_limit(options.limit_download),
         lan=None if options.lan is None else options.lan == "on",
         http=None if options.http is None else check_http(options.http, "--http"),
+        s3=None if options.s3 is None else check_http(options.s3, "--s3", S3_PORT),
         log=options.log,
         log_file=None if options.log_file is None else _log_file(options.log_file),
     )

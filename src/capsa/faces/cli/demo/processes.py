@@ -145,6 +145,12 @@ class NodeProcess:
         return None if found is None else str(found)
 
     @property
+    def s3(self) -> str | None:
+        """Return where it answers S3."""
+        found = (self._ready or {}).get("s3")
+        return None if found is None else str(found)
+
+    @property
     def pid(self) -> int:
         """Return the process id."""
         return self._process.pid

@@ -11,6 +11,7 @@ from typing import Final
 from capsa.api.home.folder import Home
 from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.keystore.unlock import VARIABLE
+from capsa.api.view.access_keys import AccessKeys
 from capsa.api.web.endpoint import read_token
 from capsa.core.ids import from_base32
 from capsa.core.keystore.key_file import OpenKeystore
@@ -32,6 +33,8 @@ def secrets_of(home: Home) -> list[bytes]:
     if phrase := _read(lambda: phrase_of(_entropy(home)).encode()):
         found.append(phrase)
     found += _forms(_read(lambda: read_token(home.root).encode()))
+    with suppress(CapsaError):
+        found += [key.secret.encode() for key in AccessKeys(home.root).all()]
     found += _forms(os.environ.get(VARIABLE, "").encode())
     return [each for each in found if len(each) >= _LENGTH_MIN]
 

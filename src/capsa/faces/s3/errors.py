@@ -1,0 +1,77 @@
+"""Errors as S3 tells them: a status, and a code that programs know."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from capsa import errors
+from capsa.api.view.objects import NoFolderError
+from capsa.api.view.top_folders import NotEmptyError, TakenError
+from capsa.api.view.uploads import NoUploadError
+from capsa.core.access import DeniedError
+from capsa.core.catalog.histories import RetainedError
+from capsa.errors import CapsaError
+
+_STATUSES: Final = {
+    code: status
+    for status, codes in {
+        403: "AccessDenied InvalidAccessKeyId RequestTimeTooSkewed SignatureDoesNotMatch",
+        404: "NoSuchBucket NoSuchKey NoSuchUpload NoSuchVersion NoSuchObjectLockConfiguration "
+        "ObjectLockConfigurationNotFoundError",
+        405: "MethodNotAllowed",
+        409: "BucketAlreadyExists BucketAlreadyOwnedByYou BucketNotEmpty InvalidBucketState",
+        411: "MissingContentLength",
+        412: "PreconditionFailed",
+        416: "InvalidRange",
+        500: "InternalError",
+        501: "NotImplemented",
+        503: "ServiceUnavailable SlowDown",
+        507: "InsufficientStorage",
+    }.items()
+    for code in codes.split()
+}
+"""All other codes have 400."""
+_CODES: Final[tuple[tuple[type[CapsaError], str], ...]] = (
+    (NoFolderError, "NoSuchBucket"),
+    (NoUploadError, "NoSuchUpload"),
+    (NotEmptyError, "BucketNotEmpty"),
+    (TakenError, "BucketAlreadyExists"),
+    (DeniedError, "AccessDenied"),
+    (RetainedError, "AccessDenied"),
+    (errors.LockedError, "AccessDenied"),  # clients would repeat a 503, and not show its reason
+    (errors.UsageError, "InvalidArgument"),
+    (errors.RefusedError, "InvalidRequest"),
+    (errors.BusyError, "SlowDown"),
+    (errors.UnreachableError, "ServiceUnavailable"),
+    (errors.ChangedError, "ServiceUnavailable"),
+    (errors.OverstrainedError, "ServiceUnavailable"),
+    (errors.NoSpaceError, "InsufficientStorage"),
+)
+"""The first that fits. A block that is not found is an `InternalError`: a 404 would say that the file was deleted."""
+
+
+class S3Error(CapsaError):
+    """A refusal with its code, and the headers and further elements of its answer."""
+
+    def __init__(self, code: str, message: str, headers: Mapping[str, str] | None = None, **details: str | int) -> None:
+        super().__init__(message)
+        self.code = code
+        self.status = _STATUSES.get(code, 400)
+        self.headers = dict(headers or {})
+        self.details = details
+
+
+def as_s3_error(error: CapsaError) -> S3Error:
+    """Return what S3 tells of an error. Hints that name an option of a command are left out."""
+    if isinstance(error, S3Error):
+        return error
+    code = next((code for kind, code in _CODES if isinstance(error, kind)), "InternalError")
+    if isinstance(error, errors.LockedError):
+        return S3Error(code, f"{error.message} Its owner runs 'capsa unlock', or 'capsa unlock --unattended'.")
+    return S3Error(code, error.message if code == "InvalidRequest" else f"{error.message} {error.hint}".strip())
+
+
+def not_implemented(what: str) -> S3Error:
+    """Return the refusal of something that S3 has, and capsa has not."""
+    return S3Error("NotImplemented", f"capsa does not implement {what}.")

@@ -1,0 +1,65 @@
+"""What people paste to connect rclone, restic and the AWS tools to a home."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from shlex import quote
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.home.addresses import S3_PORT, HttpAddress, parse_http
+from capsa.api.home.settings import settings_or_defaults
+from capsa.api.runtime import SystemClock
+from capsa.api.web.endpoint import saved_address
+from capsa.core.access import AccessKey
+
+REGION: Final = "us-east-1"
+"""What clients assume; any other is taken, too."""
+
+
+class Endpoint(Struct, frozen=True):
+    """Where a home answers S3, or would; `certificate` is a file to trust if the home made its own."""
+
+    url: str
+    is_on: bool
+    certificate: Path | None = None
+
+
+def find_endpoint(root: Path) -> Endpoint:
+    """Return where a home answers S3."""
+    settings = settings_or_defaults(root)
+    if (address := None if settings.s3 is None else parse_http(settings.s3, "s3", S3_PORT)) is None:
+        return Endpoint(HttpAddress().url(S3_PORT), is_on=False)
+    url = (not address.port and saved_address(root, "s3")) or address.url(address.port)
+    if not address.tls or settings.tls_certificate is not None:
+        return Endpoint(url, is_on=True)
+    from capsa.api.web.certificates import public_certificate  # here, since few nodes need one
+
+    return Endpoint(url, True, public_certificate(root, SystemClock()))
+
+
+def lines_to_paste(key: AccessKey, endpoint: Endpoint) -> list[str]:
+    """Return the settings of three kinds of programs, and a first command for each."""
+    place, trusted = key.folder or "BUCKET", quote(str(endpoint.certificate)) if endpoint.certificate else ""
+    remote = "capsa-" + (re.sub(r"[^A-Za-z0-9_]+", "-", key.name).strip("-") or "key")
+    return [
+        "",
+        "# The AWS command, boto3 and restic, in a shell:",
+        f"export AWS_ACCESS_KEY_ID={key.id}",
+        f"export AWS_SECRET_ACCESS_KEY={key.secret}",
+        f"export AWS_ENDPOINT_URL={quote(endpoint.url)} AWS_DEFAULT_REGION={REGION}",
+        *([f"export AWS_CA_BUNDLE={trusted} RESTIC_CACERT={trusted} RCLONE_CA_CERT={trusted}"] if trusted else []),
+        f"export RESTIC_REPOSITORY={quote(f's3:{endpoint.url}/{place}')}",
+        f"# then: aws s3 ls {quote(f's3://{place}/')}    or: restic init",
+        "",
+        "# rclone, in the file that 'rclone config file' names:",
+        f"[{remote}]",
+        "type = s3",
+        "provider = Other",
+        f"endpoint = {endpoint.url}",
+        f"access_key_id = {key.id}",
+        f"secret_access_key = {key.secret}",
+        f"# then: rclone ls {quote(f'{remote}:{place}')}",
+    ]
