@@ -50,7 +50,7 @@ _TARGET = re.compile(r"^([\w./-]+):", re.MULTILINE)
 _LINK = re.compile(r"\[[^\]]+\]\(([^)\s]+)\)")
 _HEADING = re.compile(r"^#+ +(.+)$", re.MULTILINE)
 _FIELD = re.compile(r"`(\w+)`")
-_OPTION = re.compile(r"(?<![\w-])--?[a-z][a-z-]*")
+_OPTION = re.compile(r"(?<![\w-])--?[a-z][a-z0-9-]*")
 _BRACKETS = re.compile(r"\([^()]*\)")
 _SOURCE_FILE = re.compile(r"`((?:api|core|net|stores|node|client|faces|testing|tests)/[\w/]+\.py)`")
 

@@ -54,9 +54,8 @@ class AccessKey:
         """Raise `DeniedError` unless it has all these rights."""
         for right in rights:
             if right not in self.rights:
-                raise DeniedError(
-                    f"The key {self.name} may not {right}.", f"Use a key that was made with --can {right}."
-                )
+                wanted = ",".join(one for one in Right if one in self.rights or one is right)
+                raise DeniedError(f"The key {self.name} may not {right}.", f"Make one with --can {wanted}.")
 
     def reaches(self, key: str) -> bool:
         """Whether a key, or the beginning of keys, lies in its folder."""

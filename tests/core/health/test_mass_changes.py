@@ -6,9 +6,12 @@ import msgspec
 import pytest
 
 from capsa.core.catalog.entries import MOVED, Dot, RemovalEntry, VersionEntry
+from capsa.core.catalog.labels import Labels, with_labels
+from capsa.core.catalog.notes import as_entries
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.pages import Kind
 from capsa.core.health.mass_changes import ChangeTally, ChangeWatch
+from tests.core.catalog.samples import removal, version
 from tests.fuzz.targets.notes import vectors_of
 
 DAY = 86400
@@ -84,3 +87,12 @@ def test_the_note_is_frozen():
     assert watch == ChangeWatch(1, 2, 3, 4, 5, 6, {"photos": 7})
     assert msgspec.json.encode(watch).decode() == vectors["changes"]
     assert {ChangeWatch.parse(text.encode()) for text in vectors["changes_must_fail"]} == {None}
+
+
+@pytest.mark.parametrize(("stored_at", "hit"), [(3, 0), (2, 30)], ids=["brief", "old"])
+def test_objects_that_a_program_made_and_deleted_since_are_no_alarm(stored_at, hit):
+    tally = ChangeTally(WATCH)
+    for number in range(30):
+        made = with_labels(version(f"locks/{number}", stored_at), Labels())
+        tally.add(KeyView.of(made.key, [*as_entries(made), removal(made, 4)]))
+    assert tally.result(9, NOW).hit == hit

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.faces.cli.inprocess import run_well
+from tests.faces.cli.inprocess import run, run_well
 from tests.faces.http.conftest import Site
 from tests.faces.s3.conftest import MIB, Bucket, Program, answer_of, code_of, refused
 from tests.faces.s3.test_multipart import Upload
@@ -163,3 +163,19 @@ def test_the_http_api_is_no_way_around_the_settings_of_a_bucket(program):
     assert site.call("POST", "/copy", {"source": vault.name, "to": "copied"}).status == 200
     with refused("ObjectLockConfigurationNotFoundError"):
         program.s3.get_object_lock_configuration(Bucket="copied")
+
+
+def test_the_owner_sees_what_is_hidden_and_frees_only_that(program, bucket):
+    mine = limited(program, bucket)
+    for key in ("live", "live", "pruned"):
+        mine.put(key, b"1")
+    mine.delete_object(Key="pruned")
+    [hidden] = run_well(program.home, "bin", "list", f"{bucket.name}/").documents
+    assert (hidden["key"], hidden["until"], bool(hidden["removed"])) == (f"{bucket.name}/pruned", None, True)
+    assert [
+        one["key"] for one in run_well(program.home, "find", "--prefix", bucket.name, "pruned", "--deleted").documents
+    ] == [hidden["key"]]
+    assert not run(program.home, "find", "--prefix", bucket.name, "pruned").documents
+    for wanted in ([hidden["key"]], []):
+        assert [one["key"] for one in run_well(program.home, "rm", "-r", "--hidden", bucket.name).documents] == wanted
+    assert (len(bucket.versions("live")), "Versions" in bucket.list_object_versions(Prefix="pruned")) == (2, False)

@@ -71,8 +71,10 @@ def test_locked_keys_are_a_refusal_with_its_reason(tmp_path):
             with refused("AccessDenied") as caught:
                 program.s3.list_buckets()
             assert "capsa unlock" in str(caught.value)
+            assert "refused by S3" in str(run(home, "doctor").last["checks"])
             assert not run(home, "unlock", "--passphrase-file", str(file), *how).code
             program.bucket().put("k", b"1")
+            assert "refused by S3" not in str(run(home, "doctor").last["checks"])
             run_well(home, "lock", *how)
         with refused("AccessDenied"):
             program.s3.list_buckets()

@@ -48,7 +48,7 @@ _Found: TypeAlias = VersionEntry | FailedFile | SkippedFile
 class BinDetails(TrashEntry, frozen=True, kw_only=True):
     """A removed version with its `blocks`: so many are `here`, and so many only `elsewhere`.
 
-    `silent` nodes did not answer. `seconds_left` is the time up to `until`.
+    `silent` nodes did not answer. `seconds_left` is the time up to `until`; a `hidden` version has no end.
     """
 
     kind: str
@@ -58,6 +58,7 @@ class BinDetails(TrashEntry, frozen=True, kw_only=True):
     elsewhere: int
     silent: int
     seconds_left: float | None
+    hidden: bool = False
 
 
 async def list_bin(connection: HomeConnection, prefix: Spellings, after: str = "") -> AsyncIterator[BinDetails]:
@@ -81,6 +82,7 @@ async def list_bin(connection: HomeConnection, prefix: Spellings, after: str = "
             elsewhere=binned.blocks.elsewhere,
             silent=binned.blocks.silent,
             seconds_left=None if binned.until is None else max(0.0, binned.until - now),
+            hidden=binned.removed.hidden,
         )
 
 

@@ -28,6 +28,7 @@ class Removal:
         recursive: bool,
         dry_run: bool = False,
         from_snapshots: bool = False,
+        only_hidden: bool = False,
     ) -> None:
         """Take keys as they were typed; raise `UsageError` if the arguments make no sense together."""
         for key in keys:
@@ -37,6 +38,9 @@ class Removal:
             raise UsageError("--version is for one file.", "Remove versions one file at a time.")
         if version is not None and from_snapshots:
             raise UsageError("--from-snapshots removes all versions.", "Leave out --version.")
+        if only_hidden and (from_snapshots or not recursive):
+            raise UsageError("--hidden is for folders, and leaves snapshots alone.", "Give it with -r.")
+        self._only_hidden = only_hidden
         self._keys = [] if recursive else [spellings(key) for key in keys]
         self._prefixes = [Selection.spellings(key) for key in dict.fromkeys(keys)] if recursive else []
         self._version = version
@@ -63,7 +67,7 @@ class Removal:
         ranges = [*map(KeyRange.only, keys), *(some for prefix in prefixes for some in KeyRange.of_folder(prefix))]
         if self._from_snapshots:
             self.shown = await find_showing(connection, ranges)
-        elif on_unreadable is not None:
+        elif on_unreadable is not None and not self._only_hidden:
             try:
                 self.shown = await find_showing(connection, ranges)
             except (IntegrityError, NotFoundError, UnreachableError) as error:
@@ -88,10 +92,11 @@ class Removal:
                     raise itself.error
                 if found := itself.error is None:
                     yield itself
-            async for removed in (remover.preview_under if self._dry_run else remover.remove_under)(Selection(prefix)):
+            under = remover.preview_under if self._dry_run else remover.remove_under
+            async for removed in under(Selection(prefix), only_hidden=self._only_hidden):
                 found = True
                 yield removed
-            if not found:
+            if not found and not self._only_hidden:
                 yield Removed(prefix, error=nothing_under(prefix))
         if keys:
             version = self._version

@@ -11,6 +11,7 @@ from typing import Final
 from capsa.api.home.folder import Home
 from capsa.api.results import KeysState
 from capsa.api.schedule.status import kept_histories, known_backups, read_records, watched_folders
+from capsa.api.web.endpoint import saved_address
 from capsa.core.backups import describe_lapse
 from capsa.core.catalog.heads import Head
 from capsa.core.health.backups import check_backup
@@ -31,14 +32,19 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
         findings.append(Finding("backup", Level.ERROR, message, "Start the node with 'capsa up'."))
     if not known and records.folders:
         findings += _check_settings(home)
-    until = math.inf
-    if known and keys is not None and keys.passphrase:
+    until, needed = math.inf, [next_run_by(*one) for one in known]
+    if has_s3 := bool(saved_address(home.root, "s3")):
+        needed.append(now)
+    if needed and keys is not None and keys.passphrase:
         from capsa.api.keystore.keychain import recall_keys  # here, since few homes need them
         from capsa.api.keystore.unattended import has_own_way
 
         until = keys.until.timestamp() if keys.until else 0.0
-        if has_own_way(home) or (until <= max(now, *(next_run_by(*one) for one in known)) and recall_keys(home)):
+        if has_own_way(home) or (until <= max(now, *needed) and recall_keys(home)):
             until = math.inf
+    if has_s3 and until <= now:
+        remedy = "Run 'capsa unlock'; 'capsa help unlock' has ways that last."
+        findings.append(Finding("backup", Level.ERROR, "Programs are refused by S3: the keys are locked.", remedy))
     for rule, history in known:
         unreadable = "" if rule.before else _look_at(rule.folder, history.files)  # which may mount it
         findings.append(check_backup(rule, history, now, unreadable=unreadable, open_until=until))

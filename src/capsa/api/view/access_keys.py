@@ -107,7 +107,7 @@ def new_access_key(
     """Return a key for a `folder` as it was typed, or for all; `UsageError`."""
     if not check_name(name).strip():
         raise UsageError("The name of the key is empty.", "Call it after its program, such as restic.")
-    key = "" if folder is None else _folder_key(folder)
+    key = "" if folder is None else _folder_key(folder.removeprefix("s3://"))
     if (Right.LOCK in rights) != (longest_lock is not None):
         raise UsageError(
             "The right to lock and --longest-lock belong together: locked files fill other members' disks until then.",

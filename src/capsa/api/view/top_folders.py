@@ -99,7 +99,7 @@ async def remove_top_folder(view: ObjectView, name: str) -> None:
     view.sight.contents.check_whole("Nothing can be removed now")
     async for one in view.sight.contents.scan_all(key + SEPARATOR):
         if one.versions:
-            hint = "" if one.current else f"Files in it are only hidden: 'capsa rm -r {name}' removes them."
+            hint = "" if one.current else f"Files in it are only hidden: 'capsa rm -r --hidden {name}' removes them."
             raise NotEmptyError(f"{name} is not empty.", hint)
     await view.submit(Change(key, lambda now: Edit(tuple(history_of(now)) if _is_folder(now.current) else ())))
 

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.catalog.versions import Numbered, number_removed
+from capsa.client.catalog.versions import Numbered, number_removed, number_versions
 from capsa.client.files.blocks import block_ids
 from capsa.client.link import HomeLink
 from capsa.core.catalog.entries import VersionEntry
@@ -36,11 +36,15 @@ class BinState(StrEnum):
 
 
 class RemovedVersion(Struct, frozen=True):
-    """A removed version, its number, and the time of its removal, if the head that recorded it is known."""
+    """A removed version, its number, and the time of its removal, if the head that recorded it is known.
+
+    One that a program has only `hidden` stays for good.
+    """
 
     version: VersionEntry
     number: int
     recorded: int | None
+    hidden: bool = False
 
 
 class BlockCounts(Struct, frozen=True):
@@ -78,7 +82,7 @@ class BinnedVersion(Struct, frozen=True):
 
     Times are Unix seconds. `at` is when it was removed or, if that is unknown, when its blocks went into this home's
     bin; None if neither is known. Until `until` it can be restored from this home, unless somebody empties the bin;
-    None if other nodes have blocks that this home lacks.
+    None if other nodes have blocks that this home lacks, or it is only hidden.
     """
 
     removed: RemovedVersion
@@ -110,6 +114,11 @@ def removed_of(view: KeyView, contents: CurrentContents) -> list[RemovedVersion]
     return [RemovedVersion(one.version, one.number, _recorded(one.version, view, contents)) for one in found.values()]
 
 
+def _hidden_in(view: KeyView) -> list[RemovedVersion]:
+    newest = number_versions(view)[:1] if view.hidden else ()
+    return [RemovedVersion(one.version, one.number, view.markers[0].mtime_ns // 10**9, hidden=True) for one in newest]
+
+
 def _content(version: VersionEntry) -> tuple[object, ...]:
     return version.kind, version.size, version.digest
 
@@ -137,7 +146,8 @@ async def list_binned(
 
     Versions that can no longer be restored are left out, unless they were removed more recently than the bin lasts.
     """
-    removed = (one async for view in contents.scan_removed(prefix, after) for one in removed_of(view, contents))
+    views = (view async for view in contents.scan_all(prefix, after) if view.removed or view.hidden)
+    removed = (one async for view in views for one in (*_hidden_in(view), *removed_of(view, contents)))
     async for batch in abatched(removed, LIST_MAX):
         for binned in await examine(link, batch, now=now, shape=shape):
             recorded = binned.removed.recorded
@@ -171,7 +181,7 @@ async def examine(
 def _as_binned(one: RemovedVersion, blocks: BlockCounts, now: float) -> BinnedVersion:
     at = one.recorded if one.recorded is not None else blocks.since
     until = None
-    if blocks.walked and blocks.here == blocks.asked:
+    if blocks.walked and blocks.here == blocks.asked and not one.hidden:
         until = int((now if blocks.since is None else blocks.since) + blocks.bin_seconds)
     return BinnedVersion(one, blocks, at, until)
 

@@ -186,12 +186,12 @@ class Contents:
         """Return up to `limit` of the keys in a range that have a current version, in order."""
         return await self.drive(self.live(keys).next_keys(limit))
 
-    async def kept(self, keys: KeyRange, limit: int) -> list[KeyView]:
+    async def kept(self, keys: KeyRange, limit: int, *, only_hidden: bool = False) -> list[KeyView]:
         """Return the same with hidden keys: all that have a version."""
         cursor = UnionCursor(self.roots.values(), keys)
         found: list[KeyView] = []
         while len(found) < limit and (view := await self.drive(cursor.next_key())) is not None:
-            if view.versions:
+            if view.hidden if only_hidden else view.versions:
                 found.append(view)
         return found
 

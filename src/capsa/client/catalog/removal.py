@@ -77,12 +77,12 @@ class Remover:
             done = {outcome.key for outcome in outcomes}
             left = [key for key in left if key not in done]
 
-    async def remove_under(self, selection: Selection) -> AsyncIterator[Removed]:
-        """Remove all versions of all files in a selection, in the order of keys, as `remove` does."""
+    async def remove_under(self, selection: Selection, *, only_hidden: bool = False) -> AsyncIterator[Removed]:
+        """Remove all versions of the files in a selection, in the order of keys, as `remove` does."""
         run = _Run(self._recorder, self._journal, None)
         for keys in KeyRange.of_folder(selection.key):
             rest = keys
-            while outcomes := await run.step(partial(_in_range, keys=rest)):
+            while outcomes := await run.step(partial(_in_range, keys=rest, only_hidden=only_hidden)):
                 for outcome in outcomes:
                     yield outcome
                 rest = rest.after(max(outcome.key for outcome in outcomes))
@@ -94,12 +94,12 @@ class Remover:
             for view in await _of_keys(contents, keys=some):
                 yield await self._preview(contents, view, version)
 
-    async def preview_under(self, selection: Selection) -> AsyncIterator[Removed]:
+    async def preview_under(self, selection: Selection, *, only_hidden: bool = False) -> AsyncIterator[Removed]:
         """Yield what `remove_under` would do, without doing it."""
         contents = await self._recorder.contents()
         for keys in KeyRange.of_folder(selection.key):
             rest = keys
-            while views := await _in_range(contents, keys=rest):
+            while views := await _in_range(contents, keys=rest, only_hidden=only_hidden):
                 for view in views:
                     yield await self._preview(contents, view, None)
                 rest = rest.after(views[-1].key)
@@ -247,5 +247,5 @@ async def _of_keys(contents: Contents, *, keys: Sequence[str]) -> list[KeyView]:
     return [views[key] for key in keys]
 
 
-async def _in_range(contents: Contents, *, keys: KeyRange) -> list[KeyView]:
-    return await contents.kept(keys, KEYS_MAX)
+async def _in_range(contents: Contents, *, keys: KeyRange, only_hidden: bool) -> list[KeyView]:
+    return await contents.kept(keys, KEYS_MAX, only_hidden=only_hidden)

@@ -80,11 +80,12 @@ def pick_removed(view: KeyView, wanted: str | None) -> VersionEntry:
     Raises `NotFoundError` if it does not exist, or was not removed, and `UsageError` if `wanted` is neither number nor
     id.
     """
-    if wanted is None and view.hidden:
+    if view.hidden and (wanted is None or view.hidden in _named(view, wanted, _BIN)):
         return view.hidden
     if not view.removed:
         what = "is stored, and not in the bin" if view.versions else "was never stored, or this home does not know it"
-        raise NotFoundError(f"{view.key} {what}.", _SEE_BIN)
+        older = f"{_history(view)} lists its versions, and 'capsa get --version' fetches one."
+        raise NotFoundError(f"{view.key} {what}.", older if len(view.versions) > 1 else _SEE_BIN)
     binned = _binned(view)
     if not binned:
         raise NotFoundError(f"{view.key} was moved, and is not in the bin.", "'capsa find' finds files by name.")

@@ -12,6 +12,7 @@ from msgspec import Meta, Struct
 from msgspec.structs import replace
 
 from capsa.core.catalog.entries import Count, VersionEntry
+from capsa.core.catalog.labels import NO_LABELS, labels_of
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import SEPARATOR
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -77,7 +78,7 @@ class ChangeTally:
         is_hit = view.current is None or _content(view.current) != _content(before[-1] if before else known[0])
         if before:
             self._old, self._old_hit = self._old + 1, self._old_hit + is_hit
-        else:
+        elif not is_hit or labels_of(known[0]) is NO_LABELS:  # programs make and delete locks and parts all day
             self._new, self._new_hit = self._new + 1, self._new_hit + is_hit
 
     def result(self, lamport: int, now: float) -> ChangeWatch:

@@ -56,7 +56,10 @@ def describe_api(operations: Sequence[Operation]) -> dict[str, Any]:
         "security": [{"token": []}],
         "components": {
             "schemas": {name: schema for name, schema in schemas.items() if name not in queries},
-            "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
+            "securitySchemes": {
+                "token": {"type": "http", "scheme": "bearer"},
+                "key": {"type": "http", "scheme": "basic"},
+            },
         },
     }
 
@@ -77,6 +80,8 @@ def _describe(operation: Operation, names: Mapping[Any, str], schemas: Mapping[s
         entry["requestBody"] = {"content": content, "required": bool(schemas[name].get("required"))}
     if operation.open:
         entry["security"] = []
+    elif operation.for_programs:
+        entry["security"] = [{"token": []}, {"key": []}]
     return entry
 
 

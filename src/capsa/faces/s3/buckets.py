@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from typing import Final
 
 from msgspec.structs import replace
@@ -14,11 +13,9 @@ from capsa.faces.s3.documents import element, fields, malformed, show_time
 from capsa.faces.s3.errors import S3Error, not_implemented
 from capsa.faces.s3.messages import Response, xml_response
 from capsa.faces.s3.operations import Call, Level, Operations
-from capsa.faces.s3.setup import REGION
+from capsa.faces.s3.setup import BUCKET_RULE, REGION, is_bucket_name
 
 OWNER: Final = fields(ID="capsa", DisplayName="capsa")
-_NAME: Final = re.compile(r"(?!.*(\.\.|\.-|-\.))(?!(\d+\.){3}\d+$)[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
-"""AWS's rule for new buckets. Folders that capsa made are buckets by whatever names they have."""
 _STATUSES: Final = {"Enabled": Versioning.ENABLED, "Suspended": Versioning.SUSPENDED}
 _BUCKETS_MAX: Final = 10_000
 
@@ -47,8 +44,8 @@ async def create_bucket(call: Call) -> Response:
         raise not_implemented("tags")
     lockable = request.headers.get("x-amz-bucket-object-lock-enabled", "").lower() == "true"
     if await is_unused(view, request.bucket):
-        if not view.guard.key.folder and not _NAME.fullmatch(request.bucket):
-            raise S3Error("InvalidBucketName", "A new bucket's name has 3 to 63 small letters, digits, dots or dashes.")
+        if not view.guard.key.folder and not is_bucket_name(request.bucket):
+            raise S3Error("InvalidBucketName", f"A new bucket's name has {BUCKET_RULE}.")
         rules = FolderRules(Versioning.ENABLED, lockable=True) if lockable else FolderRules()
         await make_top_folder(view, request.bucket, rules)
     elif lockable and not (await view.rules(request.bucket)).lockable:

@@ -75,6 +75,11 @@ def version_headers(layer: Layer | None, rules: FolderRules) -> dict[str, str]:
     return {**headers, "x-amz-delete-marker": "true"} if isinstance(layer, Marker) else headers
 
 
+def stored_headers(version: VersionEntry, rules: FolderRules) -> dict[str, str]:
+    """Return the headers that name a new version: none unless it is to stay."""
+    return version_headers(version, rules) if rules.versioning is Versioning.ENABLED else {}
+
+
 def checksum_headers(labels: Labels) -> dict[str, str]:
     """Return the headers with the checksum of a whole object."""
     if (checksum := labels.checksum) is None:

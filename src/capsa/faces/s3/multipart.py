@@ -164,7 +164,7 @@ async def _complete(call: Call, named: Sequence[_Named]) -> Response:
     if (checksum := labels.checksum) is not None:
         result += fields(**{checksums.element_name(checksum.algorithm): checksums.show(checksum, labels.parts)})
         result += fields(ChecksumType=checksums.show_type(composite=checksum.composite))
-    headers = metadata.version_headers(version, await view.rules(request.bucket))
+    headers = metadata.stored_headers(version, await view.rules(request.bucket))
     return xml_response("CompleteMultipartUploadResult", result, headers=headers)
 
 

@@ -104,7 +104,7 @@ async def put_object(call: Call) -> Response:
     )
     labels = labels_of(version)
     headers = {"etag": metadata.etag_of(version, labels), **metadata.checksum_headers(labels)}
-    return Response(200, headers | metadata.version_headers(version, await view.rules(request.bucket)))
+    return Response(200, headers | metadata.stored_headers(version, await view.rules(request.bucket)))
 
 
 async def _copy_object(call: Call) -> Response:
@@ -126,7 +126,7 @@ async def _copy_object(call: Call) -> Response:
         condition=write_condition(request.headers),
     )
     result = fields(LastModified=show_time(metadata.modified_at(version)), ETag=metadata.etag_of(version))
-    headers |= metadata.version_headers(version, await view.rules(request.bucket))
+    headers |= metadata.stored_headers(version, await view.rules(request.bucket))
     return xml_response("CopyObjectResult", result, headers=headers)
 
 

@@ -17,6 +17,13 @@ from capsa.core.access import AccessKey
 
 REGION: Final = "us-east-1"
 """What clients assume; any other is taken, too."""
+_BUCKET_NAME: Final = re.compile(r"(?!.*(\.\.|\.-|-\.))(?!(\d+\.){3}\d+$)[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
+BUCKET_RULE: Final = "3 to 63 small letters, digits, dots or dashes"
+
+
+def is_bucket_name(name: str) -> bool:
+    """Whether AWS would take it. Folders that capsa made are buckets by whatever names they have."""
+    return _BUCKET_NAME.fullmatch(name) is not None
 
 
 class Endpoint(Struct, frozen=True):
@@ -61,5 +68,5 @@ def lines_to_paste(key: AccessKey, endpoint: Endpoint) -> list[str]:
         f"endpoint = {endpoint.url}",
         f"access_key_id = {key.id}",
         f"secret_access_key = {key.secret}",
-        f"# then: rclone ls {quote(f'{remote}:{place}')}",
+        f"# then: rclone {f'--ca-cert {trusted} ' if trusted else ''}ls {quote(f'{remote}:{place}')}",
     ]

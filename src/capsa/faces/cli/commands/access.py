@@ -15,13 +15,13 @@ from capsa.core.text.times import rfc3339
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.options import add_common
 from capsa.faces.cli.output import Json, Screen
-from capsa.faces.s3.setup import find_endpoint, lines_to_paste
+from capsa.faces.s3.setup import BUCKET_RULE, find_endpoint, is_bucket_name, lines_to_paste
 
 EXPLANATION: Final = (
     "A key reaches one folder, or all, through S3 ('capsa up --s3') and through the HTTP API's routes for files. It "
     "holds on this computer alone. Folders that capsa backs up can only be read.\n\n"
     "Without the right to delete, a program destroys nothing: overwriting adds a version, and deleting only hides a "
-    "file. 'capsa history' lists what is kept, and 'capsa rm' frees its space.\n\n"
+    "file. 'capsa bin list' shows hidden files, and 'capsa rm -r --hidden' frees their space.\n\n"
     "With the right to lock, it can retain files, which then fill other members' disks whatever you do: "
     "--longest-lock limits that.\n\n"
     "add shows the secret once, with the lines to paste for rclone, restic and the AWS tools. remove works at once."
@@ -92,6 +92,8 @@ def _show_new(home: Home, key: AccessKey, screen: Screen) -> None:
     screen.result(f"secret  {key.secret}")
     for line in lines_to_paste(key, endpoint):
         screen.say(line)
+    if key.folder and not is_bucket_name(bucket := key.folder.partition("/")[0]):
+        screen.note(f"Many clients of S3 refuse the bucket {bucket!r}: they want {BUCKET_RULE}.")
     if not endpoint.is_on:
         screen.note("S3 is off: run 'capsa stop', then 'capsa up --s3 127.0.0.1:4750'.")
     if isinstance(home.keystore(), SealedKeystore):

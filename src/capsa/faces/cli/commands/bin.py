@@ -145,6 +145,8 @@ def _time_left(entry: BinDetails) -> str:
     """Return the least time that it stays, or what is left of it, in a few words, so that keys fit beside them."""
     if entry.state != "whole":
         return entry.state
+    if entry.hidden:
+        return "hidden, and kept"
     return "on other nodes" if entry.seconds_left is None else f"{show_seconds(entry.seconds_left)} left"
 
 

@@ -31,6 +31,7 @@ EXAMPLES: Final = (
     ("capsa rm report.txt --version 1", "remove one version, as numbered by 'capsa history'"),
     ("capsa rm -r photos/2019", "remove a folder"),
     ("capsa rm -r --dry-run photos", "show what would be removed"),
+    ("capsa rm -r --hidden backups", "free the space of what a program without the right to delete has deleted"),
     ("capsa rm --from-snapshots diary.txt", "remove a file from all snapshots, too"),
 )
 
@@ -39,6 +40,7 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("keys", nargs="+", metavar="KEY", help="files to remove; with -r prefixes")
     parser.add_argument("--recursive", "-r", action="store_true", help="remove everything under a prefix")
     parser.add_argument("--from-snapshots", action="store_true", help="remove them from snapshots, too, for good")
+    parser.add_argument("--hidden", action="store_true", help="with -r: only the files that programs have deleted")
     parser.add_argument("--dry-run", action="store_true", help="show what would be removed, and remove nothing")
     add_keys(parser)
 
@@ -51,6 +53,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
         recursive=options.recursive,
         dry_run=options.dry_run,
         from_snapshots=options.from_snapshots,
+        only_hidden=options.hidden,
     )
     report = _RemovalReport(screen, dry_run=options.dry_run)
 

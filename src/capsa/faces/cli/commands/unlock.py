@@ -23,7 +23,7 @@ EXPLANATION: Final = (
     "With --keychain they are also stored in the keychain of your desktop (Secret Service, or the Keychain of macOS), "
     "until 'capsa lock --keychain'. The node takes them from there to store the folders that capsa.toml names; "
     "commands still ask for the passphrase.\n\n"
-    "Without a desktop, --unattended lets the node read the file of --passphrase-file for each backup, until 'capsa "
+    "Without a desktop, --unattended lets the node read the file of --passphrase-file when it needs it, until 'capsa "
     f"lock --unattended'. {MEANING} So keep it on an encrypted or removable disk, or give the node's service the "
     f"systemd credential {CREDENTIAL} instead.\n\n{PASSPHRASE}"
 )
@@ -59,7 +59,9 @@ async def main(options: Namespace, screen: Screen) -> None:
             raise UsageError("--unattended needs a file with the passphrase.", "Add --passphrase-file FILE.")
         await choose_passphrase_file(Home.open(home_root(options)), options.passphrase_file)
         screen.document({"unlocked": False, "until": None, "unattended": True})
-        screen.say("The node reads the passphrase from that file for each backup, until 'capsa lock --unattended'.")
+        screen.say(
+            "The node reads the passphrase from that file for backups and programs, until 'capsa lock --unattended'."
+        )
         screen.note(MEANING)
         return
     async with at_home(options) as context:
