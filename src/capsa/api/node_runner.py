@@ -17,7 +17,7 @@ from capsa.api.health.event_log import logged_life
 from capsa.api.home.addresses import advertised_addresses, listen_addresses, peer_addresses
 from capsa.api.home.folder import Home, home_folder
 from capsa.api.home.node_factory import make_node
-from capsa.api.home.running_node import attempts, has_node
+from capsa.api.home.running_node import NODE_BESIDE, attempts, has_node
 from capsa.api.home.settings import HomeSettings, check_relay, read_settings
 from capsa.api.runtime import SystemClock, ThreadWorkers
 from capsa.api.schedule.supervisor import Supervisor
@@ -155,6 +155,7 @@ async def _run_until_asked(
     node: Node, ready: Callable[[Ready], None], beside: Sequence[Beside], asked: Callable[[bool], None]
 ) -> bool:
     async def run(one: Beside) -> None:
+        NODE_BESIDE.set(node.answer)
         await one()
 
     others: list[asyncio.Task[None]] = []

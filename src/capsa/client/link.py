@@ -5,24 +5,28 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from capsa.client.catalog.gaps import GapLog
 from capsa.client.pack_cache import PackCache
 from capsa.core.batches import unpack
-from capsa.core.control.commands import Fetch, FetchSeveral
+from capsa.core.catalog.chains import TellChain
+from capsa.core.control.commands import Fetch, FetchSeveral, Heads
+from capsa.core.control.packs import TellForms
 from capsa.core.ids import BlockId, Buffer
 from capsa.core.keys import OwnerKeys
 from capsa.core.messages import Got, GotSeveral, Message
 from capsa.errors import LostConnectionError, ProtocolError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Reply
-from capsa.net.session import Session
+from capsa.net.session import Handler, Session
 
 PATIENCE_SECONDS = 30.0
 """How long a command waits for a node that vanished."""
 ANSWER_SECONDS = 600.0
 """Within which a node answers anything: a commit may wait for several slow holders."""
 _RETRY_SECONDS = 0.2
+_QUESTIONS: Final = frozenset((Fetch, Heads, TellChain, TellForms))
+"""Frequent ones that have no payload, change nothing that a session holds, and may be cancelled."""
 
 M = TypeVar("M", bound=Message)
 
@@ -53,6 +57,8 @@ class HomeLink:
         self._silent_at: float | None = None
         self.on_recorded: Callable[[OwnerKeys], None] = lambda _: None
         """Called with the keys that signed it when a command has published a new head over this link."""
+        self.shortcut: Handler | None = None
+        """The node, if it runs in the same event loop: the socket would be half the cost of a small read."""
         self._packs = PackCache()
         self.gaps = GapLog()
         """Where the catalog could not be read over this link."""
@@ -92,7 +98,11 @@ class HomeLink:
         while True:
             try:
                 session = await self._open()
-                reply = await session.call(message, payload, timeout=ANSWER_SECONDS)
+                if self.shortcut is not None and type(message) in _QUESTIONS:
+                    body, parts = await self.shortcut(session, message, memoryview(b""))
+                    reply = Reply(body, memoryview(parts[0] if parts else b""))
+                else:
+                    reply = await session.call(message, payload, timeout=ANSWER_SECONDS)
                 return _expected(reply, answer), reply.payload, session
             except LostConnectionError:  # said by the node, too, when it is about to stop
                 if lost_at is None:

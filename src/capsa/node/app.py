@@ -64,6 +64,8 @@ class Node:
         self._workers = workers
         self._discovery = discovery
         self._commands: CommandServer | None = None
+        self.answer: Handler | None = None
+        """Answers a command, once the node is ready."""
         self._observer: NodeObserver | None = None
         self._boot = entropy.take(16)
         self.shutdown = Shutdown()
@@ -97,6 +99,7 @@ class Node:
         control = CommandHandlers(context, peers, replication, maintenance, self.shutdown)
         self._observer = NodeObserver(context, peers, replication, maintenance)
         handlers = PeerHandlers(context, peers, replication, maintenance)
+        self.answer = control.handle
         commands = self._commands = CommandServer(control.handle, COMMAND_MESSAGES, on_close=control.closed)
 
         async with asyncio.TaskGroup() as group:

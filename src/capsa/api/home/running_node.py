@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
+from contextvars import ContextVar
 from pathlib import Path
 from typing import Final, TypeAlias
 
@@ -21,7 +22,7 @@ from capsa.errors import (
     UnreachableError,
 )
 from capsa.net.local import connect
-from capsa.net.session import Session
+from capsa.net.session import Handler, Session
 from capsa.net.transports.unix import UnixTransport
 
 START_SECONDS: Final = 30.0
@@ -35,6 +36,9 @@ OnSilent: TypeAlias = Callable[[HomeInUseError], None]
 """Called when a node has not answered for some seconds, with the error that is raised if it never does."""
 END_SECONDS: Final = 60.0
 """Within which a node that was asked to end has ended, on however slow a disk: a healthy one takes less than 5."""
+
+NODE_BESIDE: Final[ContextVar[Handler | None]] = ContextVar("NODE_BESIDE", default=None)
+"""In a task that runs beside a node, and ends before it: what answers that node's commands."""
 
 
 def link_to_node(

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
-from typing import Final
+from typing import Final, Self
 
 from capsa.api.async_client import AsyncClient
 from capsa.api.home.connection import HomeConnection
+from capsa.api.home.running_node import NODE_BESIDE
 from capsa.api.keystore.held import Opening
 from capsa.api.keystore.unattended import open_unattended
 from capsa.api.keystore.unlock import are_lent, ask_how_long
@@ -36,6 +37,11 @@ class Door(AsyncClient):
         self._backed_up = BackedUpFolders(self._root)
         self._room = IntakeRoom(DEFAULT_SHAPE)
         self._look = SharedAnswer(self._look_now)
+
+    async def __aenter__(self) -> Self:
+        await super().__aenter__()
+        self._open.link.shortcut = NODE_BESIDE.get()
+        return self
 
     def files(self, key: AccessKey) -> FileView:
         """Return the files that a key reaches, as people name them."""

@@ -32,12 +32,10 @@ from capsa.core.files.pages import MEDIA_TYPE_FOLDER, BlockRef, Root, Shape, nam
 from capsa.core.files.private import SECRET_SIZE
 from capsa.core.files.tree import Metadata, SealedPage, TreeBuilder, folder_root, inline_root, seal_page
 from capsa.core.ids import BlockId, Buffer, ClaimId
-from capsa.errors import BusyError
 from capsa.runtime import Lane
 
-PLAIN_BUFFERS: Final = 48
+PLAIN_BUFFERS: Final = 24
 """Chunks that are being filled or encrypted, of all senders together. Further senders wait, in turn."""
-SENDERS_MAX: Final = 256
 LOAN_SECONDS: Final = 3.0
 """A sender that needs longer to fill its buffers keeps them, and the others get new ones."""
 _FILE_MODE: Final = 0o644
@@ -132,15 +130,16 @@ class Intake:
         """Take a whole file; the blocks of a large one are pending under the claim. Raises what `pieces` raises."""
         first = bytearray()
         async for piece in pieces:
-            first += piece
-            if len(first) > self._files.shape.inline_max:
+            if len(first) + len(piece) > self._files.shape.inline_max:
                 break
+            first += piece
         else:
             observe(first)
             return Content(bytes(first))
         await self.open()
-        digest, head, self._rest = blake3(), bytes(first[:HEAD_SIZE]), memoryview(first)
-        del first
+        self._rest = memoryview(first + piece if first else piece)  # many may wait with it: no needless copy
+        digest, head = blake3(), bytes(self._rest[:HEAD_SIZE])
+        del first, piece
         chunks = await self.take_part(pieces, lambda data: (digest.update(data), observe(data)))
         return Content(chunks=chunks, digest=digest.digest(), head=head)
 
@@ -160,8 +159,6 @@ class Intake:
         refs, to, room = list[BlockRef](), self._to, self._room
         upload = Upload(self._link, self._files.recorder.signer, to.claim, copies=to.copies, part_blocks=sys.maxsize)
         sending: asyncio.Task[None] | None = None
-        if room.senders >= SENDERS_MAX:
-            raise BusyError(f"{SENDERS_MAX} uploads are under way.", "Send fewer at once.")
         room.senders += 1
         try:
             async with upload:
