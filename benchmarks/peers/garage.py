@@ -13,7 +13,7 @@ from pathlib import Path
 from urllib.parse import quote, urlencode
 
 from benchmarks.peers import over_http
-from benchmarks.peers.daemons import daemons, free_ports
+from benchmarks.peers.daemons import Daemons, daemons, free_ports
 from benchmarks.peers.http_store import HttpStore
 from benchmarks.peers.peer import COPIES, Facts, Peer
 from benchmarks.peers.tools import Package, Program, from_conda_forge
@@ -67,31 +67,39 @@ def _sees(port: int, token: str, storage_nodes: int) -> bool:
     return bool(health and health.get("storageNodesUp") == storage_nodes)
 
 
-@contextmanager
-def _run(garage: Program, folder: Path) -> Iterator[HttpStore]:
+def start_cluster(
+    garage: Program, folder: Path, running: Daemons, *, gateway: bool
+) -> tuple[list[str], tuple[str, str]]:
+    """Start the storage nodes and maybe a gateway, and make a bucket; return where each answers S3, and a key."""
     key_id, secret = key = f"GK{secrets.token_hex(12)}", secrets.token_hex(32)
     first = partial(garage.run, "--config", folder / "node0.toml")
+    hosts, admins = [], []
+    addresses: list[str] = []
+    for number in range(COPIES + gateway):
+        rpc, s3, admin = free_ports(3)
+        path = folder / f"node{number}.toml"
+        path.write_text(configuration(folder / path.stem, secret, rpc, s3, admin))
+        running.start(path.stem, (garage.path, "--config", path, "server"))
+        running.wait(partial(_sees, admin, secret, 0))
+        for address in addresses:
+            garage.run("--config", path, "node", "connect", address)
+        addresses.append(garage.run("--config", path, "node", "id", "--quiet"))
+        role = "--capacity=1TB" if number < COPIES else "--gateway"
+        first("layout", "assign", f"--zone={path.stem}", role, addresses[-1].partition("@")[0])
+        hosts.append(f"127.0.0.1:{s3}")
+        admins.append(admin)
+    first("layout", "apply", "--version=1")
+    running.wait(lambda: all(_sees(admin, secret, COPIES) for admin in admins))
+    first("key", "import", "--yes", *key)
+    first("bucket", "create", _BUCKET)
+    first("bucket", "allow", "--read", "--write", f"--key={key_id}", _BUCKET)
+    return hosts, key
+
+
+@contextmanager
+def _run(garage: Program, folder: Path) -> Iterator[HttpStore]:
     with daemons(folder) as running:
-        hosts, admins = [], []
-        addresses: list[str] = []
-        for number in range(COPIES + 1):
-            rpc, s3, admin = free_ports(3)
-            path = folder / f"node{number}.toml"
-            path.write_text(configuration(folder / path.stem, secret, rpc, s3, admin))
-            running.start(path.stem, (garage.path, "--config", path, "server"))
-            running.wait(partial(_sees, admin, secret, 0))
-            for address in addresses:
-                garage.run("--config", path, "node", "connect", address)
-            addresses.append(garage.run("--config", path, "node", "id", "--quiet"))
-            role = "--capacity=1TB" if number < COPIES else "--gateway"
-            first("layout", "assign", f"--zone={path.stem}", role, addresses[-1].partition("@")[0])
-            hosts.append(f"127.0.0.1:{s3}")
-            admins.append(admin)
-        first("layout", "apply", "--version=1")
-        running.wait(lambda: all(_sees(admin, secret, COPIES) for admin in admins))
-        first("key", "import", "--yes", *key)
-        first("bucket", "create", _BUCKET)
-        first("bucket", "allow", "--read", "--write", f"--key={key_id}", _BUCKET)
+        hosts, key = start_cluster(garage, folder, running, gateway=True)
 
         def url(method: str, host: str, name: str) -> str:
             return presigned(method, host, f"/{_BUCKET}/{name}", key, time.gmtime())

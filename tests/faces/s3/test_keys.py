@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.faces.cli.inprocess import run, run_well
+from tests.faces.cli.inprocess import run_well
 from tests.faces.http.conftest import Site
 from tests.faces.s3.conftest import MIB, Bucket, Program, answer_of, code_of, refused
 from tests.faces.s3.test_multipart import Upload
@@ -172,10 +172,8 @@ def test_the_owner_sees_what_is_hidden_and_frees_only_that(program, bucket):
     mine.delete_object(Key="pruned")
     [hidden] = run_well(program.home, "bin", "list", f"{bucket.name}/").documents
     assert (hidden["key"], hidden["until"], bool(hidden["removed"])) == (f"{bucket.name}/pruned", None, True)
-    assert [
-        one["key"] for one in run_well(program.home, "find", "--prefix", bucket.name, "pruned", "--deleted").documents
-    ] == [hidden["key"]]
-    assert not run(program.home, "find", "--prefix", bucket.name, "pruned").documents
+    found = run_well(program.home, "find", "--prefix", bucket.name, "pruned").documents
+    assert [(one["key"], one["state"]) for one in found] == [(hidden["key"], "older")]
     for wanted in ([hidden["key"]], []):
         assert [one["key"] for one in run_well(program.home, "rm", "-r", "--hidden", bucket.name).documents] == wanted
     assert (len(bucket.versions("live")), "Versions" in bucket.list_object_versions(Prefix="pruned")) == (2, False)

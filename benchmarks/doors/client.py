@@ -1,0 +1,135 @@
+"""A lean client of S3 and HTTP on many connections: boto3 would take more of the two cores than any server does."""
+
+from __future__ import annotations
+
+import asyncio
+import hmac
+import re
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from functools import cache
+from hashlib import sha256
+from typing import Protocol, TypeVar
+from urllib.parse import quote
+
+from benchmarks.processes import FailedError
+
+BUCKET = "bench"
+_LENGTH = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
+_ETAG = re.compile(rb"\r\netag: *([^\r]+)", re.IGNORECASE)
+_BUFFER = 4 * 1024 * 1024
+T = TypeVar("T")
+
+
+class Door(Protocol):
+    """Where requests go, and how they are written."""
+
+    @property
+    def place(self) -> str: ...
+
+    def head(self, method: str, key: str, query: Mapping[str, str]) -> str: ...
+
+
+@dataclass(frozen=True)
+class S3:
+    """One bucket, reached by Signature Version 4 with content that is not signed."""
+
+    place: str
+    id: str
+    secret: str
+
+    def head(self, method: str, key: str, query: Mapping[str, str]) -> str:
+        stamp, path = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), f"/{BUCKET}/{key}".removesuffix("/")
+        asked = "&".join(f"{name}={quote(value, safe='')}" for name, value in sorted(query.items()))
+        headers = f"host:{self.place}\nx-amz-content-sha256:UNSIGNED-PAYLOAD\nx-amz-date:{stamp}\n"
+        names, scope = "host;x-amz-content-sha256;x-amz-date", f"{stamp[:8]}/us-east-1/s3/aws4_request"
+        digest = sha256(f"{method}\n{path}\n{asked}\n{headers}\n{names}\nUNSIGNED-PAYLOAD".encode()).hexdigest()
+        text = f"AWS4-HMAC-SHA256\n{stamp}\n{scope}\n{digest}"
+        signature = hmac.digest(_signing_key(self.secret, scope), text.encode(), "sha256").hex()
+        signed = f"AWS4-HMAC-SHA256 Credential={self.id}/{scope}, SignedHeaders={names}, Signature={signature}"
+        lines = f"{method} {path}{'?' if asked else ''}{asked} HTTP/1.1\n{headers}authorization:{signed}\n"
+        return lines.replace("\n", "\r\n")
+
+
+@dataclass(frozen=True)
+class Api:
+    """The same folder by capsa's HTTP API."""
+
+    place: str
+    token: str
+
+    def head(self, method: str, key: str, query: Mapping[str, str]) -> str:
+        path = f"/{BUCKET}/{key}" if key else f"?prefix={BUCKET}/{query['prefix']}"
+        return f"{method} /api/v1/files{path} HTTP/1.1\r\nhost:{self.place}\r\nauthorization:Bearer {self.token}\r\n"
+
+
+@cache
+def _signing_key(secret: str, scope: str) -> bytes:
+    key = f"AWS4{secret}".encode()
+    for part in scope.split("/"):
+        key = hmac.digest(key, part.encode(), "sha256")
+    return key
+
+
+class Line:
+    """One connection."""
+
+    def __init__(self, door: Door, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._door, self._reader, self._writer = door, reader, writer
+        self._head = b""
+
+    @property
+    def etag(self) -> str:
+        """Return that of the last answer."""
+        found = _ETAG.search(self._head)
+        return found[1].decode() if found else ""
+
+    async def ask(
+        self, method: str, key: str, body: bytes = b"", query: Mapping[str, str] | None = None, headers: str = ""
+    ) -> bytes:
+        """Return the body of the answer; `FailedError` unless it is a success."""
+        head = f"{self._door.head(method, key, query or {})}{headers}content-length:{len(body)}\r\n\r\n".encode()
+        for data in (head + body,) if len(body) < _BUFFER else (head, body):
+            self._writer.write(data)
+        await self._writer.drain()
+        self._head = await self._reader.readuntil(b"\r\n\r\n")
+        answer = b"" if method == "HEAD" or self._head[9:12] == b"204" else await self._body()
+        if self._head[9:10] != b"2":
+            raise FailedError(f"{method} {key}: {self._head[:30]!r} {answer[:300]!r}")
+        return answer
+
+    async def _body(self) -> bytes:
+        if length := _LENGTH.search(self._head):
+            return await self._reader.readexactly(int(length[1]))
+        chunks = []
+        while size := int(await self._reader.readline(), 16):
+            chunks.append((await self._reader.readexactly(size + 2))[:-2])
+        await self._reader.readline()
+        return b"".join(chunks)
+
+
+@asynccontextmanager
+async def connect(door: Door) -> AsyncIterator[Line]:
+    host, _, port = door.place.rpartition(":")
+    reader, writer = await asyncio.open_connection(host, int(port), limit=_BUFFER)
+    try:
+        yield Line(door, reader, writer)
+    finally:
+        writer.close()
+
+
+async def spread(door: Door, lines: int, items: Iterable[T], do: Callable[[Line, T], Awaitable[object]]) -> int:
+    """Do something for each item, on so many connections at once; return how many there were."""
+    left, done = iter(items), 0
+
+    async def work() -> None:
+        nonlocal done
+        async with connect(door) as line:
+            for item in left:
+                await do(line, item)
+                done += 1
+
+    await asyncio.gather(*(work() for _ in range(lines)))
+    return done
