@@ -64,10 +64,10 @@ def test_a_key_serves_no_other_route(site):
     paths = site.call("GET", "/openapi.json").json["paths"]
     routes = {(method.upper(), path) for path, methods in paths.items() for method in methods if "/api/" in path}
     headers = {"Authorization": f"Bearer {mine.token}"}
-    served = {path for method, path in routes if site.ask(method, path, None, headers).status != 403}
-    assert served <= {
-        f"/api/v1/{name}" for name in ("files", "files/{key}", "versions/{key}", "copy", "move", "openapi.json")
-    }
+    open_to_keys = ("files", "files/{key}", "versions/{key}", "copy", "move", "openapi.json")
+    for method, path in sorted(routes):
+        if path.removeprefix("/api/v1/") not in open_to_keys:
+            assert site.ask(method, path, None, headers).status == 403, path
     assert len(routes) > 50 and site.ask("GET", "/metrics", None, headers).status == 403
 
 
