@@ -53,6 +53,8 @@ class Shell:
         shown = subprocess.run(add, cwd=folder, capture_output=True, text=True, check=True).stdout
         (folder / "rclone.conf").write_text(shown[shown.index("[capsa-key]") :])
         self._exports, self._folder = re.findall(r"^export .*", shown, re.MULTILINE), folder
+        for name, as_shown in {"restic": r"or: (.*) init", "rclone": r"then: (.*) ls capsa-key"}.items():
+            self._exports.append(f'{name}() {{ env {re.findall(as_shown, shown)[0]} "$@"; }}')
         own = {
             "HOME": str(folder),
             "RCLONE_CONFIG": "rclone.conf",
