@@ -37,9 +37,13 @@ async def test_pages_of_the_catalog_are_kept_as_long_as_the_keys(
     try:
         async with capsa.AsyncClient(tmp_path / "home", passphrase="correct horse") as home:
             await home.write("note", b"x")
-            assert await list_thrice(home) == 1
+            assert await list_thrice(home) == 0  # it wrote them itself
         async with capsa.AsyncClient(tmp_path / "home", passphrase=only_unlocked) as home:
-            await home.unlock("correct horse")
-            assert await list_thrice(home) == 3
+            for _ in range(2):
+                await home.unlock("correct horse")
+                assert await list_thrice(home) == 1
+                await home.lock()
+                with pytest.raises(capsa.errors.LockedError):
+                    await list_thrice(home)
     finally:
         node.stop()

@@ -85,7 +85,7 @@ def test_every_command_and_every_option_does_what_it_says(
     with walk.up(
         *("ann", "--listen", "tcp://127.0.0.1:0", "--capacity", "1GB", "--zone", "attic", "--owner-limit", "50%"),
         *("--limit-upload", "1GB", "--limit-download", "10Gbit", "--lan", "off", "--relay", "4", "--http", "0"),
-        *("--log", "json", "--log-file", str(tmp_path / "ann-log")),
+        *("--s3", "0", "--log", "json", "--log-file", str(tmp_path / "ann-log")),
     ) as first:
         invite = walk("ann", "invite", "--expires", "1h", *opened)[0]
         has(invite, "invite expires")
@@ -101,6 +101,7 @@ def test_every_command_and_every_option_does_what_it_says(
             walk_the_bin(walk, out)
             walk_the_backups(walk, out)
             walk_the_schedules(walk, opened)
+            walk_the_programs(walk)
             walk_the_network(walk)
             walk_the_way_back(walk, opened)
             walk_passphrases(walk, secret, new)
@@ -340,9 +341,18 @@ def walk_the_removals(walk: Walk, sea: str) -> None:
     [gone] = walk("ann", "rm", "song", "--version", "1")
     has(gone, "key released")
     walk("ann", "put", sea, "--as", "old/sea")
+    assert walk("ann", "rm", "-r", "--hidden", "old") == []
     assert [line["released"] for line in walk("ann", "rm", "-r", "--dry-run", "old")] == [0]
     assert [line["released"] for line in walk("ann", "rm", "-r", "old")] == [1]
     assert walk("ann", "ls", "old") == []
+
+
+def walk_the_programs(walk):
+    limits = ("--can", "add,lock", "--longest-lock", "1d", "--expires", "30d")
+    has(walk("ann", "access", "add", "nas", "--folder", "vault", *limits)[0], "name id secret s3")
+    walk("ann", "access", "add", "rclone", "--all-folders")
+    walk("ann", "access", "remove", "nas")
+    assert [line["name"] for line in walk("ann", "access", "list")] == ["rclone"]
 
 
 def walk_the_network(walk: Walk) -> None:
