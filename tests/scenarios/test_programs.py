@@ -15,7 +15,7 @@ from capsa.api.view.guard import BackedUpFolders, Guard, Sight
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.uploads import LIFETIME_SECONDS, NoUploadError, Uploads
 from capsa.client.catalog.recorder import CatalogTransaction
-from capsa.client.writes.group import NoHolderError
+from capsa.client.catalog.writer import NoHolderError
 from capsa.client.writes.intake import PLAIN_BUFFERS, IntakeRoom
 from capsa.core.access import AccessKey, Right
 from capsa.core.catalog.labels import Labels

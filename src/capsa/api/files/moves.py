@@ -37,12 +37,13 @@ async def copy_or_move(
     merge: bool = False,
     version: str | None = None,
     expected: Expected | None = None,
+    needs_holder: bool = False,
 ) -> AsyncIterator[CopiedDetails]:
     """Copy or move a file or a folder, and yield each file; the keys are as `find_ends` takes them."""
     contents = await connection.contents()
     found, key = await find_ends(contents, source, target)
     chosen = None if version is None else pick(await contents.look_up(found), version)
-    route = Route(found, key, move, new_version, merge or new_version, chosen)
+    route = Route(found, key, move, new_version, merge or new_version, chosen, needs_holder)
     route.check()
     if move:
         await _check_published(connection, route)

@@ -34,6 +34,8 @@ class LastingPages:
     def __init__(self) -> None:
         self._pages: OrderedDict[BlockId, Page] = OrderedDict()
         self._items = 0
+        self.added = 0
+        """How many were ever added."""
 
     def get(self, block: BlockId) -> Page | None:
         """Return a page if it is here."""
@@ -45,6 +47,7 @@ class LastingPages:
         """Keep a page, in place of those that were not used for longest."""
         self.drop(block)
         self._pages[block] = page
+        self.added += 1
         self._items += len(page.items)
         while self._items > ITEMS_LASTING_MAX:
             self.drop(next(iter(self._pages)))

@@ -19,7 +19,7 @@ from capsa.client.catalog.versions import pick, version_id
 from capsa.client.catalog.writer import Expected
 from capsa.client.puts.journal import Journal
 from capsa.core.batches import batched
-from capsa.core.catalog.entries import REMOVES_MAX, Entry, RemovalEntry, VersionEntry
+from capsa.core.catalog.entries import MOVED, REMOVES_MAX, Entry, RemovalEntry, VersionEntry
 from capsa.core.catalog.histories import Layer, check_unretained
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView
@@ -217,13 +217,13 @@ class _Run:
 
 
 def removal_entries(
-    transaction: CatalogTransaction, index: int, key: str, versions: Sequence[Layer]
+    transaction: CatalogTransaction, index: int, key: str, versions: Sequence[Layer], *, unlisted: bool = False
 ) -> list[RemovalEntry]:
-    """Return the entries that remove versions of a key; `index` counts the entries before them."""
-    dots = sorted(entry.dot for entry in versions)
+    """Return the entries that remove versions of a key, as moved if `unlisted`; `index` counts those before them."""
+    dots, mark = sorted(entry.dot for entry in versions), (MOVED,) if unlisted else ()
     return [
-        RemovalEntry(key, transaction.dot(place), transaction.lamport, tuple(batch))
-        for place, batch in enumerate(batched(dots, REMOVES_MAX), start=index)
+        RemovalEntry(key, transaction.dot(place), transaction.lamport, (*mark, *batch))
+        for place, batch in enumerate(batched(dots, REMOVES_MAX - len(mark)), start=index)
     ]
 
 

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.labels import labels_of
 from capsa.core.catalog.view import KeyView
 from capsa.core.encoding import encode
 from capsa.core.files.names import nothing_under
@@ -126,7 +127,9 @@ def _numbers(view: KeyView) -> dict[VersionEntry, int]:
 
 
 def _oldest_first(view: KeyView) -> list[VersionEntry]:
-    return sorted((*view.versions, *view.removed), key=lambda entry: (entry.lamport, entry.dot, encode(entry)))
+    """Return the versions that count: not the steps in which a program of a drive saved one."""
+    removed = (one for one in view.removed if not (labels_of(one).filing and view.has_moved(one)))
+    return sorted((*view.versions, *removed), key=lambda entry: (entry.lamport, entry.dot, encode(entry)))
 
 
 def _is_number(wanted: str) -> bool:

@@ -265,6 +265,18 @@ def exists_already(key: str) -> RefusedError:
     )
 
 
+class NoHolderError(UnreachableError):
+    """No other node has a new file, or its name."""
+
+    def __init__(self, key: str) -> None:
+        super().__init__(f"No other computer took {key}: they are off, or full.", "'capsa status' says which.")
+
+
+def is_alone(others_wanted: int, durable: int) -> bool:
+    """Whether a file that wants copies on other nodes would be lost with this computer; `durable` counts its own."""
+    return others_wanted > 0 and durable < 2
+
+
 class ClashError(RefusedError):
     """One of the two keys would be a folder, but the `other` is a file or a link."""
 

@@ -17,7 +17,7 @@ from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.folders import forget_folders
 from capsa.client.catalog.recorder import CatalogTransaction, HeadSpread, Recorder, Replaced
 from capsa.client.catalog.versions import version_id
-from capsa.client.catalog.writer import CONDITION_UNKNOWN, Expected, NewVersion
+from capsa.client.catalog.writer import CONDITION_UNKNOWN, Expected, NewVersion, NoHolderError, is_alone
 from capsa.client.copies.counts import ask_copies
 from capsa.client.files.blocks import blocks_of
 from capsa.client.files.media import media_type_after
@@ -216,6 +216,8 @@ class Mover:
             try:
                 await self._write_roots(route, carried)
                 await self._claim(route, carried)
+                if route.needs_holder and any(is_alone(one.new.copies, one.durable) for one in carried):
+                    raise NoHolderError(route.target)
                 return steps, carried, await self._record(route, steps, carried, expected), whole
             except CapsaError as error:
                 await self._recorder.signer.give_up(claims)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -11,7 +10,7 @@ from msgspec.structs import replace
 from capsa.client.catalog.folders import forget_folders
 from capsa.client.catalog.recorder import Cargo, CatalogTransaction, Replaced
 from capsa.client.catalog.removal import VERSIONS_MAX, removal_entries
-from capsa.client.catalog.writer import CONDITION_UNKNOWN, ClashError
+from capsa.client.catalog.writer import CONDITION_UNKNOWN, ClashError, NoHolderError, is_alone
 from capsa.client.puts.file_writer import Files
 from capsa.client.puts.sealer import Block
 from capsa.client.puts.upload import keep_small
@@ -22,11 +21,8 @@ from capsa.core.catalog.notes import describe, note_on
 from capsa.core.catalog.view import KeyView
 from capsa.core.claims import COPIES_MAX, ClaimItem
 from capsa.core.ids import ClaimId
-from capsa.errors import BusyError, CapsaError, NoSpaceError, UnreachableError
+from capsa.errors import BusyError, CapsaError, NoSpaceError
 from capsa.runtime import flat_task_group
-
-_SAFE: Final = 2
-"""Copies of what survives the loss of this computer, its own included."""
 
 
 class Arrival(Struct):
@@ -65,13 +61,6 @@ class Changed(Struct, frozen=True):
     edit: Edit
     version: VersionEntry | None = None
     known_by: int | None = None
-
-
-class NoHolderError(UnreachableError):
-    """No other node has a new file, or its name."""
-
-    def __init__(self, key: str) -> None:
-        super().__init__(f"No other computer took {key}: they are off, or full.", "'capsa status' says which.")
 
 
 class _ApartError(CapsaError):
@@ -220,7 +209,7 @@ class _Head:
             raise BusyError(f"{change.key} has too many versions to remove at once.", "Try again, or use 'capsa rm'.")
         self._ended += [one.claim for one in versions]
         ended = (*edit.ended, edit.renews) if edit.renews else edit.ended
-        self._entries += removal_entries(transaction, len(self._entries), change.key, ended)
+        self._entries += removal_entries(transaction, len(self._entries), change.key, ended, unlisted=edit.unlisted)
         version = None
         if change.arrival:
             version = self._add_version(change.arrival.entry, edit.renews, lamport)
@@ -273,7 +262,7 @@ class _Head:
 
 
 def _lacks_holder(change: Change, copies: int) -> bool:
-    return change.needs_holder and change.arrival is not None and change.arrival.entry.copies > 0 and copies < _SAFE
+    return change.needs_holder and change.arrival is not None and is_alone(change.arrival.entry.copies, copies)
 
 
 def _is_in(changed: Changed, view: KeyView) -> bool:

@@ -38,8 +38,8 @@ PLAIN_BUFFERS: Final = 24
 """Chunks that are being filled or encrypted, of all senders together. Further senders wait, in turn."""
 LOAN_SECONDS: Final = 3.0
 """A sender that needs longer to fill its buffers keeps them, and the others get new ones."""
-_FILE_MODE: Final = 0o644
-_FOLDER_MODE: Final = 0o755
+FILE_MODE: Final = 0o644
+FOLDER_MODE: Final = 0o755
 
 Observer: TypeAlias = Callable[[Buffer], object]
 """Sees all bytes in order, maybe on a thread: it computes sums."""
@@ -218,14 +218,14 @@ class Intake:
 
     def folder(self, mtime_ns: int) -> Arrival:
         """Return an empty folder."""
-        metadata = Metadata(name_on_page(last_part(self._to.key)), MEDIA_TYPE_FOLDER, mtime_ns, _FOLDER_MODE)
+        metadata = Metadata(name_on_page(last_part(self._to.key)), MEDIA_TYPE_FOLDER, mtime_ns, FOLDER_MODE)
         return self._arrival(folder_root(metadata, self._files.shape), [])
 
     async def file(self, content: Content, mtime_ns: int) -> Arrival:
         """Return a file with this content. All its blocks but the last few are claimed."""
         name, shape, to = last_part(self._to.key), self._files.shape, self._to
         media_type = media_type_of(name, content.head or content.inline)
-        metadata = Metadata(name_on_page(name), media_type, mtime_ns, _FILE_MODE)
+        metadata = Metadata(name_on_page(name), media_type, mtime_ns, FILE_MODE)
         if not content.chunks:
             return self._arrival(inline_root(metadata, content.inline, shape), [])
         await self.open()

@@ -46,12 +46,14 @@ class Keeping(Enum):
 class Edit(Struct, frozen=True):
     """What happens to a key besides a new version: some layers are `ended`, and a `marker` may be added.
 
-    A new version that `renews` one takes its place in the history, even if that is retained.
+    A new version that `renews` one takes its place in the history, even if that is retained. Versions that go
+    `unlisted` were only steps on the way to the new one: no bin shows them.
     """
 
     ended: tuple[Layer, ...] = ()
     marker: Marker | None = None
     renews: VersionEntry | None = None
+    unlisted: bool = False
 
 
 def history_of(view: KeyView) -> list[Layer]:

@@ -10,11 +10,14 @@ from typing import Final
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import astuple
 
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
 from capsa.errors import UsageError
+
+_TAG: Final = -1
 
 
 class Versioning(IntEnum):
@@ -47,13 +50,21 @@ class Checksum(Struct, frozen=True, array_like=True, gc=False):
     composite: bool = False
 
 
-class Labels(Struct, frozen=True, array_like=True, gc=False, tag=-1):
+class Filing(Struct, frozen=True, array_like=True, gc=False):
+    """What a drive notes of a version: the Unix time when it was `stored`, and `properties` as names and XML."""
+
+    stored: int
+    properties: tuple[tuple[str, str], ...] = ()
+
+
+class Labels(Struct, frozen=True, array_like=True, gc=False, tag=_TAG):
     """The labels of a version. Grows; the tag stands where attributes have their mode.
 
     `md5` is that of its bytes or, if it came in `parts`, that of their MD5s; `sizes` are runs of equal parts, each a
     size and a count, and `upload` begins the id under which they came. `headers` are names and values, as they are to
     be given back. A `replaceable` version was stored without versioning: the next such one takes its place. `renewal`
     is a claim that retains it for longer, and the id that it had before. `rules` are those of a top-level folder.
+    Only a version that came by WebDAV has a `filing`.
     """
 
     md5: bytes = b""
@@ -66,6 +77,7 @@ class Labels(Struct, frozen=True, array_like=True, gc=False, tag=-1):
     may_be_private: bool = False
     renewal: tuple[bytes, bytes] | None = None
     rules: FolderRules | None = None
+    filing: Filing | None = None
 
 
 NO_LABELS: Final = Labels(may_be_private=True)
@@ -84,7 +96,8 @@ def labels_of(version: VersionEntry) -> Labels:
 
 def with_labels(version: VersionEntry, labels: Labels) -> VersionEntry:
     """Return a version that has these labels in place of its attributes; `UsageError` if they are too long."""
-    if len(encoded := msgspec.msgpack.encode(labels)) > ATTRIBUTES_SIZE_MAX:
+    fields = (_TAG, *astuple(labels))
+    if len(encoded := msgspec.msgpack.encode(fields if labels.filing else fields[:-1])) > ATTRIBUTES_SIZE_MAX:
         raise UsageError(f"The metadata of {version.key} has more than {ATTRIBUTES_SIZE_MAX:,} bytes.")
     return describe(version, encoded)
 

@@ -29,7 +29,8 @@ class Route(Struct, frozen=True):
     """A copy or a `move` of the key `source`, with all that lies under it, to the key `target`.
 
     With `new_version`, a file becomes the newest version of a key that holds other bytes. With `merge`, the target may
-    be a folder that exists. `version` is the one to copy of a single file, by default the current one.
+    be a folder that exists. `version` is the one to copy of a single file, by default the current one. If it
+    `needs_holder`, a file that wants copies is not recorded unless another node has it.
     """
 
     source: str
@@ -38,6 +39,7 @@ class Route(Struct, frozen=True):
     new_version: bool = False
     merge: bool = False
     version: VersionEntry | None = None
+    needs_holder: bool = False
 
     @property
     def done(self) -> str:
