@@ -13,6 +13,7 @@ from capsa.api.keystore.unattended import open_unattended
 from capsa.api.keystore.unlock import are_lent, ask_how_long
 from capsa.api.runtime import SystemClock
 from capsa.api.view.access_keys import AccessKeys
+from capsa.api.view.drive import DriveView
 from capsa.api.view.files import FileView
 from capsa.api.view.guard import BackedUpFolders, Guard, Sight
 from capsa.api.view.objects import ObjectView
@@ -21,6 +22,7 @@ from capsa.client.batches import SharedAnswer
 from capsa.client.writes.intake import IntakeRoom
 from capsa.core.access import AccessKey
 from capsa.core.files.pages import DEFAULT_SHAPE
+from capsa.core.files.saving import Savings
 
 _UNATTENDED_SECONDS: Final = 300.0
 """How long keys from a file or the keychain are used, before it is looked whether that still opens them."""
@@ -36,6 +38,7 @@ class Door(AsyncClient):
         self.uploads = Uploads(self._root)
         self._backed_up = BackedUpFolders(self._root)
         self._room = IntakeRoom(DEFAULT_SHAPE)
+        self._savings = Savings()
         self._look = SharedAnswer(self._look_now)
 
     async def __aenter__(self) -> Self:
@@ -50,6 +53,10 @@ class Door(AsyncClient):
     async def objects(self, key: AccessKey) -> ObjectView:
         """Return them by their exact names, as they are now; `LockedError` if the owner's keys cannot be opened."""
         return ObjectView(self._guard(key), await self._look(), self._look, self._room)
+
+    async def drive(self, key: AccessKey) -> DriveView:
+        """Return them as a drive has them; raises as `objects`."""
+        return DriveView(await self.objects(key), self._savings)
 
     def _guard(self, key: AccessKey) -> Guard:
         key.check_valid(self.clock.now())

@@ -5,7 +5,7 @@ A program learns no cap, and not how many bytes were new: that would tell it wha
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterable, AsyncIterator, Sequence
+from collections.abc import AsyncIterable, Sequence
 from datetime import datetime
 from typing import TypeVar, Unpack
 
@@ -23,10 +23,10 @@ from capsa.client.catalog.writer import UNPLACED, Expected
 from capsa.client.writes.group import Change
 from capsa.core.access import DeniedError, Right
 from capsa.core.catalog.histories import Edit
-from capsa.core.catalog.labels import FolderRules, labels_of
+from capsa.core.catalog.labels import labels_of
 from capsa.core.catalog.markers import Marker
 from capsa.core.catalog.view import KeyView
-from capsa.core.files.names import SEPARATOR, as_key, check_new_key, nothing_under, prefix_spellings, spellings
+from capsa.core.files.names import check_new_key, nothing_under, prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.core.messages import LIST_MAX
 from capsa.errors import SurpriseError, UsageError
@@ -97,7 +97,7 @@ class FileView:
         """Store a file."""
         await self.check_write(key, options)
         if self._program is not None and not isinstance(data, bytes):
-            data = _while_valid(data, self._program[0])
+            data = self._program[0].while_valid(data)
         return self._told(await self._client.write(key, data, modified=modified, expected=expected, **options))
 
     async def write_several(
@@ -126,7 +126,7 @@ class FileView:
         if until := make_put_options(now, options).retain_until:
             guard.key.check_lock(until, now)
         else:
-            await _check_no_default_retention(sight, key)
+            await sight.check_no_default_retention(key)
 
     async def copy(
         self,
@@ -160,11 +160,11 @@ class FileView:
             guard.check_read(source)
             if move:
                 await guard.check_change(sight, source, Right.DELETE, as_folder=True)
-                await _check_not_lockable(sight, source)
+                await sight.check_not_lockable(source)
             guard.key.check_reach(target)
             await guard.check_change(sight, target, Right.ADD, as_folder=True)
-            await _check_no_default_retention(sight, target)
-            if await _rules_of(sight, target) and (await sight.contents.look_up(source)).current:
+            await sight.check_no_default_retention(target)
+            if await sight.rules_of(target) and (await sight.contents.look_up(source)).current:
                 raise DeniedError(f"This would replace the settings of the bucket {target}.", "Name a folder in it.")
         return source, target
 
@@ -184,28 +184,12 @@ class FileView:
             right = guard.removal_right() if version is None else Right.DELETE
             await guard.check_change(sight, key, right, as_folder=recursive)
             if right is not Right.DELETE:
-                return await _hide(sight, key, expected, recursive=recursive)
-            await _check_not_lockable(sight, key)
+                return await hide(sight, key, expected, recursive=recursive)
+            await sight.check_not_lockable(key)
         return await self._client.remove(key, version=version, recursive=recursive, expected=expected)
 
 
-async def _rules_of(sight: Sight, key: str) -> FolderRules | None:
-    entry = None if SEPARATOR in key else (await sight.contents.look_up(key)).current
-    return None if entry is None else labels_of(entry).rules
-
-
-async def _check_not_lockable(sight: Sight, key: str) -> None:
-    if (rules := await _rules_of(sight, key)) and rules.lockable:
-        raise DeniedError(f"{key} is a bucket with Object Lock.", "Empty it, then remove it through S3.")
-
-
-async def _check_no_default_retention(sight: Sight, key: str) -> None:
-    top = as_key(key).partition(SEPARATOR)[0]
-    if (rules := await _rules_of(sight, top)) and rules.retention:
-        raise DeniedError(f"{top} retains all that programs store in it.", "Give a retention, or use S3.")
-
-
-async def _hide(sight: Sight, key: str, expected: Expected | None, *, recursive: bool) -> list[RemovedFile]:
+async def hide(sight: Sight, key: str, expected: Expected | None, *, recursive: bool) -> list[RemovedFile]:
     """Set markers on a file or on the files in a folder; the settings of that stay."""
     connection, files = sight.connection, sight.files
 
@@ -215,7 +199,7 @@ async def _hide(sight: Sight, key: str, expected: Expected | None, *, recursive:
         marker = Marker(view.key, UNPLACED, 0, files.recorder.new_claim(), int(connection.clock.now() * 1e9))
         return Edit(marker=marker) if view.current else Edit()
 
-    async def hide(one: str) -> RemovedFile:
+    async def hide_one(one: str) -> RemovedFile:
         await connection.commits.submit(files, Change(one, decide, has_condition=expected is not None))
         return RemovedFile(one, 0, 0)
 
@@ -224,10 +208,4 @@ async def _hide(sight: Sight, key: str, expected: Expected | None, *, recursive:
         keys.append(key)
     if not keys:
         raise nothing_under(key)
-    return await map_concurrently(hide, keys, LIST_MAX)
-
-
-async def _while_valid(pieces: AsyncIterable[bytes], guard: Guard) -> AsyncIterator[bytes]:
-    async for piece in pieces:
-        guard.check_valid()
-        yield piece
+    return await map_concurrently(hide_one, keys, LIST_MAX)

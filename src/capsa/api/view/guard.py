@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable
 from functools import cached_property
 from pathlib import Path
 from typing import TypeAlias
@@ -15,9 +15,9 @@ from capsa.client.catalog.current import CurrentContents
 from capsa.client.puts.file_writer import Files
 from capsa.client.snapshots.lookup import FOLDER, read_snapshots
 from capsa.core.access import AccessKey, DeniedError, Right
-from capsa.core.catalog.labels import FolderRules
+from capsa.core.catalog.labels import FolderRules, labels_of
 from capsa.core.catalog.scan import KeyRange, count_entries
-from capsa.core.files.names import SEPARATOR
+from capsa.core.files.names import SEPARATOR, as_key
 from capsa.runtime import Clock
 
 
@@ -34,6 +34,22 @@ class Sight:
     def files(self) -> Files:
         """Return what writes the catalog."""
         return self.connection.files()
+
+    async def rules_of(self, key: str) -> FolderRules | None:
+        """Return the settings that a key has, if it is a bucket."""
+        entry = None if SEPARATOR in key else (await self.contents.look_up(key)).current
+        return None if entry is None else labels_of(entry).rules
+
+    async def check_not_lockable(self, key: str) -> None:
+        """Raise `DeniedError` for a bucket with Object Lock, which is to be moved or removed."""
+        if (rules := await self.rules_of(key)) and rules.lockable:
+            raise DeniedError(f"{key} is a bucket with Object Lock.", "Empty it, then remove it through S3.")
+
+    async def check_no_default_retention(self, key: str) -> None:
+        """Raise `DeniedError` for a key that is to be written without the retention of its bucket."""
+        top = as_key(key).partition(SEPARATOR)[0]
+        if (rules := await self.rules_of(top)) and rules.retention:
+            raise DeniedError(f"{top} retains all that programs store in it.", "Give a retention, or use S3.")
 
 
 Look: TypeAlias = Callable[[], Awaitable[Sight]]
@@ -87,6 +103,12 @@ class Guard:
         if self._keys.find(self.key.id) is None:
             raise DeniedError(f"The key {self.key.name} was removed.")
         self.key.check_valid(self._clock.now())
+
+    async def while_valid(self, pieces: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
+        """Yield the pieces of an upload for as long as the key holds."""
+        async for piece in pieces:
+            self.check_valid()
+            yield piece
 
     def check_read(self, key: str) -> None:
         """Check that it may read a file."""

@@ -1,0 +1,299 @@
+"""Files as a drive has them: in folders that are made and stay, with times and properties, and saved in several steps.
+
+A change succeeds only once another node has it, as for `objects`. Links are left out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterable, Callable, Mapping
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import replace
+
+from capsa.api.files.moves import copy_or_move
+from capsa.api.files.open_file import AsyncStoredFile
+from capsa.api.files.remove import remove
+from capsa.api.view.files import hide
+from capsa.api.view.objects import ObjectView
+from capsa.api.view.tree import Children, Item, Tree
+from capsa.client.catalog.versions import version_id
+from capsa.client.catalog.writer import ClashError, Expected, NoHolderError, is_alone
+from capsa.client.puts.jobs import PutOptions, check_put_key
+from capsa.client.writes.group import Arrival, Change
+from capsa.client.writes.intake import Intake, Observer, destination_after
+from capsa.core.access import DeniedError, Right
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.histories import Edit, check_unretained
+from capsa.core.catalog.labels import Filing, Labels, labels_of, with_labels
+from capsa.core.catalog.view import KeyView
+from capsa.core.files.names import SEPARATOR
+from capsa.core.files.pages import Kind, nearest_mtime
+from capsa.core.files.saving import Savings, is_fresh
+from capsa.errors import CapsaError, ChangedError, SurpriseError
+
+LISTED_MAX: Final = 250
+"""Items that are read at a time: the node has other things to do between them."""
+
+
+def properties_of(item: Item) -> dict[str, str]:
+    """Return the properties that programs gave an item, by their names."""
+    filing = item.version and labels_of(item.version).filing
+    return dict(filing.properties) if filing else {}
+
+
+def as_seen(item: Item | None) -> Expected:
+    """Return the condition that a key still has this file, or nothing."""
+    seen = None if item is None or item.version is None else version_id(item.version)
+    return lambda held: held == seen
+
+
+class DriveView:
+    """What one request of a program sees, and may change. Its methods raise `DeniedError`."""
+
+    def __init__(self, view: ObjectView, savings: Savings) -> None:
+        self._view = view
+        self.guard = view.guard
+        self._savings = savings
+        self.began = view.now
+
+    @property
+    def _tree(self) -> Tree:
+        return Tree(self._view.sight.contents)
+
+    # --- reading
+
+    async def key_of(self, path: bytes) -> str:
+        """Return the key that a path without slashes at its ends stands for."""
+        return await self._tree.key_of(path)
+
+    async def find(self, key: str) -> Item | None:
+        """Return a file or a folder. The program's own folder always exists, and outside it only the way there."""
+        program, inside = self.guard.key, key and key + SEPARATOR
+        found = await self._tree.find(key) if program.reaches(inside) else None
+        if program.leads_to_folder(inside):
+            return found if found and found.kind is Kind.FOLDER else Item(key)
+        return None if found is None or found.kind is Kind.LINK else found
+
+    def check_readable(self, item: Item | None, *, inside: bool) -> None:
+        """Raise unless the program may learn of an item, or of what is `inside` it; also if gaps may hide some."""
+        if inside or (item is not None and item.kind is Kind.FILE):
+            self.guard.key.need(Right.READ)
+        if item is None or (inside and item.kind is Kind.FOLDER):
+            self._view.sight.contents.check_whole("The answer could be incomplete")
+
+    async def children(self, folder: str, start: str = "") -> Children:
+        """Return what lies in a folder that is readable, a part at a time."""
+        program, inside = self.guard.key, folder and folder + SEPARATOR
+        if not program.reaches(inside):
+            return Children([Item(inside + program.folder[len(inside) :].partition(SEPARATOR)[0])])
+        found = await self._tree.children(folder, LISTED_MAX, start)
+        return Children(
+            [one for one in found.items if one.kind is not Kind.LINK and program.reaches(one.key)], found.rest
+        )
+
+    async def open(self, version: VersionEntry) -> AsyncStoredFile:
+        """Open a file that is readable."""
+        return await self._view.open(version)
+
+    # --- writing
+
+    async def check_write(self, key: str, *, as_folder: bool = False) -> None:
+        """Raise why the program may store nothing under a key."""
+        await self.guard.check_change(self._view.sight, key, Right.ADD, as_folder=as_folder)
+        await self._view.sight.check_no_default_retention(key)
+        check_put_key(key)
+
+    async def write(
+        self,
+        key: str,
+        pieces: AsyncIterable[bytes],
+        *,
+        mtime_ns: int | None = None,
+        expected: Expected | None = None,
+        observe: Observer = lambda data: None,
+        finish: Callable[[], None] = lambda: None,
+    ) -> VersionEntry:
+        """Store a new version, which keeps the properties of the last. `finish` may refuse it behind the last byte."""
+        view = self._view
+        await self.check_write(key)
+        before = await view.sight.contents.look_up(key)
+        to = await destination_after(view.sight.files, key, before.current or before.hidden, PutOptions())
+        intake = Intake(view.sight.files, to, view.room)
+        try:
+            content = await intake.take(self.guard.while_valid(pieces), observe)
+            finish()
+            await view.refresh()
+            await self.check_write(key)
+            arrival = await intake.file(content, self._own_time(before, mtime_ns))
+        except CapsaError:
+            await intake.give_up()
+            raise
+        labels = Labels(may_be_private=to.secret != view.sight.connection.keys.convergence)
+        self._label(arrival, labels, properties_of(Item(key, before.current)))
+
+        def decide(now: KeyView) -> Edit:
+            if now.current is not None and now.current.kind is Kind.FOLDER:
+                raise ClashError(key, key + SEPARATOR)
+            if expected is not None and not expected(None if now.current is None else version_id(now.current)):
+                raise SurpriseError(key)
+            return Edit((now.current,), unlisted=True) if now.current and self._is_placeholder(now.current) else Edit()
+
+        changed = await view.submit(Change(key, decide, arrival, expected is not None, needs_holder=True))
+        self._savings.note_written(key, view.now)
+        assert changed.version is not None
+        return changed.version
+
+    async def make_folder(self, key: str, mtime_ns: int | None = None) -> None:
+        """Make a folder, which stays when it is empty."""
+        await self.check_write(key, as_folder=True)
+        await self._add_folder(key, mtime_ns, {})
+
+    async def describe(self, item: Item, mtime_ns: int | None, properties: Mapping[str, str]) -> None:
+        """Give an item this time and these properties: as a new version, unless it was stored a moment ago."""
+        view, version = self._view, item.version
+        await self.check_write(item.key, as_folder=item.kind is Kind.FOLDER)
+        if version is not None and (mtime_ns is None or mtime_ns // 10**9 == version.mtime_ns // 10**9):
+            if properties == properties_of(item):
+                return
+            mtime_ns = version.mtime_ns
+        if version is None or version.is_folder_metadata:
+            await self._add_folder(item.key, mtime_ns, properties)
+            return
+        labels, before = labels_of(version), await view.sight.contents.look_up(item.key)
+        renews = version if self._is_fresh(version) else None
+        stored = labels.filing.stored if renews and labels.filing else None
+        self._label(Arrival(version), labels, properties)  # refuse too many before anything is claimed
+        new = await view.sight.files.mover.duplicate(version, item.key, self._own_time(before, mtime_ns), 0)
+        self._label(arrival := Arrival(new.entry, durable=new.durable), labels, properties, stored)
+
+        def decide(now: KeyView) -> Edit:
+            if now.current != version:
+                raise ChangedError(f"{item.key} was changed meanwhile.", "Try again.")
+            return Edit(renews=renews, unlisted=True)
+
+        await view.submit(Change(item.key, decide, arrival, needs_holder=True))
+
+    async def _add_folder(self, key: str, mtime_ns: int | None, properties: Mapping[str, str]) -> None:
+        sight = self._view.sight
+        before = await sight.contents.look_up(key)
+        intake = Intake(sight.files, await destination_after(sight.files, key, None, PutOptions()))
+        arrival = intake.folder(self._own_time(before, mtime_ns))
+        self._label(arrival, Labels(rules=await sight.rules_of(key)), properties)
+
+        def decide(now: KeyView) -> Edit:
+            if now.current is not None and now.current.kind is not Kind.FOLDER:
+                raise ClashError(key + SEPARATOR, key)
+            return Edit()
+
+        await self._view.submit(Change(key, decide, arrival, needs_holder=True))
+
+    def _own_time(self, before: KeyView, mtime_ns: int | None) -> int:
+        """Return about this time, but that of no other version: labels belong to a root page."""
+        wanted = self._view.room.unique_time(self._view.now) if mtime_ns is None else mtime_ns
+        taken = {one.mtime_ns for one in (*before.versions, *before.removed)}
+        while wanted in taken:
+            wanted += 1
+        return nearest_mtime(wanted)
+
+    def _label(
+        self, arrival: Arrival, labels: Labels, properties: Mapping[str, str], stored: int | None = None
+    ) -> None:
+        filing = Filing(int(self._view.now) if stored is None else stored, tuple(properties.items()))
+        arrival.entry = with_labels(arrival.entry, replace(labels, filing=filing, replaceable=False, renewal=None))
+
+    def _is_fresh(self, version: VersionEntry) -> bool:
+        filing = labels_of(version).filing
+        return filing is not None and is_fresh(filing.stored, self.began) and not version.retain_until
+
+    def _is_placeholder(self, version: VersionEntry) -> bool:
+        """Whether it is the empty file with which Finder and Explorer begin an upload."""
+        return version.kind is Kind.FILE and not version.size and self._is_fresh(version)
+
+    # --- copying, moving and deleting
+
+    async def carry(
+        self, source: Item, target: str, there: Item | None, *, move: bool, expected: Expected | None
+    ) -> None:
+        """Copy or move an item to a key. What is `there` is deleted, unless both are files: it gets a version."""
+        sight, is_folder = self._view.sight, source.kind is Kind.FOLDER
+        self.guard.check_read(source.key + SEPARATOR if is_folder else source.key)
+        if move:
+            await self.guard.check_change(sight, source.key, Right.DELETE, as_folder=is_folder)
+            await sight.check_not_lockable(source.key)
+        await self.check_write(target, as_folder=is_folder)
+        makes_way = move and not is_folder and self._savings.makes_way(source.key, target, self.began)
+        replaces = there is not None and Kind.FOLDER in (source.kind, there.kind)
+        if move and (makes_way or replaces):  # before anything is copied or deleted for it
+            async for one in sight.contents.scan_folder(source.key):
+                check_unretained(one.key, one.versions if one.current else (), self.began)
+        if there is not None and replaces:
+            await self._clear(there, source)
+        carried = copy_or_move(
+            sight.connection,
+            source.key,
+            target,
+            move=move and not makes_way,
+            new_version=True,
+            expected=expected,
+            needs_holder=True,
+        )
+        alone = [one.key async for one in carried if is_alone(one.copies.wanted - 1, one.copies.durable)]
+        if alone:
+            raise NoHolderError(alone[0])
+        if makes_way:
+            await hide(sight, source.key, as_seen(source), recursive=False)
+        if there is not None and there.version is not None and self._is_placeholder(there.version):
+            await self._drop(there.version)
+        if move:
+            await self._left(source.key)
+
+    async def copy_empty(self, folder: Item, target: str, there: Item | None) -> None:
+        """Copy a folder without what lies in it."""
+        await self.check_write(target, as_folder=True)
+        if there is not None:
+            await self._clear(there, folder)
+        await self._add_folder(target, None, properties_of(folder))
+
+    async def _clear(self, there: Item, source: Item) -> None:
+        """Delete an item in whose place another one is to come."""
+        if source.key.startswith(there.key + SEPARATOR):
+            raise DeniedError(f"{source.key} lies in {there.key}, and so cannot take its place.")
+        if await self._view.sight.rules_of(there.key):
+            raise DeniedError(f"This would replace the settings of the bucket {there.key}.", "Name a folder in it.")
+        await self._remove(there, None, only_hide=False)
+
+    async def check_removal(self, key: str, *, as_folder: bool) -> None:
+        """Raise why the program may neither remove nor hide a key."""
+        await self.guard.check_change(self._view.sight, key, self.guard.removal_right(), as_folder=as_folder)
+
+    async def delete(self, item: Item, expected: Expected | None) -> None:
+        """Remove an item into the bin. It is only hidden if the program may not delete, or is saving a new version."""
+        makes_way = item.kind is Kind.FILE and self._savings.makes_way(item.key, None, self.began)
+        await self._remove(item, expected, only_hide=makes_way)
+        await self._left(item.key)
+
+    async def _remove(self, item: Item, expected: Expected | None, *, only_hide: bool) -> None:
+        sight, is_folder = self._view.sight, item.kind is Kind.FOLDER
+        await self.check_removal(item.key, as_folder=is_folder)
+        if only_hide or self.guard.removal_right() is not Right.DELETE:
+            await hide(sight, item.key, expected, recursive=is_folder)
+        else:
+            await sight.check_not_lockable(item.key)
+            await remove(sight.connection, item.key, version=None, recursive=is_folder, expected=expected)
+        await self._view.refresh()
+
+    async def _drop(self, placeholder: VersionEntry) -> None:
+        def decide(now: KeyView) -> Edit:
+            return Edit((placeholder,), unlisted=True) if placeholder in now.versions[1:] else Edit()
+
+        with suppress(CapsaError):  # it does no harm
+            await self._view.submit(Change(placeholder.key, decide))
+
+    async def _left(self, key: str) -> None:
+        """Let a folder that only its files had made outlast the last of them."""
+        self._savings.note_gone(key)
+        with suppress(CapsaError):  # what was asked for is done
+            await self._view.refresh()
+            if await self.find(folder := key.rpartition(SEPARATOR)[0]) is None:
+                await self._add_folder(folder, None, {})

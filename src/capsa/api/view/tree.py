@@ -1,0 +1,94 @@
+"""A catalog or a snapshot as folders with names in them, as a file system has it."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from capsa.client.catalog.contents import Contents
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.pages import Steps
+from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.view import KeyView, look_up
+from capsa.core.files.filenames import spell, spell_exactly, unspell
+from capsa.core.files.names import SEPARATOR, last_part
+from capsa.core.files.pages import Kind
+
+
+class Item(Struct, frozen=True, gc=False):
+    """A file, a link or a folder. A folder that only its files make has no `version`."""
+
+    key: str
+    version: VersionEntry | None = None
+
+    @property
+    def kind(self) -> Kind:
+        return Kind.FOLDER if self.version is None else self.version.kind
+
+    @property
+    def name(self) -> bytes:
+        """Return its name in its folder, as a disk would have it."""
+        return unspell(last_part(self.key))
+
+
+class Children(Struct, frozen=True):
+    """Some of what a folder holds; `rest` is where the listing goes on, if it does."""
+
+    items: list[Item]
+    rest: str | None = None
+
+
+class Tree:
+    """Where two computers made a file and a folder of one name at the same time, it has the file."""
+
+    def __init__(self, contents: Contents) -> None:
+        self._contents = contents
+
+    async def key_of(self, path: bytes) -> str:
+        """Return the key that a path is stored under, or else would be: all normal forms of a name find its file."""
+        if path.isascii() and (plain := path.decode()).isprintable():
+            return plain
+        folder = ""
+        for name in path.split(SEPARATOR.encode()):
+            part = spell(name)
+            if unspell(part) != name:
+                twins = spell_exactly(name), name.decode(errors="replace")
+                part = next(iter([one for one in twins if await self.find(folder + one)]), part)
+            folder += part + SEPARATOR
+        return folder[:-1]
+
+    async def find(self, key: str) -> Item | None:
+        """Return what has this key; the empty one is the folder of everything."""
+        if not key:
+            return Item(key)
+        view = await self._contents.look_up(key)
+        return _item(view) if view.current is not None or await self._contents.is_folder(key) else None
+
+    async def children(self, folder: str, limit: int, start: str = "") -> Children:
+        """Return up to `limit` items of a folder, from the key `start` on. What lies deeper is not read."""
+        return await self._contents.drive(self._children(folder and folder + SEPARATOR, limit, start))
+
+    def _children(self, prefix: str, limit: int, start: str) -> Steps[Children]:
+        cursor = self._contents.live(KeyRange(max(prefix, start), KeyRange.under(prefix).high))
+        items: list[Item] = []
+        while (view := (yield from cursor.next_key())) is not None:
+            if len(items) == limit:
+                return Children(items, view.key)
+            if (end := view.key.find(SEPARATOR, len(prefix))) < 0:
+                items.append(_item(view))
+                continue
+            cursor.skip_to(KeyRange.under(view.key[: end + 1]).high or "")
+            if items and items[-1].key == view.key[:end]:
+                continue
+            own = yield from look_up(self._contents.roots.values(), view.key[:end])
+            if own.current is None:  # else it was listed by its own key
+                items.append(_item(own))
+        return Children(items)
+
+
+def _item(view: KeyView) -> Item:
+    version = view.current
+    if view.metadata and (
+        version is None or (version.kind is Kind.FOLDER and version.lamport < view.metadata[0].lamport)
+    ):
+        version = view.metadata[0]
+    return Item(view.key, version)

@@ -1,0 +1,42 @@
+"""Which moves and deletions belong to the saving of a document."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsa.core.files.saving import FRESH_SECONDS, Savings
+
+
+@pytest.mark.parametrize(
+    ("target", "makes_way"),
+    [
+        *((name, True) for name in ("d/~WRL0001.tmp", "d/a.txt~", "d/a.BAK", "d/7F3A20B1", "d/a.txt~RF3b.TMP")),
+        *((name, True) for name in ("d/a.txt.sb-0a1b2c3d-Xy12Zz", "d/a.txt___jb_old___", "d/a.txt.tmp.1888")),
+        *((name, False) for name in ("d/b.txt", "e/a.txt", "d/a.txt.md", "d/20261227", "d/deadbeef", "x.old/a.txt")),
+        *((name, False) for name in ("x.tmp/a.txt", "d/template.txt", "d/a.temperature", "d/20261227A")),
+    ],
+)
+def test_a_move_to_a_temporary_name_makes_way(target, makes_way):
+    assert Savings().makes_way("d/a.txt", target, 0) is makes_way
+
+
+@pytest.mark.parametrize(
+    ("draft", "key", "makes_way"),
+    [
+        ("d/a.kdbx.tmp", "d/a.kdbx", True),
+        ("a.tmp", "a", True),
+        ("d/a.txt.sb-0a1b2c3d-Xy12Zz/a.txt", "d/a.txt", True),
+        ("d/a.tmp", "d/a.tmp", False),
+        ("d/a.tmp", "d/old.bak", False),
+        ("d/e/a.tmp", "d/a", False),
+        ("d/a.tmp", "d/e/a", False),
+        ("d/~$a.docx", "d/b.docx", False),
+        ("d/notes.bak", "d/a", False),
+    ],
+)
+def test_a_file_makes_way_while_a_new_draft_lies_beside_it(draft, key, makes_way):
+    (savings := Savings()).note_written(draft, 100)
+    assert [savings.makes_way(key, target, 101) for target in (None, "d/any")] == [makes_way] * 2
+    assert not savings.makes_way(key, None, 101 + FRESH_SECONDS)
+    savings.note_gone(draft)
+    assert not savings.makes_way(key, None, 101)
