@@ -5,13 +5,14 @@ from __future__ import annotations
 from typing import Final
 
 from tests.fuzz.target import Target
-from tests.fuzz.targets import notes, packs, pages, s3, signed, store, text, web, wire
+from tests.fuzz.targets import dav, notes, packs, pages, s3, signed, store, text, web, wire
 
 TARGETS: Final[list[Target]] = [
     *store.TARGETS,
     *wire.TARGETS,
     *web.TARGETS,
     *s3.TARGETS,
+    *dav.TARGETS,
     *signed.TARGETS,
     *pages.TARGETS,
     *packs.TARGETS,

@@ -28,6 +28,7 @@ _PORT_LIKE: Final = 1000
 """From here on the last part of an IPv6 address may be a port that was put behind one."""
 HTTP_PORT: Final = 4748
 S3_PORT: Final = 4750
+DAV_PORT: Final = 4751
 OFF: Final = "off"
 
 

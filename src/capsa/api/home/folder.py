@@ -8,7 +8,7 @@
     store/           segments and index             lock, control.sock
     names/           the index of names: it may be deleted, as may pieces.db, the index of pieces in packs
     spent            the index of catalog pages without files, which may be deleted, too
-    access.json      keys for programs; uploads/ has their unfinished uploads, s3.address where they find the node
+    access.json      keys for programs; uploads/ has their unfinished uploads, s3.address and dav.address lead here
     kept.json        when folders that the node keeps by itself were stored
     drill.json       what became of the last drills
     http.token       the secret of programs that use HTTP, and http.address, where the node answers

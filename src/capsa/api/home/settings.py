@@ -15,6 +15,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from capsa.api.home.addresses import (
+    DAV_PORT,
     NOWHERE,
     S3_PORT,
     advertised_addresses,
@@ -114,6 +115,7 @@ ABOUT: Final = {
     "http": ('where this computer\'s programs and browsers find the node, or "off"', '"127.0.0.1:4748"'),
     "http_hosts": ("names of web servers that pass requests on to it, and encrypt them", '["files.example.net"]'),
     "s3": ('where programs that speak S3 find the node, or "off"', '"127.0.0.1:4750"'),
+    "dav": ('where file managers and phones find the node by WebDAV, or "off"', '"127.0.0.1:4751"'),
     "log": ('how the log is written: "text", or "json" for programs', '"json"'),
     "log_file": ('file to write a log to, besides stderr; "none" means no file', '"/var/log/capsa.log"'),
     "log_size": ("size at which a new log file begins", '"10MB"'),
@@ -185,6 +187,7 @@ class HomeSettings(Struct, frozen=True):
     packs: str | None = None
     passphrase_file: str | None = None
     s3: str | None = None
+    dav: str | None = None
 
     @property
     def scheduled(self) -> tuple[FolderRule, ...]:
@@ -394,6 +397,7 @@ class _Setting(Struct, frozen=True):
             "lan": lambda: self._expect(isinstance(value, bool), "is neither true nor false"),
             "http": lambda: check_http(self._text(), f"http in {path}:"),
             "s3": lambda: check_http(self._text(), f"s3 in {path}:", S3_PORT),
+            "dav": lambda: check_http(self._text(), f"dav in {path}:", DAV_PORT),
             "http_hosts": self._hosts,
             "log": lambda: self._expect(value in LOG_FORMATS, f"is neither {' nor '.join(LOG_FORMATS)}"),
             "log_file": lambda: "" if value in (NOWHERE, "") else self._file(),

@@ -1,7 +1,7 @@
 """Where a home's node answers HTTP, and the token by which it knows its owner's programs.
 
 http.address   where the node answers, or did so last; empty or absent if it answers nowhere
-s3.address     the same for S3
+s3.address     the same for S3, and dav.address for WebDAV
 http.token     a secret that allows all that the owner can do through HTTP
 """
 

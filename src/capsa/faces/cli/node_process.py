@@ -27,8 +27,9 @@ from capsa.faces.cli.exits import Exit
 from capsa.faces.cli.logs.setup import end_logging, start_logging
 from capsa.faces.cli.output import OutputClosedError, Screen, forget
 from capsa.faces.cli.runner import Complaints, signals_of_end
+from capsa.faces.dav.server import DavServer
 from capsa.faces.http.server import HttpServer
-from capsa.faces.s3.server import s3_server
+from capsa.faces.s3.server import S3Server
 
 END_SECONDS: Final = 4.0
 """After which the process waits no longer: with the last lines of its log, it has ended within 5."""
@@ -91,7 +92,7 @@ def keep_running(
     try:
         with EndDeadline(partial(_end_at_once, again)) as deadline, ExitStack() as listening:
             servers: dict[str, HttpServer] = {}
-            for make in (serve, s3_server):
+            for make in (serve, S3Server.listen, DavServer.listen):
                 if (server := make(root, remembered)) is not None:
                     servers[server.name] = listening.enter_context(closing(server))
             _note_absurd(remembered, root, screen)
@@ -192,18 +193,20 @@ def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen, urls
         write_settings(root, options)
     except CapsaError as error:
         screen.note(f"The options could not be saved: {error.message}")
-    node, listen, http, s3 = format_id(ready.node), list(ready.listen), urls.get("http"), urls.get("s3")
+    node, listen = format_id(ready.node), list(ready.listen)
+    doors = {name: urls.get(name) for name in ("http", "s3", "dav")}
     where = f"listens on {', '.join(listen)}" if listen else "does not listen"
     room = f"up to {show_size(options.capacity)}" if options.capacity else "nothing"
     limit = limit_in_bytes(options.owner_limit, options.capacity or 0)
     most = f", up to {show_size(limit)} for each owner" if options.capacity and limit is not None else ""
     try:
-        screen.document({"event": "ready", "node": node, "listen": listen, "http": http, "s3": s3, "pid": os.getpid()})
+        screen.document({"event": "ready", "node": node, "listen": listen, **doors, "pid": os.getpid()})
         screen.say(f"Node {node} is up: {where}, keeps {room} for others{most}.")
-        if http is not None:
+        if http := doors["http"]:
             screen.say(f"Its page is at {http}: 'capsa web' opens it.")
-        if s3 is not None:
-            screen.say(f"It answers S3 at {s3}: 'capsa access add' makes a key.")
+        for door in (S3Server, DavServer):
+            if url := doors[door.name]:
+                screen.say(f"It answers {door.title} at {url}: 'capsa access add' makes a key.")
     except (OutputClosedError, OSError):
         forget(sys.stdout)
     _notify_manager()

@@ -89,7 +89,7 @@ class Access:
             return True
         if scheme.lower() in ("bearer", "basic"):
             # A web server in front may ask browsers for a password of its own, and pass that on.
-            if self.door is not None and (key := _find_key(self.door, scheme.lower(), token.strip())) is not None:
+            if self.door is not None and (key := find_key(self.door, scheme.lower(), token.strip())) is not None:
                 scope[PROGRAM] = self.door, self.door.files(key)
                 return True
             if scheme.lower() == "bearer":
@@ -97,7 +97,7 @@ class Access:
         return self._logins.is_cookie(HTTPConnection(scope).cookies.get(self._cookie, ""))
 
 
-def _find_key(door: Door, scheme: str, token: str) -> AccessKey | None:
+def find_key(door: Door, scheme: str, token: str) -> AccessKey | None:
     """Return the key of a program that sends its id and secret as a login, or its secret as a token."""
     identifier, secret = None, token.encode("latin-1")
     if scheme == "basic":

@@ -86,6 +86,8 @@ class BoundedProtocol(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         """Leave the rest to the request's answer."""
+        if b"#" in self.url:  # the parser would drop it with all behind it, and `DELETE /a#b` would mean `/a`
+            raise httptools.HttpParserError
         if not self.parser.should_upgrade():
             self._in_head = False
             self._expect_nothing()

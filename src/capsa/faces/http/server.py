@@ -7,23 +7,32 @@ import logging
 import socket
 import ssl
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from importlib.util import find_spec
 from pathlib import Path
-from typing import ClassVar, Final
+from typing import ClassVar, Final, Self, TypeAlias
 
-from capsa.api.home.addresses import parse_http
-from capsa.api.home.settings import HomeSettings
-from capsa.api.web.endpoint import listen_for_http, save_address
+from msgspec import Struct
+
+from capsa.api.home.addresses import HttpAddress, parse_http
+from capsa.api.home.settings import HomeSettings, settings_or_defaults
+from capsa.api.runtime import SystemClock
+from capsa.api.web.endpoint import listen_for_http, save_address, saved_address
+from capsa.errors import UsageError
 from capsa.faces.http.tls import certificate_of, make_context
+from capsa.installation import how_to_add
 
 _log = logging.getLogger(__name__)
 END_SECONDS: Final = 2
 """How long requests may go on when the node ends."""
+
+Serve: TypeAlias = Callable[..., Coroutine[None, None, None]]
 
 
 class HttpServer:
     """A page and an API at a socket that listens already."""
 
     name: ClassVar[str] = "http"
+    title: ClassVar[str] = "HTTP"
 
     def __init__(
         self,
@@ -66,7 +75,7 @@ class HttpServer:
                 self.close()  # else connections would wait for an answer for ever
         except Exception:  # noqa: BLE001 - the files of others matter more than a page
             save_address(self._root, "", self.name)
-            _log.exception("the node no longer answers %s", self.name.upper())
+            _log.exception("the node no longer answers %s", self.title)
 
     async def _first_connection(self) -> None:
         loop, there = asyncio.get_running_loop(), asyncio.Event()
@@ -81,6 +90,59 @@ class HttpServer:
         await serving(self._root, self._listener, self._tls, END_SECONDS, self._codes)
 
 
+class Endpoint(Struct, frozen=True):
+    """Where a home answers at a door, or would; `certificate` is a file to trust if the home made its own."""
+
+    url: str
+    is_on: bool
+    certificate: Path | None = None
+
+
+class DoorServer(HttpServer):
+    """A door for programs with keys. Its `name` is that of its setting, and of the extra that has its `library`."""
+
+    port: ClassVar[int]
+    library: ClassVar[str]
+
+    @classmethod
+    def listen(cls, root: Path, settings: HomeSettings) -> Self | None:
+        """Listen where a home's settings say, and return what answers there; None unless they name an address."""
+        if (address := cls._address(settings)) is None:
+            save_address(root, "", cls.name)
+            return None
+        if find_spec(cls.library) is None:
+            raise UsageError(f"{cls.title} needs a package that is not installed.", how_to_add(cls.name))
+        tls = make_context(*certificate_of(root, settings)) if address.tls else None
+        return cls(root, *listen_for_http(root, address), tls=tls)
+
+    @classmethod
+    def endpoint(cls, root: Path) -> Endpoint:
+        """Return where a home answers."""
+        settings = settings_or_defaults(root)
+        if (address := cls._address(settings)) is None:
+            return Endpoint(HttpAddress().url(cls.port), is_on=False)
+        url = (not address.port and saved_address(root, cls.name)) or address.url(address.port)
+        if not address.tls or settings.tls_certificate is not None:
+            return Endpoint(url, is_on=True)
+        from capsa.api.web.certificates import public_certificate  # here, since few nodes need one
+
+        return Endpoint(url, True, public_certificate(root, SystemClock()))
+
+    @classmethod
+    def _address(cls, settings: HomeSettings) -> HttpAddress | None:
+        typed = getattr(settings, cls.name)
+        return None if typed is None else parse_http(typed, cls.name, cls.port)
+
+    @staticmethod
+    def _load() -> Serve:
+        """Import what answers, at the first connection."""
+        raise NotImplementedError
+
+    async def _serve(self) -> None:
+        serve = await asyncio.to_thread(self._load)
+        await serve(self._root, self._listener, self._tls, END_SECONDS)
+
+
 def http_server(root: Path, settings: HomeSettings, codes: Sequence[str] = ()) -> HttpServer | None:
     """Listen where a home's settings say, and return what answers there; None if they say `off`."""
     address = None if settings.http is None else parse_http(settings.http, "http")
@@ -93,7 +155,7 @@ def http_server(root: Path, settings: HomeSettings, codes: Sequence[str] = ()) -
     return HttpServer(root, *listen_for_http(root, address), tls=tls, codes=codes)
 
 
-def _load() -> Callable[..., Coroutine[None, None, None]]:
+def _load() -> Serve:
     from capsa.faces.http.runner import serve
 
     return serve

@@ -3,17 +3,11 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from shlex import quote
 from typing import Final
 
-from msgspec import Struct
-
-from capsa.api.home.addresses import S3_PORT, HttpAddress, parse_http
-from capsa.api.home.settings import settings_or_defaults
-from capsa.api.runtime import SystemClock
-from capsa.api.web.endpoint import saved_address
 from capsa.core.access import AccessKey
+from capsa.faces.http.server import Endpoint
 
 REGION: Final = "us-east-1"
 """What clients assume; any other is taken, too."""
@@ -24,27 +18,6 @@ BUCKET_RULE: Final = "3 to 63 small letters, digits, dots or dashes"
 def is_bucket_name(name: str) -> bool:
     """Whether AWS would take it. Folders that capsa made are buckets by whatever names they have."""
     return _BUCKET_NAME.fullmatch(name) is not None
-
-
-class Endpoint(Struct, frozen=True):
-    """Where a home answers S3, or would; `certificate` is a file to trust if the home made its own."""
-
-    url: str
-    is_on: bool
-    certificate: Path | None = None
-
-
-def find_endpoint(root: Path) -> Endpoint:
-    """Return where a home answers S3."""
-    settings = settings_or_defaults(root)
-    if (address := None if settings.s3 is None else parse_http(settings.s3, "s3", S3_PORT)) is None:
-        return Endpoint(HttpAddress().url(S3_PORT), is_on=False)
-    url = (not address.port and saved_address(root, "s3")) or address.url(address.port)
-    if not address.tls or settings.tls_certificate is not None:
-        return Endpoint(url, is_on=True)
-    from capsa.api.web.certificates import public_certificate  # here, since few nodes need one
-
-    return Endpoint(url, True, public_certificate(root, SystemClock()))
 
 
 def lines_to_paste(key: AccessKey, endpoint: Endpoint) -> list[str]:

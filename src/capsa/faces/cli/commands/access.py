@@ -1,9 +1,10 @@
-"""`access`: make, list or remove the keys by which programs reach files through S3 and HTTP."""
+"""`access`: make, list or remove the keys by which programs reach files through S3, WebDAV and HTTP."""
 
 from __future__ import annotations
 
 from argparse import SUPPRESS, ArgumentParser, Namespace
 from typing import Final
+from urllib.parse import quote
 
 from capsa.api.home.folder import Home
 from capsa.api.runtime import SystemClock, SystemEntropy
@@ -15,13 +16,16 @@ from capsa.core.text.times import rfc3339
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.options import add_common
 from capsa.faces.cli.output import Json, Screen
-from capsa.faces.s3.setup import BUCKET_RULE, find_endpoint, is_bucket_name, lines_to_paste
+from capsa.faces.dav.server import DavServer
+from capsa.faces.s3.server import S3Server
+from capsa.faces.s3.setup import BUCKET_RULE, is_bucket_name, lines_to_paste
 
 EXPLANATION: Final = (
-    "A key reaches one folder, or all, through S3 ('capsa up --s3') and through the HTTP API's routes for files. It "
-    "holds on this computer alone. Folders that capsa backs up can only be read.\n\n"
+    "A key reaches one folder, or all, through S3 ('capsa up --s3'), WebDAV ('capsa up --dav') and the HTTP API's "
+    "routes for files. It holds on this computer alone. Folders that capsa backs up can only be read.\n\n"
     "Without the right to delete, a program destroys nothing: overwriting adds a version, and deleting only hides a "
-    "file. 'capsa bin list' shows hidden files, and 'capsa rm -r --hidden' frees their space.\n\n"
+    "file. 'capsa bin list' shows hidden files, and 'capsa rm -r --hidden' frees their space. It cannot rename "
+    "either, which a drive in Finder or Explorer must.\n\n"
     "With the right to lock, it can retain files, which then fill other members' disks whatever you do: "
     "--longest-lock limits that.\n\n"
     "add shows the secret once, with the lines to paste for rclone, restic and the AWS tools. remove works at once."
@@ -85,17 +89,25 @@ def main(options: Namespace, screen: Screen) -> None:
 
 
 def _show_new(home: Home, key: AccessKey, screen: Screen) -> None:
-    endpoint = find_endpoint(home.root)
-    screen.document({**_as_json(key), "secret": key.secret, "s3": endpoint.url if endpoint.is_on else None})
+    s3, dav = S3Server.endpoint(home.root), DavServer.endpoint(home.root)
+    drive = f"{dav.url}/{quote(key.folder and key.folder + '/')}" if dav.is_on else None
+    screen.document({**_as_json(key), "secret": key.secret, "s3": s3.url if s3.is_on else None, "dav": drive})
     screen.say(f"The key {key.name} {_allowed(key, key.created)}. Its secret is shown only now.")
     screen.result(f"id      {key.id}")
     screen.result(f"secret  {key.secret}")
-    for line in lines_to_paste(key, endpoint):
-        screen.say(line)
-    if key.folder and not is_bucket_name(bucket := key.folder.partition("/")[0]):
-        screen.note(f"Many clients of S3 refuse the bucket {bucket!r}: they want {BUCKET_RULE}.")
-    if not endpoint.is_on:
-        screen.note("S3 is off: run 'capsa stop', then 'capsa up --s3 127.0.0.1:4750'.")
+    if drive is not None:
+        screen.say(f"WebDAV is at {drive}; the id is the user's name, and the secret the password.")
+        if dav.certificate:
+            screen.say(f"Other devices must trust the certificate {dav.certificate}.")
+        if Right.DELETE not in key.rights and Right.ADD in key.rights:
+            screen.note("This key cannot rename: Finder, Explorer and editors need one with --can read,add,delete.")
+    if s3.is_on or not dav.is_on:
+        for line in lines_to_paste(key, s3):
+            screen.say(line)
+        if key.folder and not is_bucket_name(bucket := key.folder.partition("/")[0]):
+            screen.note(f"Many clients of S3 refuse the bucket {bucket!r}: they want {BUCKET_RULE}.")
+    if not s3.is_on and not dav.is_on:
+        screen.note("S3 is off: run 'capsa stop', then 'capsa up --s3 127.0.0.1:4750'. For WebDAV, it is --dav.")
     if isinstance(home.keystore(), SealedKeystore):
         screen.note("Programs are refused while your keys are locked: see 'capsa unlock --unattended'.")
 

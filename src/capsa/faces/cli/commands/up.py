@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.home.addresses import (
+    DAV_PORT,
     NOWHERE,
     S3_PORT,
     advertised_addresses,
@@ -38,6 +39,7 @@ EXAMPLES: Final = (
     ("capsa up --capacity 200GB --zone attic", "use at most 200 GB, and name the place of this computer"),
     ("capsa up --listen none --peer tcp://192.0.2.7:4747", "behind a router: only connect to others"),
     ("capsa up --s3 127.0.0.1:4750", "let programs store files here by S3, with keys of 'capsa access'"),
+    ("capsa up --dav https://0.0.0.0:4751", "be a drive for file managers and phones, with the same keys"),
 )
 
 
@@ -67,6 +69,9 @@ def add_options(parser: ArgumentParser) -> None:
     )
     parser.add_argument(
         "--s3", metavar="ADDR|off", help="where programs that speak S3 find it, such as 127.0.0.1:4750 (default: off)"
+    )
+    parser.add_argument(
+        "--dav", metavar="ADDR|off", help="where it is a drive by WebDAV, such as 127.0.0.1:4751 (default: off)"
     )
     parser.add_argument("--log", choices=LOG_FORMATS, help="write the log as text, or as one JSON document a line")
     parser.add_argument(
@@ -98,6 +103,7 @@ def settings_of(options: Namespace) -> HomeSettings:
         lan=None if options.lan is None else options.lan == "on",
         http=None if options.http is None else check_http(options.http, "--http"),
         s3=None if options.s3 is None else check_http(options.s3, "--s3", S3_PORT),
+        dav=None if options.dav is None else check_http(options.dav, "--dav", DAV_PORT),
         log=options.log,
         log_file=None if options.log_file is None else _log_file(options.log_file),
     )

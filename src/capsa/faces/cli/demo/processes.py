@@ -145,6 +145,12 @@ class NodeProcess:
         return None if found is None else str(found)
 
     @property
+    def dav(self) -> str | None:
+        """Return where it answers WebDAV."""
+        found = (self._ready or {}).get("dav")
+        return None if found is None else str(found)
+
+    @property
     def s3(self) -> str | None:
         """Return where it answers S3."""
         found = (self._ready or {}).get("s3")

@@ -20,7 +20,7 @@ from capsa.api import AsyncStoredFile, PutArguments
 from capsa.api.results import File, Listing, RemovedFile, StoredFile
 from capsa.core.files.names import as_key
 from capsa.core.files.pages import INLINE_SIZE_MAX
-from capsa.errors import ChangedError, NotFoundError, SurpriseError, UsageError
+from capsa.errors import CapsaError, ChangedError, NotFoundError, SurpriseError, UsageError
 from capsa.faces.http.conditions import Conditions, conditions_of, etag, parse_range
 from capsa.faces.http.operations import Call, Routes, as_json
 from capsa.faces.http.problems import problem
@@ -264,7 +264,7 @@ async def _look_up(call: Call, key: str) -> File | None:
     return None
 
 
-async def content_of(request: Request, cut_off: ChangedError) -> AsyncIterator[bytes]:
+async def content_of(request: Request, cut_off: CapsaError) -> AsyncIterator[bytes]:
     """Yield the bytes of a file that is sent; raise `cut_off` if the client leaves before their end."""
     try:
         async for piece in request.stream():

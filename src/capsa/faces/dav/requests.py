@@ -1,0 +1,150 @@
+"""Read a request of WebDAV: its paths, its times, its checksums, and its XML within bounds."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import re
+from base64 import b64encode
+from collections.abc import Collection
+from datetime import UTC
+from email.utils import parsedate_to_datetime
+from typing import Final
+from urllib.parse import quote, unquote_to_bytes, urlsplit
+
+from defusedxml.ElementTree import iterparse
+from msgspec import Struct
+from starlette.requests import Request
+
+from capsa.core.files.names import KEY_SIZE_MAX
+from capsa.core.files.pages import nearest_mtime
+from capsa.core.ids import Buffer
+from capsa.errors import CapsaError
+from capsa.faces.http.routes.files import content_of
+
+XML_SIZE_MAX: Final = 64 * 1024
+ELEMENTS_MAX: Final = 1000
+DEPTH_MAX: Final = 32
+_NAME_LENGTH_MAX: Final = 500
+"""Of an element, with its namespace: a long one that is declared once would be repeated in each name of the answer."""
+_UNIX_TIME: Final = re.compile(r"(-?[0-9]{1,12})(?:\.([0-9]{0,9})[0-9]*)?")
+
+
+class DavError(CapsaError):
+    """A refusal with its status."""
+
+    def __init__(self, status: int, message: str, hint: str = "") -> None:
+        super().__init__(message, hint)
+        self.status = status
+
+
+class Document(Struct, frozen=True):
+    """The body of a request, and the names of its elements if it is XML."""
+
+    data: bytes = b""
+    names: frozenset[str] = frozenset()
+
+
+def path_of(raw: bytes) -> bytes:
+    """Return the path in a URL without slashes at its ends: a folder is found with one, and without."""
+    parts = [unquote_to_bytes(part) for part in raw.split(b"/") if part]
+    if any(part in (b".", b"..") or b"/" in part or b"\0" in part for part in parts):
+        raise DavError(400, "This path has a part that no file can be called.")
+    if len(path := b"/".join(parts)) > 4 * KEY_SIZE_MAX:  # its normal form may be shorter
+        raise DavError(414, f"A path can have {KEY_SIZE_MAX:,} bytes.")
+    return path
+
+
+def href_of(path: bytes) -> str:
+    """Return a path as it stands in an answer, without a folder's slash."""
+    return "/" + quote(path) if path else ""
+
+
+def destination_of(request: Request, hosts: Collection[str]) -> bytes:
+    """Return the path that a copy or a move is to go to. Scheme and port do not count: a proxy may have others."""
+    headers = request.headers
+    try:
+        url = urlsplit(headers["destination"], allow_fragments=False)
+        own = {urlsplit(f"//{headers.get(name, '')}").hostname for name in ("host", "x-forwarded-host")}
+    except (KeyError, ValueError):
+        raise DavError(400, "This request has no Destination that can be read.") from None
+    if url.hostname and url.hostname not in own and url.hostname not in hosts:
+        raise DavError(502, "The Destination is another server.", "http_hosts in capsa.toml allows other names.")
+    return path_of((f"{url.path}?{url.query}" if url.query else url.path).encode("latin-1"))
+
+
+def parse_time(text: str) -> int | None:
+    """Return the nanoseconds since 1970 that seconds or a date of HTTP stand for; None if it is neither."""
+    if found := _UNIX_TIME.fullmatch(text.strip()):
+        return nearest_mtime(int(found[1] + (found[2] or "").ljust(9, "0")))
+    try:
+        date = parsedate_to_datetime(text)
+    except (ValueError, OverflowError):
+        return None
+    return nearest_mtime(int((date if date.tzinfo else date.replace(tzinfo=UTC)).timestamp()) * 10**9)
+
+
+def mtime_of(request: Request) -> int | None:
+    """Return the time that a new file is to keep, as ownCloud's clients send it."""
+    if (text := request.headers.get("x-oc-mtime")) is None:
+        return None
+    if (mtime_ns := parse_time(text)) is None:
+        raise DavError(400, "X-OC-Mtime has no time.", "Give the seconds since 1970.")
+    return mtime_ns
+
+
+async def read_document(request: Request, cut_off: CapsaError) -> Document:
+    """Return a small body; if it is meant as XML, that may have no DTD, and so no entities."""
+    data = bytearray()
+    too_long = DavError(413, f"This request can have {XML_SIZE_MAX:,} bytes.")
+    if int(request.headers.get("content-length", 0)) > XML_SIZE_MAX:
+        raise too_long
+    async for piece in content_of(request, cut_off):
+        data += piece
+        if len(data) > XML_SIZE_MAX:
+            raise too_long
+    if not data.strip():
+        return Document()
+    return Document(
+        bytes(data), _names_in(data) if request.method in ("PROPFIND", "PROPPATCH", "LOCK") else frozenset()
+    )
+
+
+def _names_in(data: bytearray) -> frozenset[str]:
+    names, depth = list[str](), 0
+    try:
+        for event, element in iterparse(io.BytesIO(data), ("start", "end"), forbid_dtd=True):
+            depth += 1 if event == "start" else -1
+            names += [element.tag] if event == "start" else []
+            if depth > DEPTH_MAX or len(names) > ELEMENTS_MAX or len(element.tag) > _NAME_LENGTH_MAX:
+                raise DavError(413, "The XML of this request has too many elements, or their names are too long.")
+    except (SyntaxError, ValueError, LookupError):  # the last for unknown encodings
+        raise DavError(400, "The XML of this request is malformed, or has a DTD.") from None
+    return frozenset(names)
+
+
+class Promise:
+    """What the headers of an upload say of its bytes: Finder's length, and the checksums of others."""
+
+    def __init__(self, request: Request) -> None:
+        headers, self._size = request.headers, 0
+        length = headers.get("x-expected-entity-length") or headers.get("content-length") or ""
+        self.length = int(length) if length.isascii() and length.isdecimal() and len(length) < 20 else None
+        kind, _, value = headers.get("oc-checksum", "").lower().partition(":")
+        named = [(kind, value)] if kind in ("md5", "sha1", "sha256") else []
+        named += [("md5", headers["content-md5"])] if "content-md5" in headers else []
+        self._sums = [(hashlib.new(kind, usedforsecurity=False), value) for kind, value in named]
+
+    def observe(self, data: Buffer) -> None:
+        """Add the next bytes."""
+        self._size += len(data)
+        for running, _ in self._sums:
+            running.update(data)
+
+    def check(self) -> None:
+        """Raise unless all bytes were as promised."""
+        if self.length not in (None, self._size):
+            raise DavError(400, f"{self._size:,} of {self.length:,} bytes arrived, so nothing was stored.")
+        for running, value in self._sums:
+            if value not in (running.hexdigest(), b64encode(running.digest()).decode()):
+                raise DavError(400, "The file does not match its checksum, so nothing was stored.")
