@@ -14,7 +14,8 @@ A method of a client calls one function of these packages, and so does a command
 | run its node | `node_runner`; `schedule` backs up folders beside it; `web`: where it answers HTTP |
 | back up a folder, and restore it | `backup` |
 | put, get, copy, move, remove, restore | `files` |
-| serve programs by their keys, through S3 and HTTP | `view` |
+| serve programs by their keys, through S3, WebDAV and HTTP | `view` |
+| show files and snapshots in a folder | `mount` |
 | list, look up, share; find, add up | `catalog`; `search` |
 | make snapshots, and read files as they were | `snapshots` |
 | let all members read a folder | `publications` |

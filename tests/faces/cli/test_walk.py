@@ -22,8 +22,10 @@ from tests.faces.cli.networks import until_alive
 
 pytestmark = pytest.mark.full
 
-ELSEWHERE = {("demo", flag) for flag in ("--keep", "--file", "--size")}
-"""Options of a command that takes long: tried out below, and in `test_demo`."""
+ELSEWHERE = {("demo", flag) for flag in ("--keep", "--file", "--size")} | {
+    ("mount", flag) for flag in ("--passphrase-file", "--no-passphrase")
+}
+"""Options of a command that takes long, or needs FUSE: tried out below, in `test_demo`, and in `big/test_mount`."""
 COMMON = {option.flags for option in common_options()} | {("-h", "--help")}
 """What every command has is tried out once."""
 
@@ -85,7 +87,7 @@ def test_every_command_and_every_option_does_what_it_says(
     with walk.up(
         *("ann", "--listen", "tcp://127.0.0.1:0", "--capacity", "1GB", "--zone", "attic", "--owner-limit", "50%"),
         *("--limit-upload", "1GB", "--limit-download", "10Gbit", "--lan", "off", "--relay", "4", "--http", "0"),
-        *("--s3", "0", "--log", "json", "--log-file", str(tmp_path / "ann-log")),
+        *("--s3", "0", "--dav", "0", "--log", "json", "--log-file", str(tmp_path / "ann-log")),
     ) as first:
         invite = walk("ann", "invite", "--expires", "1h", *opened)[0]
         has(invite, "invite expires")
@@ -352,6 +354,7 @@ def walk_the_programs(walk):
     has(walk("ann", "access", "add", "nas", "--folder", "vault", *limits)[0], "name id secret s3")
     walk("ann", "access", "add", "rclone", "--all-folders")
     walk("ann", "access", "remove", "nas")
+    walk("ann", "mount", "", code=2)
     assert [line["name"] for line in walk("ann", "access", "list")] == ["rclone"]
 
 

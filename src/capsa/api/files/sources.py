@@ -18,7 +18,7 @@ from capsa.client.puts.attributes import AttributeReader
 from capsa.client.puts.exclusions import Exclusions
 from capsa.client.puts.findings import Findings
 from capsa.client.puts.jobs import Job, Stored
-from capsa.client.puts.mounts import Borders, Mounts, made_up_devices
+from capsa.client.puts.mounts import Borders, Mounts, made_up_devices, own_devices
 from capsa.client.puts.sources import FileSource, Readable, StreamSource
 from capsa.client.puts.walk import Found, folder_id, shown, walk
 from capsa.errors import CapsaError, RefusedError, UsageError
@@ -103,7 +103,8 @@ class PutSources(Struct, frozen=True):
                 f"{shown(str(folder))} belongs to a capsa home, which would grow while it is stored.",
                 "Leave it out: 'capsa kit' and the other nodes are its backup.",
             )
-        return replace(self.borders, device=device) if self.one_file_system else self.borders
+        mounted = frozenset(self.borders.mounted) - {device}  # a folder in one may be asked for by its name
+        return replace(self.borders, mounted=mounted, device=device if self.one_file_system else self.borders.device)
 
 
 def make_sources(
@@ -124,7 +125,7 @@ def make_sources(
     if key is None:
         _check_apart(paths)
     found = (folder_id(root) for root in homes if root is not None)
-    borders = Borders(frozenset(each for each in found if each is not None), made_up_devices())
+    borders = Borders(frozenset(each for each in found if each is not None), made_up_devices(), own_devices())
     jobs = [Job(key or "", partial(_open_stream, each), repeatable=False) for each in streams]
     findings = Findings() if snapshot else None
     return PutSources(paths, key, Exclusions(exclude, paths), borders, one_file_system, jobs, findings=findings)

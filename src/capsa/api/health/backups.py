@@ -22,6 +22,7 @@ from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError
 
 _LOOK_SECONDS: Final = 0.2
+_DOORS: Final = {"s3": "S3", "dav": "WebDAV"}
 
 
 def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bool) -> list[Finding]:
@@ -33,7 +34,7 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
     if not known and records.folders:
         findings += _check_settings(home)
     until, needed = math.inf, [next_run_by(*one) for one in known]
-    if has_s3 := bool(saved_address(home.root, "s3")):
+    if doors := " and ".join(title for name, title in _DOORS.items() if saved_address(home.root, name)):
         needed.append(now)
     if needed and keys is not None and keys.passphrase:
         from capsa.api.keystore.keychain import recall_keys  # here, since few homes need them
@@ -42,9 +43,11 @@ def check_backups(home: Home, keys: KeysState | None, now: float, *, serving: bo
         until = keys.until.timestamp() if keys.until else 0.0
         if has_own_way(home) or (until <= max(now, *needed) and recall_keys(home)):
             until = math.inf
-    if has_s3 and until <= now:
+    if doors and until <= now:
         remedy = "Run 'capsa unlock'; 'capsa help unlock' has ways that last."
-        findings.append(Finding("backup", Level.ERROR, "Programs are refused by S3: the keys are locked.", remedy))
+        findings.append(
+            Finding("backup", Level.ERROR, f"Programs are refused by {doors}: the keys are locked.", remedy)
+        )
     for rule, history in known:
         unreadable = "" if rule.before else _look_at(rule.folder, history.files)  # which may mount it
         findings.append(check_backup(rule, history, now, unreadable=unreadable, open_until=until))

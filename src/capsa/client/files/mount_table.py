@@ -10,6 +10,8 @@ from typing import Final
 from msgspec import Struct
 
 MOUNTS: Final = Path("/proc/self/mountinfo")
+OWN_KIND: Final = "fuse.capsa"
+"""The kind of what `capsa mount` mounts."""
 _OCTAL: Final = re.compile(r"\\([0-7]{3})")
 
 

@@ -13,7 +13,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 
 from capsa.client.files.disk_paths import part_of, status_of
-from capsa.client.files.mount_table import read_mounts, unescape
+from capsa.client.files.mount_table import OWN_KIND, read_mounts, unescape
 
 _VOLUMES: Final = Path("/dev/disk/by-uuid")
 FolderId: TypeAlias = tuple[int, int]
@@ -32,23 +32,26 @@ _MADE_UP: Final = frozenset(
 class Borders(Struct, frozen=True):
     """The folders of a tree that are not entered.
 
-    `homes` grow while they are read. `made_up` are device numbers of the kernel's file systems; `device` is the only
-    one that is entered, unless it is None. Without `caches`, folders that are tagged as such are left out; with
-    `specials`, fifos, sockets, devices and each `.capsaignore` are stored.
+    `homes` grow while they are read. `made_up` are device numbers of the kernel's file systems, `mounted` those of
+    capsa's own mounts; `device` is the only one that is entered, unless it is None. Without `caches`, folders that
+    are tagged as such are left out; with `specials`, fifos, sockets, devices and each `.capsaignore` are stored.
     """
 
     homes: Collection[FolderId] = frozenset()
     made_up: Collection[int] = frozenset()
+    mounted: Collection[int] = frozenset()
     device: int | None = None
     caches: bool = True
     specials: bool = False
 
     def reason(self, folder: os.stat_result) -> str | None:
-        """Return why a folder is not entered: it is a `home`, the `kernel`'s, or a `mount`; None if it is."""
+        """Return why a folder is not entered: a `home`, the `kernel`'s, `stored` already, or a `mount`; else None."""
         if (folder.st_dev, folder.st_ino) in self.homes:
             return "home"
         if folder.st_dev in self.made_up:
             return "kernel"
+        if folder.st_dev in self.mounted:
+            return "stored"
         return "mount" if self.device not in (None, folder.st_dev) else None
 
 
@@ -58,6 +61,11 @@ NO_BORDERS: Final = Borders()
 def made_up_devices() -> frozenset[int]:
     """Return the device numbers of the mounted file systems that the kernel makes up; none where it does not tell."""
     return frozenset(mount.device for mount in read_mounts() if mount.kind in _MADE_UP)
+
+
+def own_devices() -> frozenset[int]:
+    """Return the device numbers of capsa's mounts: a backup that entered one would read every snapshot."""
+    return frozenset(mount.device for mount in read_mounts() if mount.kind == OWN_KIND)
 
 
 class FolderPlace(Struct, frozen=True, gc=False):

@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import Contents, LastingPages
 from capsa.client.copies.counts import BATCH_MAX, ask_copies
 from capsa.client.link import HomeLink
 from capsa.core.batches import batched
@@ -123,13 +123,15 @@ def open_snapshot(link: HomeLink, snapshot: StoredSnapshot, pages: dict[BlockId,
     return Contents(link, {LISTING: snapshot.record.listing}, pages)
 
 
-async def open_snapshots(link: HomeLink, snapshots: Sequence[StoredSnapshot]) -> Contents:
+async def open_snapshots(
+    link: HomeLink, snapshots: Sequence[StoredSnapshot], lasting: LastingPages | None = None
+) -> Contents:
     """Return what snapshots, given the oldest first, show together: each key as the newest that covers it has it.
 
-    Makes a listing in memory that shares their leaves.
+    Makes a listing in memory that shares their leaves. `lasting` is a cache to share with others.
     """
     if len(snapshots) == 1:
-        return open_snapshot(link, snapshots[0])
+        return Contents(link, {LISTING: snapshots[0].record.listing}, lasting=lasting)
     writer = ListingWriter(_IN_MEMORY, lambda: UNCLAIMED, {})
     pages: dict[BlockId, Page] = {}
     for keys, place in layers([one.prefix for one in snapshots]):
@@ -146,7 +148,7 @@ async def open_snapshots(link: HomeLink, snapshots: Sequence[StoredSnapshot]) ->
                 if entry.key in keys:
                     writer.add(entry)
     root = writer.finish()
-    return Contents(link, {LISTING: root}, made={page.id: page.block for page in writer.take_pages()})
+    return Contents(link, {LISTING: root}, lasting=lasting, made={page.id: page.block for page in writer.take_pages()})
 
 
 async def read_snapshots(

@@ -58,14 +58,14 @@ def parse_since(text: str, now: float, zone: tzinfo | None = None) -> float:
             return now - parse_duration(text)
         except UsageError:
             raise UsageError(f"{text!r} is no date and no duration.", f"Write 7d, 48h, {EXAMPLES}.") from None
-    if _local(end, zone).time() != time():
+    if local_time(end, zone).time() != time():
         return end - _MINUTE
-    return _unix(datetime.combine(_local(end - 1, zone).date(), time()), zone)
+    return _unix(datetime.combine(local_time(end - 1, zone).date(), time()), zone)
 
 
 def show_moment(unix_seconds: float, zone: tzinfo | None = None) -> str:
     """Return a local time for people, to the minute: `15 December 2026, 03:00`."""
-    moment = _local(unix_seconds, zone)
+    moment = local_time(unix_seconds, zone)
     return f"{moment.day} {MONTHS[moment.month - 1]} {moment.year:04}, {moment:%H:%M}"
 
 
@@ -78,10 +78,10 @@ def _parse(plain: str, now: float, zone: tzinfo | None) -> float | None:
     if found is None:
         if text.endswith(" ago") and not _AGO.fullmatch(text):
             return now - parse_duration(re.sub(r"(?i)^an?\b", "1", plain)[:-4]) + 1
-        last = _last_day(text, _local(now, zone).date())
+        last = _last_day(text, local_time(now, zone).date())
         return None if last is None else _end_of(last, time(23, 59, 59), zone)
     zone = _zone(found["zone"]) if found["zone"] else zone
-    today = _local(now, zone).date()
+    today = local_time(now, zone).date()
     at = time(_hour(found), int(found["minute"] or 0), int(found["second"] or 59))
     if text := " ".join((text[: found.start()] + " " + text[found.end() :]).split()):
         day = _day(text, today)
@@ -188,7 +188,7 @@ def _end_of(day: date, at: time, zone: tzinfo | None) -> float:
         return last + 1
     while first - last > 1:  # clocks skipped it between these two
         middle = (first + last) // 2
-        first, last = (first, middle) if _local(middle, zone) <= wall else (middle, last)
+        first, last = (first, middle) if local_time(middle, zone) <= wall else (middle, last)
     return first
 
 
@@ -196,5 +196,6 @@ def _unix(wall: datetime, zone: tzinfo | None) -> float:
     return wall.replace(tzinfo=zone).timestamp()
 
 
-def _local(unix_seconds: float, zone: tzinfo | None) -> datetime:
+def local_time(unix_seconds: float, zone: tzinfo | None) -> datetime:
+    """Return what a clock shows in a zone, by default this computer's."""
     return datetime.fromtimestamp(unix_seconds, UTC).astimezone(zone).replace(tzinfo=None)

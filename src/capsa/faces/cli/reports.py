@@ -27,6 +27,7 @@ _SKIPPED: Final[Mapping[str, str]] = {
     "home": "a capsa home",
     "part": "left by an unfinished get",
     "kernel": "virtual files of the kernel",
+    "stored": "a mount of capsa",
     "mount": "another file system",
     "cache": "a cache, by its CACHEDIR.TAG",
 }

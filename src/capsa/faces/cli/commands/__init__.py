@@ -30,6 +30,7 @@ PURPOSES: Final = {
     "files": {
         "put": "store files and folders",
         "get": "fetch files and folders",
+        "mount": "show all files and snapshots in a folder",
         "info": "show where one file is stored, in how many copies",
         "history": "list all versions of one file",
         "snapshot": "keep a folder, or everything, as it is now",
@@ -71,7 +72,7 @@ PURPOSES: Final = {
     },
     "keys": {
         "kit": "make a recovery page to print: words, card, and what to do",
-        "access": "make, list or remove keys for programs, such as clients of S3",
+        "access": "make, list or remove keys for programs, which come by S3 or WebDAV",
         "drill": "try a recovery, without losing anything",
         "unlock": "let the running node keep the keys unlocked",
         "lock": "let the running node forget the keys",
@@ -96,7 +97,6 @@ POINTERS: Final = {
     "delete": "'capsa forget' forgets snapshots, and 'capsa rm' removes files",
     "stats": "'capsa du' shows how much is stored",
     "dump": "'capsa get KEY -o -' writes a file to stdout",
-    "mount": "'capsa web' and 'capsa ls --at WHEN' show files as they were",
 }
 """What users of restic and Borg type, and where that is here."""
 OPTION_POINTERS: Final = {

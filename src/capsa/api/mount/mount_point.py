@@ -1,0 +1,60 @@
+"""The folder that a mount covers: make it, refuse one that it would hide something in, and clear it after a crash."""
+
+from __future__ import annotations
+
+import errno
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+from capsa.client.files.mount_table import OWN_KIND, read_mounts
+from capsa.errors import RefusedError, from_os_error
+
+_DEAD: Final = (errno.ENOTCONN, errno.ECONNABORTED, errno.ENXIO)
+"""What a mount answers whose process is gone; the last on macOS."""
+
+
+@contextmanager
+def mount_point(typed: Path, home: Path) -> Iterator[Path]:
+    """Give the real path of an empty folder; one that had to be made is removed again. Raises `RefusedError`."""
+    folder = Path(os.path.realpath(typed))
+    if folder.is_relative_to(home.resolve()):
+        raise RefusedError(f"{typed} lies in capsa's home.", "Choose another folder.")
+    try:
+        _clear_dead(folder)
+        if is_new := not folder.exists():
+            folder.mkdir(0o700)
+        elif folder.is_mount():
+            raise RefusedError(f"Something is mounted at {typed} already.", "End that, or choose another folder.")
+        elif not folder.is_dir() or any(one.name != ".DS_Store" for one in folder.iterdir()):
+            raise RefusedError(f"{typed} is not an empty folder.", "Choose one that is, or a new name.")
+    except OSError as error:
+        raise from_os_error(error, f"{typed} cannot be used for a mount") from None
+    try:
+        yield folder
+    finally:
+        if is_new:
+            with suppress(OSError):
+                folder.rmdir()
+
+
+def unmount_command(folder: Path) -> list[str]:
+    """Return the command by which this user ends a mount."""
+    helper = next(filter(shutil.which, ("fusermount3", "fusermount")), None)
+    return [helper, "-u", str(folder)] if helper else ["umount", str(folder)]
+
+
+def _clear_dead(folder: Path) -> None:
+    try:
+        os.statvfs(folder)  # the kernel may still know the answer to a stat
+    except OSError as error:
+        kinds = [one.kind for one in read_mounts() if one.point == str(folder)]
+        if error.errno in _DEAD and kinds[-1:] in ([], [OWN_KIND]):
+            program, *words = unmount_command(folder)
+            in_use = "-f" if sys.platform == "darwin" else "-l" if program == "umount" else "-z"
+            subprocess.run([program, in_use, *words], capture_output=True, check=False, timeout=30)

@@ -1,0 +1,42 @@
+"""The snapshots of one moment, by the names of their folders."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.mount.stats import Scope
+from capsa.api.view.tree import Tree
+from capsa.client.snapshots.lookup import StoredSnapshot, open_snapshots
+from capsa.core.snapshots.folder_names import LATEST, name_folders, name_links
+from capsa.core.snapshots.selector import select_snapshots
+
+_OPEN_MAX: Final = 8
+
+
+class Shelf:
+    """`scopes` has the folders, the oldest first, and `links` where each link leads; `names` is for the next shelf."""
+
+    def __init__(
+        self, connection: HomeConnection, snapshots: Sequence[StoredSnapshot], names: Mapping[str, str]
+    ) -> None:
+        """Show these snapshots, the oldest first; some have their `names` already, by id."""
+        self._connection = connection
+        self.names = name_folders(snapshots, names)
+        self.links = name_links(snapshots, self.names)
+        self._shown = {self.names[one.id]: [one] for one in snapshots}
+        self.scopes = {self.names[one.id]: Scope(one.id.encode(), one.created * 10**9) for one in snapshots}
+        if snapshots:
+            newest = self._shown[LATEST] = select_snapshots(LATEST, snapshots, "", connection.clock.now())
+            self.scopes[LATEST] = Scope(LATEST.encode(), newest[-1].created * 10**9)
+        self._open: dict[str, Tree] = {}
+
+    async def open(self, name: str) -> Tree:
+        """Return what one of the `scopes` shows."""
+        if (tree := self._open.get(name)) is None:
+            tree = Tree(await open_snapshots(self._connection.link, self._shown[name], self._connection.catalog.pages))
+            if len(self._open) >= _OPEN_MAX:
+                del self._open[next(iter(self._open))]
+            self._open[name] = tree
+        return tree

@@ -1,0 +1,128 @@
+"""What stat(2) and getxattr(2) tell of a stored file on this computer."""
+
+from __future__ import annotations
+
+import os
+import stat
+from functools import lru_cache
+from hashlib import blake2b
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.view.tree import Item
+from capsa.client.files.accounts import Accounts
+from capsa.client.writes.intake import FILE_MODE, FOLDER_MODE
+from capsa.core.catalog.notes import attributes_of, read_attributes
+from capsa.core.files.attributes import ACCESS_ACL, DEFAULT_ACL, Account, Attributes, Tag, renumbered
+from capsa.core.files.filenames import unspell
+from capsa.core.files.pages import Kind, Root
+from capsa.errors import FormatError
+
+_TYPES: Final = {Kind.FILE: stat.S_IFREG, Kind.LINK: stat.S_IFLNK, Kind.FOLDER: stat.S_IFDIR}
+_UNKNOWN_MODES: Final = {Kind.FILE: 0o600, Kind.LINK: 0o777, Kind.FOLDER: 0o700}
+"""Shown while a root page cannot be had: no copy is to be more open than the original."""
+_KINDS_OF_ACCESS_MAX: Final = 1024
+
+
+class Access(Struct, frozen=True, gc=False):
+    """What many files have alike. `mode` has the type, too; `is_extended` says whether it has extended attributes."""
+
+    mode: int
+    user: int
+    group: int
+    is_linked: bool = False
+    device: int = 0
+    is_extended: bool = False
+
+
+class Stat(Struct, frozen=True, gc=False):
+    """The status of a path."""
+
+    inode: int
+    access: Access
+    size: int
+    mtime_ns: int
+
+
+class Scope(Struct, frozen=True):
+    """One folder that shows a catalog or snapshots: inodes are its own, and folders without a time get `mtime_ns`."""
+
+    name: bytes
+    mtime_ns: int
+
+
+class Stats:
+    """Users and groups are those of the stored names, as after a restore; without any, those of this process."""
+
+    def __init__(self) -> None:
+        self._accounts = Accounts()
+        self._own = {Tag.USER: os.geteuid(), Tag.GROUP: os.getegid()}
+        self._stored = lru_cache(_KINDS_OF_ACCESS_MAX)(self._parse)
+        self.plain = lru_cache(_KINDS_OF_ACCESS_MAX)(self._plain)
+        """Returns the access of the user's own files with a mode."""
+
+    def of(self, scope: Scope, item: Item, root: Root | None = None) -> Stat:
+        """Return the status of an item; if it `needs_root` and none is given, a part of that is guessed."""
+        version, name = item.version, item.key.encode()
+        if version is None:
+            return Stat(inode_of(scope.name, name), self.plain(stat.S_IFDIR | FOLDER_MODE), 0, scope.mtime_ns)
+        kind, encoded = version.kind, attributes_of(version)
+        access = self._stored(kind, encoded) if encoded else None
+        if access is None:
+            by_program = FOLDER_MODE if kind is Kind.FOLDER else FILE_MODE
+            mode = root.mode if root else by_program if encoded else _UNKNOWN_MODES[kind]
+            access = self.plain(_TYPES[kind] | mode)
+        elif access.is_linked:  # as a restore finds hard links
+            name = b"\0%b%d%b" % (version.digest, version.mtime_ns, encoded)
+        size = len(unspell(root.link_target)) if root and kind is Kind.LINK else version.size
+        return Stat(inode_of(scope.name, name), access, size, version.mtime_ns)
+
+    def extended(self, item: Item) -> dict[bytes, bytes]:
+        """Return the extended attributes of an item."""
+        if item.version is None or (attributes := read_attributes(item.version)) is None:
+            return {}
+        extras = attributes.extras
+        named = {Tag.USER: extras.users, Tag.GROUP: extras.groups}
+
+        def number_of(tag: Tag, number: int) -> int | None:
+            stored = next((one for one in named[tag] if one.number == number), Account(number, ""))
+            return self._accounts.number_of(tag, stored)
+
+        found = {
+            name: renumbered(value, number_of) if name in (ACCESS_ACL, DEFAULT_ACL) else value
+            for name, value in extras.extended
+        }
+        return {name: value for name, value in found.items() if value is not None}
+
+    def _plain(self, mode: int) -> Access:
+        return Access(mode, self._own[Tag.USER], self._own[Tag.GROUP])
+
+    def _parse(self, kind: Kind, encoded: bytes) -> Access | None:
+        try:
+            attributes = Attributes.parse(encoded)
+        except FormatError:  # labels stand in their place
+            return None
+        extras, is_special = attributes.extras, attributes.special and kind is Kind.FILE
+        return Access(
+            attributes.mode if is_special else _TYPES[kind] | stat.S_IMODE(attributes.mode),
+            self._number(Tag.USER, attributes.user),
+            self._number(Tag.GROUP, attributes.group),
+            bool(extras.inode) and kind is not Kind.FOLDER,
+            os.makedev(*(number % 2**31 for number in extras.device)) if extras.device else 0,
+            bool(extras.extended),
+        )
+
+    def _number(self, tag: Tag, account: Account) -> int:
+        return self._own[tag] if (number := self._accounts.number_of(tag, account)) is None else number
+
+
+def needs_root(item: Item) -> bool:
+    """Whether its status lies partly in its root page: where a link leads, and the mode of one without attributes."""
+    version = item.version
+    return version is not None and (version.kind is Kind.LINK or not attributes_of(version))
+
+
+def inode_of(scope: bytes, name: bytes) -> int:
+    """Return a number that is the same in every mount. Two of a million files share one in 1 of 10 million cases."""
+    return int.from_bytes(blake2b(b"%b/%b" % (scope, name), digest_size=8).digest()) >> 1 or 1

@@ -1,0 +1,269 @@
+"""The tree that a mount shows: `now/`, and `snapshots/` with a folder for each, links for names, and `latest`.
+
+Paths begin with a slash, and have bytes that are no UTF-8 as in PEP 383. What is not there is None: a `NotFoundError`
+means a block that is lost.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from math import inf
+from stat import S_IFDIR, S_IFLNK, S_IFREG
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.mount.shelf import Shelf
+from capsa.api.mount.spans import OpenFile, SpanCache
+from capsa.api.mount.stats import Scope, Stat, Stats, inode_of, needs_root
+from capsa.api.mount.walk import Listing, Walk
+from capsa.api.mount.watchdog import Watchdog
+from capsa.api.view.tree import Item, Tree
+from capsa.client.catalog.current import CurrentContents
+from capsa.client.puts.metadata import RootReader
+from capsa.client.snapshots.lookup import read_snapshots
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.filenames import plain
+from capsa.core.files.names import SEPARATOR, last_part
+from capsa.core.files.pages import DEFAULT_SHAPE, INLINE_SIZE_MAX, Kind, Root
+from capsa.core.snapshots.folder_names import LATEST
+from capsa.errors import CapsaError
+from capsa.runtime import flat_task_group
+
+NOW: Final = "now"
+SNAPSHOTS: Final = "snapshots"
+FRESH_SECONDS: Final = 1.0
+"""After which the node is asked whether the catalog has changed."""
+LISTED_MAX: Final = 2000
+_KNOWN_MAX: Final = 55_000
+"""Paths in each of the cache's two halves: together they hold a folder of 100,000, in 35 MB."""
+_UNLISTED_MAX: Final = 4000
+_DOUBT_SECONDS: Final = 10.0
+"""After which what could not be had is tried again."""
+_ROOTS_MAX: Final = 128
+_ROOTS_SIZE_MAX: Final = 2 * 1024 * 1024
+_ROOTS_SECONDS: Final = 3.0
+_NO_INDEX: Final = ("/.metadata_never_index", "/.trackerignore")
+"""Empty files that are not listed. They keep out Spotlight and GNOME's search, which would fetch everything."""
+
+
+class _Place(Struct, frozen=True):
+    scope: Scope
+    tree: Tree
+    item: Item
+
+
+@asynccontextmanager
+async def open_volume(connection: HomeConnection) -> AsyncIterator[Volume]:
+    """Give the volume of a home whose keys are open."""
+    async with flat_task_group() as tasks:
+        volume = Volume(connection, await connection.contents(), tasks)
+        watching = tasks.create_task(volume.watchdog.run())
+        try:
+            yield volume
+        finally:
+            watching.cancel()
+            volume.spans.close()
+
+
+def may_change(path: str) -> bool:
+    """Whether a file's path may stand for another version later."""
+    return path.startswith((f"/{NOW}/", f"/{SNAPSHOTS}/{LATEST}/"))
+
+
+class Volume:
+    """Call its coroutines while the `watchdog` is watching. They raise `CapsaError` for what cannot be read."""
+
+    def __init__(self, connection: HomeConnection, contents: CurrentContents, tasks: asyncio.TaskGroup) -> None:
+        self._connection = connection
+        self._time = asyncio.get_running_loop().time
+        self._reader = connection.reader(listed=True, workers=connection.file_workers)
+        self._roots = RootReader(connection.link, workers=connection.workers, shape=DEFAULT_SHAPE)
+        self._stats = Stats()
+        self.spans = SpanCache(self._reader, tasks)
+        self.watchdog = Watchdog(connection)
+        self._scope = Scope(NOW.encode(), int(connection.clock.now()) * 10**9)
+        self._turn = asyncio.Lock()
+        self._names: dict[str, str] = {}
+        self._fresh_until = self._time() + FRESH_SECONDS
+        self._show(contents)
+
+    def _show(self, contents: CurrentContents) -> None:
+        self._contents, self._pages = contents, self._connection.catalog.pages
+        self._shelf: Shelf | None = None
+        self._known: dict[str, Stat] = {}
+        self._older: dict[str, Stat] = {}
+        self._unlisted: dict[str, _Place] = {}
+        """Folders that listings have named: their own need not look for them."""
+        self._walk = Walk(self._list)
+        self._doubted_at = inf
+
+    def known(self, path: str) -> Stat | None:
+        """Return the status of a path if it is at hand. Any thread may call this."""
+        return self._known.get(path) or self._older.get(path) if self._time() < self._fresh_until else None
+
+    def listed(self, path: str) -> Listing | None:
+        """Return the first part of a folder's listing if it is at hand. Any thread may call this."""
+        return self._walk.listed.get(path) if self._time() < self._fresh_until else None
+
+    async def stat(self, path: str) -> Stat | None:
+        """Return the status of a path."""
+        await self._refresh()
+        if (found := self.known(path)) is not None:
+            return found
+        shown = self._contents
+        if (place := await self._find(path)) is None:
+            entries = await self._made_up(path)
+        elif needs_root(place.item):
+            entries = await self._with_roots(path, place)
+        else:
+            entries = {path: self._stats.of(place.scope, place.item)}
+        self._remember(shown, entries)
+        return entries.get(path)
+
+    async def listing(self, path: str, start: str = "") -> Listing | None:
+        """Return the names in a folder, a part at a time; of each status, only inode and type are certain."""
+        await self._refresh()
+        if start:
+            return await self._list(path, start)
+        if (found := self.listed(path)) is None and (found := await self._list(path)) is not None:
+            await self._walk.follow(path.rstrip(SEPARATOR), found)
+        return found
+
+    async def _list(self, path: str, start: str = "") -> Listing | None:
+        shown, unlisted = self._contents, self._unlisted
+        if path == SEPARATOR:
+            return Listing([(NOW, self._stats.of(self._scope, Item(""))), (SNAPSHOTS, self._own(f"/{SNAPSHOTS}"))])
+        if path == f"/{SNAPSHOTS}":
+            return Listing([(last_part(one), found) for one, found in (await self._on_shelf()).items()])
+        if (place := unlisted.pop(path, None) or await self._find(path)) is None:
+            return None
+        children = await place.tree.children(place.item.key, LISTED_MAX, start)
+        if len(unlisted) > _UNLISTED_MAX:
+            unlisted.clear()
+        entries, certain = [], {}
+        for item in children.items:
+            name, found = plain(last_part(item.key)), self._stats.of(place.scope, item)
+            entries.append((name, found))
+            if not needs_root(item):
+                certain[f"{path}/{name}"] = found
+            if item.kind is Kind.FOLDER:
+                unlisted[f"{path}/{name}"] = _Place(place.scope, place.tree, item)
+        self._remember(shown, certain)
+        return Listing(entries, children.rest)
+
+    async def read_link(self, path: str) -> str | None:
+        """Return where a link leads."""
+        await self._refresh()
+        if (place := await self._find(path)) is None:
+            return (await self._snapshots()).links.get(path.removeprefix(f"/{SNAPSHOTS}/"))
+        version = place.item.version
+        return (
+            plain((await self._reader.open(version.cap)).link_target) if version and version.kind is Kind.LINK else None
+        )
+
+    async def extended(self, path: str) -> dict[bytes, bytes]:
+        """Return the extended attributes of a path."""
+        return {} if (place := await self._find(path)) is None else self._stats.extended(place.item)
+
+    async def open(self, path: str) -> tuple[OpenFile, Stat] | None:
+        """Open the version that a path has now, for `spans`."""
+        await self._refresh()
+        place = await self._find(path)
+        if place is None or (version := place.item.version) is None or version.kind is not Kind.FILE:
+            return None
+        root = await self._reader.inlined(await self._reader.open(version.cap))
+        return OpenFile(version.page_id, root), self._stats.of(place.scope, place.item, root)
+
+    async def _refresh(self) -> None:
+        if self._time() < self._fresh_until:
+            return
+        async with self._turn:
+            if self._time() >= self._fresh_until:
+                contents = await self._connection.contents()
+                is_same = contents.roots == self._contents.roots and self._pages is self._connection.catalog.pages
+                if not is_same or self._time() >= self._doubted_at + _DOUBT_SECONDS:
+                    self._show(contents)
+                self._fresh_until = self._time() + (FRESH_SECONDS if contents.is_plain else _DOUBT_SECONDS)
+
+    def _remember(self, shown: CurrentContents, entries: dict[str, Stat]) -> None:
+        if shown is self._contents:
+            if len(self._known) + len(entries) > _KNOWN_MAX:
+                self._older, self._known = self._known, {}
+            self._known |= entries
+
+    def _doubt(self) -> None:
+        self._doubted_at = min(self._doubted_at, self._time())
+
+    async def _snapshots(self) -> Shelf:
+        if self._shelf is None:
+            async with self._turn:
+                if self._shelf is None:
+                    link, contents = self._connection.link, self._contents
+                    found = await read_snapshots(link, contents, without_lost=True)
+                    self._shelf = Shelf(self._connection, found, self._names)
+                    self._names = self._shelf.names
+                    if not contents.is_plain:
+                        self._doubt()
+        return self._shelf
+
+    async def _find(self, path: str) -> _Place | None:
+        """Return what is stored at a path."""
+        top, _, rest = path[1:].partition(SEPARATOR)
+        if top == NOW:
+            scope, tree = self._scope, Tree(self._contents)
+        elif top == SNAPSHOTS and rest:
+            shelf, (name, _, rest) = await self._snapshots(), rest.partition(SEPARATOR)
+            if name not in shelf.scopes:
+                return None
+            scope, tree = shelf.scopes[name], await shelf.open(name)
+        else:
+            return None
+        item = await tree.find(await tree.key_of(rest.encode(errors="surrogateescape")))
+        return None if item is None else _Place(scope, tree, item)
+
+    async def _made_up(self, path: str) -> dict[str, Stat]:
+        """Return the status of a path that stands for nothing stored, maybe among others."""
+        if path in (SEPARATOR, f"/{SNAPSHOTS}"):
+            return {path: self._own(path)}
+        if path in _NO_INDEX:
+            return {path: self._own(path, S_IFREG | 0o400)}
+        return await self._on_shelf() if path.rpartition(SEPARATOR)[0] == f"/{SNAPSHOTS}" else {}
+
+    async def _on_shelf(self) -> dict[str, Stat]:
+        shelf = await self._snapshots()
+        found = {f"/{SNAPSHOTS}/{name}": self._stats.of(scope, Item("")) for name, scope in shelf.scopes.items()}
+        for name, target in shelf.links.items():
+            path, access = f"/{SNAPSHOTS}/{name}", self._stats.plain(S_IFLNK | 0o777)
+            found[path] = Stat(inode_of(b"", path.encode()), access, len(target), shelf.scopes[target].mtime_ns)
+        return found
+
+    def _own(self, path: str, mode: int = S_IFDIR | 0o500) -> Stat:
+        return Stat(inode_of(b"", path.encode()), self._stats.plain(mode), 0, self._scope.mtime_ns)
+
+    async def _with_roots(self, path: str, place: _Place) -> dict[str, Stat]:
+        """Return the status of an item that needs its root page, and of the next such ones: those come with it."""
+        key, folder = place.item.key, path.rpartition(SEPARATOR)[0]
+        behind = await place.tree.children(key.rpartition(SEPARATOR)[0], _ROOTS_MAX, key + "\0")
+        named = {path: place.item} | {f"{folder}/{plain(last_part(one.key))}": one for one in behind.items}
+        wanted: dict[str, VersionEntry] = {}
+        sizes: dict[bytes, int] = {}
+        for name, item in named.items():
+            if (version := item.version) is not None and needs_root(item):
+                sizes[version.root] = (
+                    version.packing.pack_size if version.packing else min(version.size, INLINE_SIZE_MAX)
+                )
+                if wanted and len(sizes) > 1 and sum(sizes.values()) > _ROOTS_SIZE_MAX:
+                    break
+                wanted[name] = version
+        roots: dict[bytes, Root] = {}
+        with suppress(TimeoutError, CapsaError):
+            async with asyncio.timeout(_ROOTS_SECONDS):
+                roots = await self._roots.read(versions := [*wanted.values()])
+                roots |= await self._roots.search([one for one in versions if one.claim not in roots])
+        if any(one.claim not in roots for one in wanted.values()):
+            self._doubt()
+        return {name: self._stats.of(place.scope, named[name], roots.get(one.claim)) for name, one in wanted.items()}

@@ -1,0 +1,58 @@
+"""List folders ahead for a program that goes through all of them, as `find` does: one by one, each would be a wait."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from stat import S_ISDIR
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.mount.stats import Stat
+from capsa.errors import CapsaError
+
+_AHEAD_MAX: Final = 2000
+"""Names that are listed before anybody asks."""
+_AHEAD_STEP: Final = 50
+_AHEAD_SECONDS: Final = 0.5
+_COMING_MAX: Final = 10_000
+
+
+class Listing(Struct, frozen=True):
+    """Some names of a folder; `rest` is where the listing goes on, if it does."""
+
+    entries: list[tuple[str, Stat]]
+    rest: str | None = None
+
+    def folders(self, path: str) -> list[str]:
+        """Return the paths of the folders among them, the first last."""
+        return [f"{path}/{name}" for name, found in reversed(self.entries) if S_ISDIR(found.access.mode)]
+
+
+class Walk:
+    """The longer folders are asked for depth first, the more are `listed` ahead, by path."""
+
+    def __init__(self, list_folder: Callable[[str], Awaitable[Listing | None]]) -> None:
+        self._list_folder = list_folder
+        self._coming: list[str] = []
+        self._steps = 0
+        self.listed: dict[str, Listing] = {}
+
+    async def follow(self, path: str, listing: Listing) -> None:
+        """Note that a folder was asked for which was not listed ahead."""
+        coming, self._coming = self._coming[-_COMING_MAX:], []  # two walks at once get in each other's way, no more
+        self._steps = self._steps + 1 if coming[-1:] == [path] else 0
+        if path in coming:
+            del coming[coming.index(path) :]
+        coming += listing.folders(path)
+        listed: dict[str, Listing] = {}
+        left = min(_AHEAD_STEP * (self._steps - 1), _AHEAD_MAX)
+        with suppress(TimeoutError, CapsaError):  # who asks for it learns why
+            async with asyncio.timeout(_AHEAD_SECONDS):
+                while left > 0 and coming and (found := await self._list_folder(coming[-1])) is not None:
+                    listed[folder := coming.pop()] = found
+                    coming += found.folders(folder)
+                    left -= len(found.entries) + 1
+        self._coming, self.listed = coming, listed

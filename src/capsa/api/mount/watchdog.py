@@ -1,0 +1,72 @@
+"""End waits for what does not come. A slow line is no reason: only nodes that do not answer are."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from math import inf
+from typing import Final
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import ask_peers, ask_transfers
+from capsa.errors import CapsaError, DeadlineError
+from capsa.runtime import loop_time
+
+STALL_SECONDS: Final = 8.0
+"""How long nothing may come. The home's node starts again in less."""
+_LOOK_SECONDS: Final = 1.0
+
+
+class Watchdog:
+    """Watches while `run` runs."""
+
+    def __init__(self, connection: HomeConnection) -> None:
+        self._connection = connection
+        self._waiting: dict[asyncio.Timeout, float] = {}
+        self._some_wait = asyncio.Event()
+        self._counts = 0, 0
+        self._moved_at = self._gave_up_at = -inf
+
+    @asynccontextmanager
+    async def watching(self) -> AsyncIterator[None]:
+        """Raise `DeadlineError` within this context when nothing has come for `STALL_SECONDS`."""
+        try:
+            async with asyncio.timeout(None) as deadline:
+                began = loop_time()
+                if began < self._gave_up_at + _LOOK_SECONDS:  # the kernel tries a read twice
+                    began += _LOOK_SECONDS - STALL_SECONDS
+                self._waiting[deadline] = began
+                self._some_wait.set()
+                try:
+                    yield
+                finally:
+                    del self._waiting[deadline]
+        except TimeoutError:
+            raise DeadlineError("No node that has this answers.", "'capsa status' says which are off.") from None
+
+    async def run(self) -> None:
+        """Look once a second while requests wait, until cancelled."""
+        while True:
+            await self._some_wait.wait()
+            await asyncio.sleep(_LOOK_SECONDS)
+            if not self._waiting:
+                self._some_wait.clear()
+            elif min(self._waiting.values()) < loop_time() - _LOOK_SECONDS and await self._is_moving():
+                self._moved_at = loop_time()
+            for deadline, began in self._waiting.items():
+                if loop_time() >= max(began, self._moved_at) + STALL_SECONDS and deadline.when() is None:
+                    self._gave_up_at = loop_time()
+                    deadline.reschedule(self._gave_up_at)
+
+    async def _is_moving(self) -> bool:
+        """Whether blocks or pages came since the last look, or a node that is online is sending one."""
+        link = self._connection.link
+        try:
+            async with asyncio.timeout(_LOOK_SECONDS):
+                lines, peers = await ask_transfers(link), await ask_peers(link)
+        except (TimeoutError, CapsaError):
+            return False
+        before, online = self._counts, {one.node for one in peers if one.state == "alive"}
+        self._counts = sum(line.fetched_size for line in lines), self._connection.catalog.pages.added
+        return self._counts != before or any(line.under_way and line.node in online for line in lines)

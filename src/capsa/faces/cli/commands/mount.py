@@ -1,0 +1,64 @@
+"""`mount`: all files and snapshots in a folder that any program can read."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shlex
+from argparse import ArgumentParser, Namespace
+from collections import deque
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from capsa.api.home.folder import Home
+from capsa.api.mount.mount_point import mount_point, unmount_command
+from capsa.api.mount.volume import NOW, SNAPSHOTS, open_volume
+from capsa.errors import CapsaError, UsageError
+from capsa.faces.cli.homes import home_root
+from capsa.faces.cli.options import add_keys, expanded
+from capsa.faces.cli.output import Screen, path_as_text
+from capsa.faces.cli.start import at_home
+from capsa.faces.mount.session import load_fuse, serve
+
+EXPLANATION: Final = (
+    "now/ shows your files as they are. snapshots/ has a folder for each snapshot, named by its time, a link for each "
+    "name, and latest/ with the newest snapshot of each folder. Nothing can be changed, and only you can read it.\n\n"
+    "Only what is read is fetched. Reading fails within seconds where no node that answers has the data; the reason "
+    "is printed here.\n\n"
+    "It runs until Ctrl-C, or until the folder is unmounted. It needs the package fuse3 on Linux, macFUSE on macOS."
+)
+EXAMPLES: Final = (("capsa mount ~/capsa", "show all files and snapshots in this folder, until Ctrl-C"),)
+
+_REMEMBERED: Final = 16
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("folder", metavar="DIR", help="an empty folder, or a new one")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Show the files until the folder is unmounted, or a signal comes: that is how it is meant to end."""
+    if not options.folder:
+        raise UsageError("The name of the folder is empty.", "Name one, such as ~/capsa.")
+    home, fuse = Home.open(home_root(options)), load_fuse()
+    said: deque[str] = deque(maxlen=_REMEMBERED)
+
+    def complain(path: str, error: CapsaError) -> None:
+        if path not in said:
+            said.append(path)
+            screen.complain(error, path_as_text(path[1:]))
+
+    def ready() -> None:
+        screen.document({"event": "ready", "folder": path_as_text(folder), "pid": os.getpid()})
+        screen.say(f"Your files are in {folder / NOW}, their snapshots in {folder / SNAPSHOTS}.")
+        screen.say(f"End this with Ctrl-C, or with: {shlex.join(unmount_command(folder))}")
+        screen.flush()
+        if not connection.facts.serving:
+            screen.note("No node runs, so this command stands in for it: end it before 'capsa up'.")
+
+    with mount_point(Path(expanded(options.folder)), home.root) as folder:
+        async with at_home(options, keys=True, members=True) as connection, open_volume(connection) as volume:
+            with suppress(asyncio.CancelledError):
+                await serve(fuse, volume, folder, ready, complain)
