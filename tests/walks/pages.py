@@ -29,6 +29,7 @@ _NAMES = (
     "recover",
     "http",
     "s3",
+    "drives",
 )
 PAGES = (README, *(ROOT / "docs" / f"{name}.md" for name in _NAMES))
 """The pages whose shell blocks must belong to walks, in the order in which they are read."""

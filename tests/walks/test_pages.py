@@ -8,7 +8,7 @@ from tests.walks.pages import PAGES, README, Line, blocks_of, unmarked, walk
 
 TAKEN = {
     *("one machine", "every computer", "three machines", "two computers"),
-    *("every day", "every night", "behind a router", "recover", "HTTP", "S3"),
+    *("every day", "every night", "behind a router", "recover", "HTTP", "S3", "drives"),
 }
 """The walks that the tests of this folder take."""
 

@@ -14,12 +14,12 @@ _UNTIL_ALIVE: Final = re.compile(r"until (.+) (?:is|are) alive")
 _CODES: Final = re.compile(r"exit code (\d+)(?: or (\d+))?")
 _KEY: Final = re.compile(r"(\S) ends it")
 _EXPORT: Final = re.compile(r"export \w+=")
-_NODE: Final = re.compile(r"capsa (?:--home \S+ )?up\b")
+_NODE: Final = re.compile(r"capsa (?:--home \S+ )?(?:up|mount)\b")
 _LOOKS: Final = 100
 
 
 class Walker:
-    """Types commands. `up` stays in its terminal; everything else is typed when what was before it has ended."""
+    """Types commands. `up` and `mount` stay in their terminals; all else is typed when the one before has ended."""
 
     def __init__(self, machines: dict[str, Machine]) -> None:
         self.machines = machines
@@ -66,7 +66,7 @@ class Walker:
         if _NODE.match(line.command):
             node = Terminal(self.machines[on], exports + line.command)
             self._nodes.setdefault(on, []).append(node)
-            node.expect(" is up: ")
+            node.expect("End this with" if " mount " in line.command else " is up: ")
             return
         said = _CODES.search(line.comment)
         codes = {int(code) for code in said.groups() if code} if said else {0}
