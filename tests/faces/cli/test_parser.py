@@ -136,7 +136,7 @@ def test_help_for_an_action_leads_to_that_of_its_command() -> None:
         (["restore", "latest", "--target", "out"], "-o DIR"),
         (["restore", "docs", "--outptu", "out"], "'--output'"),
         (["backup", "docs", "--exclude-file", "list"], ".capsaignore"),
-        (["mount", "here"], "'capsa web'"),
+        (["dump", "here"], "'capsa get KEY -o -'"),
     ],
 )
 def test_an_option_with_a_value_or_a_word_of_restic_gets_a_hint(words: list[str], hint: str) -> None:

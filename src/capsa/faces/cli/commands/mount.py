@@ -28,7 +28,10 @@ EXPLANATION: Final = (
     "is printed here.\n\n"
     "It runs until Ctrl-C, or until the folder is unmounted. It needs the package fuse3 on Linux, macFUSE on macOS."
 )
-EXAMPLES: Final = (("capsa mount ~/capsa", "show all files and snapshots in this folder, until Ctrl-C"),)
+EXAMPLES: Final = (
+    ("capsa mount ~/capsa", "show all files and snapshots in this folder, until Ctrl-C"),
+    ("capsa mount --json ~/capsa", "the same for a script, which waits for the first line"),
+)
 
 _REMEMBERED: Final = 16
 
