@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import errno
 import json
+import mmap
 import os
+import shutil
 import signal
 import subprocess
 from contextlib import ExitStack, contextmanager, suppress
@@ -134,11 +136,15 @@ def test_an_open_file_outlasts_a_restart_a_new_version_and_its_snapshot(room, no
         (room / "a").write_bytes(b"new")
         run_well(ann, "put", str(room / "a"), "--new-version")
         run_well(ann, "forget", "before")
-        until(lambda: (room / "m/now/a").read_bytes() == b"new", "the new version")
         until(lambda: not any((room / "m/snapshots").iterdir()), "the end of the snapshot")
         restart = stack.enter_context(subprocess.Popen(command(ann, "restart"), stdout=subprocess.DEVNULL))
         assert files[0].read() == old[100:]
         assert restart.wait() == 0 and files[1].read() == old[100:]
+        with mmap.mmap(files[0].fileno(), 0, access=mmap.ACCESS_READ) as mapped:
+            assert mapped[:] == old
+        assert shutil.copyfile(room / "m/now/a", room / "copy").read_bytes() == old
+        files[0].close()
+        until(lambda: (room / "m/now/a").read_bytes() == b"new", "the new version")
 
 
 def is_whole(path, data):

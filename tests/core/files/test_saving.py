@@ -27,16 +27,25 @@ def test_a_move_to_a_temporary_name_makes_way(target, makes_way):
         ("a.tmp", "a", True),
         ("d/a.txt.sb-0a1b2c3d-Xy12Zz/a.txt", "d/a.txt", True),
         ("d/a.tmp", "d/a.tmp", False),
-        ("d/a.tmp", "d/old.bak", False),
+        ("d/film.part", "d/a", False),
+        ("d/ab.tmp", "d/a", False),
         ("d/e/a.tmp", "d/a", False),
         ("d/a.tmp", "d/e/a", False),
         ("d/~$a.docx", "d/b.docx", False),
         ("d/notes.bak", "d/a", False),
     ],
 )
-def test_a_file_makes_way_while_a_new_draft_lies_beside_it(draft, key, makes_way):
-    (savings := Savings()).note_written(draft, 100)
-    assert [savings.makes_way(key, target, 101) for target in (None, "d/any")] == [makes_way] * 2
+def test_a_deleted_file_makes_way_while_its_own_new_draft_lies_beside_it(draft, key, makes_way):
+    (savings := Savings()).note_written(draft, "word", 100)
+    assert [savings.makes_way(key, target, 101) for target in (None, "d/any")] == [makes_way, False]
     assert not savings.makes_way(key, None, 101 + FRESH_SECONDS)
     savings.note_gone(draft)
     assert not savings.makes_way(key, None, 101)
+
+
+def test_what_was_deleted_is_taken_back_once_and_only_within_a_minute():
+    savings = Savings()
+    for key in "ab":
+        savings.note_deleted(key, frozenset({1, 2}), 100)
+    assert [savings.take_deleted("a", 101) for _ in range(2)] == [{1, 2}, set()]
+    assert not savings.take_deleted("b", 101 + FRESH_SECONDS)

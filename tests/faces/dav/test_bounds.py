@@ -145,3 +145,26 @@ def test_names_and_owners_past_their_limits_are_refused(drive):
     drive(413, "LOCK", "a", LOCK.replace(b"ann", b"x" * 3000))
     drive(405, "POST", "a", b"")
     assert drive.names() == []
+
+
+def test_names_that_a_listing_would_repeat_for_each_file_are_bounded_together(drive):
+    names = "".join(f"<x:p{number}/>" for number in range(100))
+    drive(
+        413, "PROPFIND", "", f'<propfind xmlns="DAV:" xmlns:x="{"n" * 400}"><prop>{names}</prop></propfind>', depth="1"
+    )
+
+
+def test_a_key_without_delete_changes_the_new_file_of_another_only_by_a_version(drive):
+    other = Drive(drive.home, drive.url, "--folder", drive.folder, folder=drive.folder)
+    drive(201, "PUT", "a", b"1", x_oc_mtime="1000000000")
+    other(207, "PROPPATCH", "a", patch("<D:lastmodified>5</D:lastmodified>"))
+    assert len(drive.history("a")) == 2
+
+
+def test_a_move_that_is_refused_leaves_its_target(drive):
+    for folder in "st":
+        drive(201, "MKCOL", folder)
+        drive(201, "PUT", f"{folder}/{folder}", b"1")
+    run_well(drive.home, "publish", f"{drive.folder}/s")
+    drive.move(409, "s", "t")
+    assert drive.names("t/") == ["t"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
@@ -186,3 +187,37 @@ def test_a_stored_page_never_runs(drive, name):
     assert headers["content-disposition"].startswith("attachment") and "sandbox" in headers["content-security-policy"]
     assert headers["x-content-type-options"] == "nosniff"
     assert drive(409, "PUT", "<script>/a", b"").headers["content-type"].startswith("text/plain")
+
+
+def test_of_several_requests_that_take_a_file_away_the_later_ones_find_none(drive):
+    def take(number):
+        if number % 2:
+            return drive.ask("DELETE", "a").status
+        return drive.ask("MOVE", "a", destination=drive.url + drive.path(f"b{number}")).status
+
+    drive(201, "PUT", "a", b"1")
+    with ThreadPoolExecutor(4) as threads:
+        first, *_, last = statuses = sorted(threads.map(take, range(4)))
+    assert first in (201, 204) and last == 404 and set(statuses) <= {201, 204, 404}
+
+
+def test_a_copy_onto_equal_bytes_brings_its_time(drive):
+    drive(201, "PUT", "a", b"1", x_oc_mtime="1000000000")
+    drive(201, "PUT", "b", b"1", x_oc_mtime="1500000000")
+    drive.move(204, "a", "b", "COPY")
+    assert drive.properties("b")["getlastmodified"] == drive.properties("a")["getlastmodified"]
+
+
+def test_a_file_that_is_moved_to_the_name_of_finders_own_is_stored(drive):
+    drive(201, "PUT", ".DS_Store", b"in memory")
+    drive(201, "PUT", "a", b"stored")
+    drive.move(204, "a", ".DS_Store")
+    assert drive.read(".DS_Store") == b"stored"
+    drive(204, "PUT", ".DS_Store", b"in memory")
+    drive(204, "DELETE", ".DS_Store")
+    drive(404, "GET", ".DS_Store")
+
+
+def test_a_condition_without_a_date_is_ignored(drive):
+    drive(201, "PUT", "a", b"1")
+    drive(204, "PUT", "a", b"2", if_unmodified_since="Mon, 01 Jan 99999 00:00:00 GMT")

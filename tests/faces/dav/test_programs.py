@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.faces.cli.inprocess import run_well
 from tests.faces.dav.conftest import ALL, Drive, patch
 from tests.node.network import noise
 
@@ -101,6 +102,12 @@ def as_keepass(drive, data):
     drive.move(201, "doc.txt.tmp", "doc.txt", overwrite="F")
 
 
+def by_any_draft(drive, data):
+    drive(201, "PUT", "tmpa1b2c3", data)
+    drive(204, "DELETE", "doc.txt")
+    drive.move(201, "tmpa1b2c3", "doc.txt", overwrite="F")
+
+
 def as_vim(drive, data):
     drive.move(201, "doc.txt", "doc.txt~")
     drive(201, "PUT", "doc.txt", b"")
@@ -117,10 +124,20 @@ def as_textedit(drive, data):
         drive(204, "DELETE", name)
 
 
-@pytest.mark.parametrize("save", [by_replacing, as_word, as_keepass, as_vim, as_textedit])
+@pytest.mark.parametrize("save", [by_replacing, as_word, as_keepass, by_any_draft, as_vim, as_textedit])
 def test_each_saving_is_one_version(drive, save):
     drive(201, "PUT", "doc.txt", b"first text")
     for data in (b"second text", b"third text"):
         save(drive, data)
     assert drive.history("doc.txt") == {1: b"first text", 2: b"second text", 3: b"third text"}
     assert drive.names() == ["doc.txt"]
+
+
+def test_a_download_under_way_does_not_change_what_happens_beside_it(drive):
+    for name, data in (("a", b"1"), ("b", b"1"), ("film.mkv.part", b"1"), ("b", b"2")):
+        assert drive.ask("PUT", name, data).status < 300
+    drive(204, "DELETE", "a")
+    drive.move(201, "b", "c")
+    assert drive.history("c") == {1: b"1", 2: b"2"}
+    [binned] = run_well(drive.home, "bin", "list", f"{drive.folder}/").documents
+    assert binned["key"].endswith("/a") and binned["until"]

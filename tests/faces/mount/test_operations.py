@@ -48,11 +48,14 @@ class Kernel:
         return names[2:]
 
     def open(self, path):
-        self.operations.open(path, handle := SimpleNamespace(direct_io=False))
+        self.operations.open(path, handle := SimpleNamespace())
         return handle
 
     def read(self, path, handle=None):
-        return self.operations.read(path, 2**24, 0, handle or self.open(path))
+        data = self.operations.read(path, 2**24, 0, opened := handle or self.open(path))
+        if handle is None:
+            self.operations.release(path, opened)
+        return data
 
     def fails(self, number, call, *arguments):
         with pytest.raises(OSError, match=f"Errno {number}"):
@@ -132,18 +135,16 @@ def test_an_open_file_is_one_version_whatever_becomes_of_its_name(home, monkeypa
             [snapshot] = [client.snapshot()]
             name = f"/snapshots/{kernel.names('/snapshots')[0]}/a"
             handles = {path: kernel.open(path) for path in ("/now/a", "/snapshots/latest/a", name)}
-            assert [one.direct_io for one in handles.values()] == [True, True, False]
-            kernel.stat("/now/a")
+            assert [one.keep_cache for one in handles.values()] == [False, False, True]
             client.write("a", b"new", new_version=True)
-            kernel.fails(errno.ESTALE, kernel.open, "/now/a")
-            assert (kernel.stat("/now/a").st_size, kernel.read("/now/a")) == (3, b"new")
             client.forget_snapshots(snapshot)
             assert kernel.names("/snapshots") == []
             for path, handle in handles.items():
-                assert (kernel.read(path, handle), kernel.stat(path, handle).st_size) == (old, len(old))
-            assert kernel.stat(name).st_size == len(old)
-            kernel.operations.release(name, handles[name])
+                assert (kernel.read(path, handle), kernel.read(path), kernel.stat(path).st_size) == (old, old, len(old))
+                kernel.operations.release(path, handle)
             kernel.fails(errno.ENOENT, kernel.stat, name)
+            kernel.fails(errno.ESTALE, kernel.open, "/now/a")
+            assert (kernel.stat("/now/a").st_size, kernel.read("/now/a")) == (3, b"new")
 
     assert mounted(home, work) == []
 

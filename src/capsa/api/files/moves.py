@@ -44,9 +44,7 @@ async def copy_or_move(
     found, key = await find_ends(contents, source, target)
     chosen = None if version is None else pick(await contents.look_up(found), version)
     route = Route(found, key, move, new_version, merge or new_version, chosen, needs_holder)
-    route.check()
-    if move:
-        await _check_published(connection, route)
+    await check_route(connection, route)
     files = connection.files()
     await files.catalog.release_stale()
     async for moved in files.mover.carry(route, expected):
@@ -68,8 +66,11 @@ async def find_ends(contents: Contents, source: str, target: str) -> tuple[str, 
     return found, Selection(key).prefix + last_part(found) if into and found else key
 
 
-async def _check_published(connection: HomeConnection, route: Route) -> None:
-    """Refuse to move a folder that is published: other members would find it empty."""
+async def check_route(connection: HomeConnection, route: Route) -> None:
+    """Raise as `Route.check`, and refuse to move a folder that is published: other members would find it empty."""
+    route.check()
+    if not route.move:
+        return
     for folder in combine(await read_publications(connection.link, connection.home.network, own=True)).folders:
         if route.is_source(folder.key):
             raise RefusedError(

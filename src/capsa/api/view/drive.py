@@ -11,21 +11,25 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.api.files.moves import copy_or_move
+from capsa.api.files.moves import check_route, copy_or_move
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.remove import remove
 from capsa.api.view.files import hide
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.tree import Children, Item, Tree
+from capsa.client.bin.listing import removed_of
+from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.versions import version_id
 from capsa.client.catalog.writer import ClashError, Expected, NoHolderError, is_alone
-from capsa.client.puts.jobs import PutOptions, check_put_key
+from capsa.client.puts.jobs import PutOptions, check_put_key, ignore_progress
 from capsa.client.writes.group import Arrival, Change
 from capsa.client.writes.intake import Intake, Observer, destination_after
 from capsa.core.access import DeniedError, Right
+from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit, check_unretained
 from capsa.core.catalog.labels import Filing, Labels, labels_of, with_labels
+from capsa.core.catalog.moves import Route
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind, nearest_mtime
@@ -74,6 +78,11 @@ class DriveView:
         if program.leads_to_folder(inside):
             return found if found and found.kind is Kind.FOLDER else Item(key)
         return None if found is None or found.kind is Kind.LINK else found
+
+    async def is_gone(self, key: str) -> bool:
+        """Whether a key has nothing any more, after all changes so far."""
+        await self._view.refresh()
+        return await self.find(key) is None
 
     def check_readable(self, item: Item | None, *, inside: bool) -> None:
         """Raise unless the program may learn of an item, or of what is `inside` it; also if gaps may hide some."""
@@ -140,7 +149,7 @@ class DriveView:
             return Edit((now.current,), unlisted=True) if now.current and self._is_placeholder(now.current) else Edit()
 
         changed = await view.submit(Change(key, decide, arrival, expected is not None, needs_holder=True))
-        self._savings.note_written(key, view.now)
+        self._savings.note_written(key, self.guard.key.id, view.now)
         assert changed.version is not None
         return changed.version
 
@@ -150,7 +159,7 @@ class DriveView:
         await self._add_folder(key, mtime_ns, {})
 
     async def describe(self, item: Item, mtime_ns: int | None, properties: Mapping[str, str]) -> None:
-        """Give an item this time and these properties: as a new version, unless it was stored a moment ago."""
+        """Give an item this time and these properties: as a new version, unless it is still being stored."""
         view, version = self._view, item.version
         await self.check_write(item.key, as_folder=item.kind is Kind.FOLDER)
         if version is not None and (mtime_ns is None or mtime_ns // 10**9 == version.mtime_ns // 10**9):
@@ -161,7 +170,8 @@ class DriveView:
             await self._add_folder(item.key, mtime_ns, properties)
             return
         labels, before = labels_of(version), await view.sight.contents.look_up(item.key)
-        renews = version if self._is_fresh(version) else None
+        is_own = Right.DELETE in self.guard.key.rights or self._savings.writer_of(item.key) == self.guard.key.id
+        renews = version if is_own and self._is_fresh(version) else None
         stored = labels.filing.stored if renews and labels.filing else None
         self._label(Arrival(version), labels, properties)  # refuse too many before anything is claimed
         new = await view.sight.files.mover.duplicate(version, item.key, self._own_time(before, mtime_ns), 0)
@@ -217,18 +227,13 @@ class DriveView:
     ) -> None:
         """Copy or move an item to a key. What is `there` is deleted, unless both are files: it gets a version."""
         sight, is_folder = self._view.sight, source.kind is Kind.FOLDER
-        self.guard.check_read(source.key + SEPARATOR if is_folder else source.key)
-        if move:
-            await self.guard.check_change(sight, source.key, Right.DELETE, as_folder=is_folder)
-            await sight.check_not_lockable(source.key)
-        await self.check_write(target, as_folder=is_folder)
         makes_way = move and not is_folder and self._savings.makes_way(source.key, target, self.began)
         replaces = there is not None and Kind.FOLDER in (source.kind, there.kind)
-        if move and (makes_way or replaces):  # before anything is copied or deleted for it
-            async for one in sight.contents.scan_folder(source.key):
-                check_unretained(one.key, one.versions if one.current else (), self.began)
+        await self._check_carry(source, target, move=move, thoroughly=makes_way or replaces)
         if there is not None and replaces:
             await self._clear(there, source)
+        elif there is None and move and await self._take_back(source, target):
+            expected = None
         carried = copy_or_move(
             sight.connection,
             source.key,
@@ -245,8 +250,38 @@ class DriveView:
             await hide(sight, source.key, as_seen(source), recursive=False)
         if there is not None and there.version is not None and self._is_placeholder(there.version):
             await self._drop(there.version)
+        elif there is not None and source.version is not None and not replaces:
+            await self._view.refresh()
+            if (kept := await self.find(target)) and kept.version == there.version:  # it had these bytes
+                await self.describe(kept, source.version.mtime_ns, properties_of(source))
         if move:
             await self._left(source.key)
+
+    async def _check_carry(self, source: Item, target: str, *, move: bool, thoroughly: bool) -> None:
+        """Raise why the program may not; `thoroughly`, also what would else be found once something was deleted."""
+        sight, is_folder = self._view.sight, source.kind is Kind.FOLDER
+        self.guard.check_read(source.key + SEPARATOR if is_folder else source.key)
+        if move:
+            await self.guard.check_change(sight, source.key, Right.DELETE, as_folder=is_folder)
+            await sight.check_not_lockable(source.key)
+        await self.check_write(target, as_folder=is_folder)
+        if thoroughly:
+            sight.contents.check_whole("Files could be left out")
+            await check_route(sight.connection, Route(source.key, target, move))
+            async for one in sight.contents.scan_folder(source.key):
+                if one.current:
+                    check_put_key(target + one.key.removeprefix(source.key))
+                    check_unretained(one.key, one.versions if move else (), self.began)
+
+    async def _take_back(self, draft: Item, key: str) -> bool:
+        """Restore the history of a file that was deleted a moment ago for this draft; return whether there was one."""
+        sight, dots = self._view.sight, self._savings.take_deleted(key, self.began)
+        if not dots or draft.version is None or draft.kind is not Kind.FILE or not self._is_fresh(draft.version):
+            return False
+        removed = [one.version for one in removed_of(await sight.contents.look_up(key), sight.contents)]
+        for some in batched([RestoreRequest(one, key) for one in reversed(removed) if one.dot in dots], RESTORED_MAX):
+            await sight.files.restorer.reinstate(some, ignore_progress)  # what fails stays in the bin
+        return True
 
     async def copy_empty(self, folder: Item, target: str, there: Item | None) -> None:
         """Copy a folder without what lies in it."""
@@ -270,7 +305,10 @@ class DriveView:
     async def delete(self, item: Item, expected: Expected | None) -> None:
         """Remove an item into the bin. It is only hidden if the program may not delete, or is saving a new version."""
         makes_way = item.kind is Kind.FILE and self._savings.makes_way(item.key, None, self.began)
+        versions = (await self._view.sight.contents.look_up(item.key)).versions
         await self._remove(item, expected, only_hide=makes_way)
+        if item.kind is Kind.FILE and not makes_way:
+            self._savings.note_deleted(item.key, frozenset(one.dot for one in versions), self.began)
         await self._left(item.key)
 
     async def _remove(self, item: Item, expected: Expected | None, *, only_hide: bool) -> None:

@@ -51,8 +51,10 @@ class Tree:
         for name in path.split(SEPARATOR.encode()):
             part = spell(name)
             if unspell(part) != name:
-                twins = spell_exactly(name), name.decode(errors="replace")
-                part = next(iter([one for one in twins if await self.find(folder + one)]), part)
+                for twin in (spell_exactly(name), name.decode(errors="replace")):
+                    if await self.find(folder + twin):
+                        part = twin
+                        break
             folder += part + SEPARATOR
         return folder[:-1]
 

@@ -96,8 +96,10 @@ def labels_of(version: VersionEntry) -> Labels:
 
 def with_labels(version: VersionEntry, labels: Labels) -> VersionEntry:
     """Return a version that has these labels in place of its attributes; `UsageError` if they are too long."""
-    fields = (_TAG, *astuple(labels))
-    if len(encoded := msgspec.msgpack.encode(fields if labels.filing else fields[:-1])) > ATTRIBUTES_SIZE_MAX:
+    fields = [_TAG, *astuple(labels)]
+    if labels.filing is None:  # the last field: without it, the labels of S3 keep the bytes of their vectors
+        fields.pop()
+    if len(encoded := msgspec.msgpack.encode(fields)) > ATTRIBUTES_SIZE_MAX:
         raise UsageError(f"The metadata of {version.key} has more than {ATTRIBUTES_SIZE_MAX:,} bytes.")
     return describe(version, encoded)
 

@@ -6,13 +6,16 @@ Most write a draft, put the document aside or delete it, and move the draft into
 from __future__ import annotations
 
 import re
-from typing import Final
+from collections.abc import Hashable
+from typing import Final, TypeVar
 
-from capsa.core.files.names import SEPARATOR, folders_of
+from capsa.core.files.names import SEPARATOR
+
+T = TypeVar("T")
 
 FRESH_SECONDS: Final = 60
 """Within which the steps of one saving follow each other."""
-_DRAFTS_MAX: Final = 256
+_REMEMBERED_MAX: Final = 256
 _DRAFT: Final = re.compile(
     r"""
       \.(tmp|temp)([.-][\w.-]+)?$ | \.(new|part)$  # Word, LibreOffice, KeePass, and most others
@@ -31,32 +34,50 @@ def is_fresh(stored: float, now: float) -> bool:
 
 
 class Savings:
-    """The drafts that were written lately, and are still there."""
+    """The last files that were written and are still there, and the last that were deleted."""
 
     def __init__(self) -> None:
-        self._drafts: dict[str, float] = {}
+        self._written: dict[str, tuple[float, str]] = {}
+        self._deleted: dict[str, tuple[float, frozenset[Hashable]]] = {}
 
-    def note_written(self, key: str, now: float) -> None:
-        """Note that a file was stored."""
-        if _DRAFT.search(SEPARATOR + key):
-            self.note_gone(key)
-            self._drafts[key] = now
-            if len(self._drafts) > _DRAFTS_MAX:
-                del self._drafts[next(iter(self._drafts))]
+    def note_written(self, key: str, program: str, now: float) -> None:
+        """Note that a program stored a file."""
+        _remember(self._written, key, (now, program))
 
     def note_gone(self, key: str) -> None:
         """Note that a file was moved or deleted."""
-        self._drafts.pop(key, None)
+        self._written.pop(key, None)
+
+    def note_deleted(self, key: str, versions: frozenset[Hashable], now: float) -> None:
+        """Note the versions of a file that went into the bin."""
+        _remember(self._deleted, key, (now, versions))
+
+    def writer_of(self, key: str) -> str | None:
+        """Return the program that stored a file, if that is remembered."""
+        return self._written[key][1] if key in self._written else None
+
+    def take_deleted(self, key: str, now: float) -> frozenset[Hashable]:
+        """Return the versions that were deleted a moment ago, for the draft that takes their place."""
+        deleted, versions = self._deleted.pop(key, (now, frozenset()))
+        return versions if is_fresh(deleted, now) else frozenset()
 
     def makes_way(self, key: str, target: str | None, now: float) -> bool:
-        """Whether a file that is moved to `target`, or else deleted, is about to get a new version under its name."""
+        """Whether a file that is moved to `target`, or else deleted, is surely about to get a new version."""
         if _is_temporary(key):
             return False
-        folder = key.rpartition(SEPARATOR)[0]
-        drafts = (draft for draft, stored in self._drafts.items() if is_fresh(stored, now))
-        return (target is not None and _is_temporary(target)) or any(
-            folder in ["", *folders_of(draft)][-2 if ".sb-" in draft else -1 :] for draft in drafts
+        if target is not None:
+            return _is_temporary(target)
+        return any(
+            draft.startswith(key) and _DRAFT.match(draft, len(key)) and is_fresh(written, now)
+            for draft, (written, _) in self._written.items()
         )
+
+
+def _remember(last: dict[str, T], key: str, value: T) -> None:
+    last.pop(key, None)
+    last[key] = value
+    if len(last) > _REMEMBERED_MAX:
+        del last[next(iter(last))]
 
 
 def _is_temporary(key: str) -> bool:

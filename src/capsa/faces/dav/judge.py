@@ -18,7 +18,7 @@ from capsa.api.view.tree import Item
 from capsa.core.files.filenames import unspell
 from capsa.faces.dav.locks import Locks, lock_path
 from capsa.faces.dav.properties import DAV, LOCKS, Facts, Wanted
-from capsa.faces.dav.requests import Document, href_of, parse_time
+from capsa.faces.dav.requests import Document, href_of, parse_date, parse_time
 
 _TIMES: Final = (f"{DAV}getlastmodified", f"{DAV}lastmodified", "{urn:schemas-microsoft-com:}Win32LastModifiedTime")
 """Properties by which programs set the time of a file."""
@@ -56,6 +56,7 @@ class Judge(DAVProvider):  # type: ignore[misc]
         method, environ = "HEAD" if request.method == "GET" else request.method, self._environ
         passed = (*_PASSED[1:], "if-modified-since") if method == "HEAD" else _PASSED
         given = {name: request.headers[name] for name in passed if name in request.headers}
+        given = {name: text for name, text in given.items() if not name.endswith("-since") or parse_date(text)}
         environ |= {f"HTTP_{name.upper().replace('-', '_')}": value for name, value in given.items()}
         environ |= {"REQUEST_METHOD": method, "PATH_INFO": lock_path(key), "wsgi.input": io.BytesIO(document.data)}
         environ["CONTENT_LENGTH"] = str(len(document.data))

@@ -10,7 +10,7 @@ from wsgidav.lock_man.lock_manager import LockManager
 from wsgidav.lock_man.lock_storage import LockStorageDict
 
 LOCKS_MAX: Final = 1000
-"""For each key."""
+"""For each program."""
 SECONDS_MAX: Final = 3600
 """After which a lock ends unless it is refreshed: its program may have crashed."""
 _OWNER_SIZE_MAX: Final = 2048

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
-from contextlib import suppress
+from contextlib import asynccontextmanager, suppress
 from email.utils import formatdate
 from functools import partial
 from typing import Final
@@ -19,7 +19,7 @@ from capsa.api.view.door import Door
 from capsa.api.view.drive import DriveView, as_seen, properties_of
 from capsa.api.view.tree import Item
 from capsa.core.files.names import SEPARATOR
-from capsa.errors import SurpriseError
+from capsa.errors import ChangedError, NotFoundError, SurpriseError
 from capsa.faces.dav.judge import Judge
 from capsa.faces.dav.locks import Locks
 from capsa.faces.dav.properties import BEGIN, END, Facts, describe
@@ -195,8 +195,9 @@ async def delete(call: Call) -> Response:
     await call.drive.check_removal(call.key, as_folder=call.facts is None or call.facts.is_folder)
     judge, answer = await call.judged()
     judge.check_unlocked(call.key)
-    if call.share.scratch.files.pop(call.key, None) is None:
-        await call.drive.delete(call.item, call.expected)
+    if (stored := await call.drive.find(call.key) if call.is_scratch else call.item) is not None:
+        async with _unless_gone(call):
+            await call.drive.delete(stored, None if call.is_scratch else call.expected)
     _forget(call.share, call.key)
     return answer
 
@@ -217,7 +218,9 @@ async def carry(call: Call) -> Response:
         await drive.copy_empty(call.item, target, there)
     else:
         expected = as_seen(None) if headers.get("overwrite", "T").upper() == "F" else None
-        await drive.carry(call.item, target, there, move=move, expected=expected)
+        async with _unless_gone(call):
+            await drive.carry(call.item, target, there, move=move, expected=expected)
+        call.share.scratch.files.pop(target, None)
     if move:
         _forget(call.share, call.key)
     return Response(status_code=201 if found is None else 204)
@@ -257,6 +260,17 @@ METHODS: Final[dict[str, Callable[[Call], Awaitable[Response]]]] = {
     "LOCK": lock,
     "UNLOCK": unlock,
 }
+
+
+@asynccontextmanager
+async def _unless_gone(call: Call) -> AsyncIterator[None]:
+    """Answer 404 if another request was faster to remove its item; else a block is lost."""
+    try:
+        yield
+    except (NotFoundError, ChangedError):
+        if await call.drive.is_gone(call.key):
+            raise DavError(404, "This was moved or deleted meanwhile.") from None
+        raise
 
 
 def _forget(share: Share, key: str) -> None:

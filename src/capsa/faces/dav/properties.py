@@ -9,7 +9,6 @@ import re
 import time
 from collections.abc import Mapping, Sequence
 from email.utils import formatdate
-from functools import lru_cache
 from html import escape
 from typing import Final, Self
 
@@ -80,7 +79,6 @@ def _properties(facts: Facts, locks: str) -> Mapping[str, str]:
     return {**elements, LOCKS: locks or "<D:lockdiscovery/>", **properties_of(facts.item)}
 
 
-@lru_cache(256)
 def _empty(name: str) -> str:
     space, _, local = name[1:].rpartition("}") if name.startswith("{") else ("", "", name)
     return f"<D:{local}/>" if space == "DAV:" else f'<{local} xmlns="{escape(space)}"/>'

@@ -7,8 +7,9 @@ import io
 import re
 from base64 import b64encode
 from collections.abc import Collection
-from datetime import UTC
+from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
+from html import escape
 from typing import Final
 from urllib.parse import quote, unquote_to_bytes, urlsplit
 
@@ -25,8 +26,8 @@ from capsa.faces.http.routes.files import content_of
 XML_SIZE_MAX: Final = 64 * 1024
 ELEMENTS_MAX: Final = 1000
 DEPTH_MAX: Final = 32
-_NAME_LENGTH_MAX: Final = 500
-"""Of an element, with its namespace: a long one that is declared once would be repeated in each name of the answer."""
+_NAMES_LENGTH_MAX: Final = 16 * 1024
+"""Of all elements, with their namespaces: a listing repeats them for each file."""
 _UNIX_TIME: Final = re.compile(r"(-?[0-9]{1,12})(?:\.([0-9]{0,9})[0-9]*)?")
 
 
@@ -77,11 +78,16 @@ def parse_time(text: str) -> int | None:
     """Return the nanoseconds since 1970 that seconds or a date of HTTP stand for; None if it is neither."""
     if found := _UNIX_TIME.fullmatch(text.strip()):
         return nearest_mtime(int(found[1] + (found[2] or "").ljust(9, "0")))
+    return None if (date := parse_date(text)) is None else nearest_mtime(int(date.timestamp()) * 10**9)
+
+
+def parse_date(text: str) -> datetime | None:
+    """Return a date of HTTP; None if it is none."""
     try:
         date = parsedate_to_datetime(text)
     except (ValueError, OverflowError):
         return None
-    return nearest_mtime(int((date if date.tzinfo else date.replace(tzinfo=UTC)).timestamp()) * 10**9)
+    return date if date.tzinfo else date.replace(tzinfo=UTC)
 
 
 def mtime_of(request: Request) -> int | None:
@@ -111,12 +117,14 @@ async def read_document(request: Request, cut_off: CapsaError) -> Document:
 
 
 def _names_in(data: bytearray) -> frozenset[str]:
-    names, depth = list[str](), 0
+    names, count, length, depth = set[str](), 0, 0, 0
     try:
         for event, element in iterparse(io.BytesIO(data), ("start", "end"), forbid_dtd=True):
             depth += 1 if event == "start" else -1
-            names += [element.tag] if event == "start" else []
-            if depth > DEPTH_MAX or len(names) > ELEMENTS_MAX or len(element.tag) > _NAME_LENGTH_MAX:
+            if event == "start":
+                names.add(element.tag)
+                count, length = count + 1, length + len(escape(element.tag))
+            if depth > DEPTH_MAX or count > ELEMENTS_MAX or length > _NAMES_LENGTH_MAX:
                 raise DavError(413, "The XML of this request has too many elements, or their names are too long.")
     except (SyntaxError, ValueError, LookupError):  # the last for unknown encodings
         raise DavError(400, "The XML of this request is malformed, or has a DTD.") from None

@@ -7,7 +7,7 @@ import ctypes
 import errno
 import stat
 import threading
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sized
 from concurrent.futures import Future
 from itertools import count
 from typing import Any, Final, TypeVar
@@ -19,11 +19,10 @@ from capsa.api.mount.stats import Stat
 from capsa.api.mount.volume import Volume, may_change
 from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.errors import CapsaError
+from capsa.faces.mount.versions import Versions
 
 T = TypeVar("T")
 
-CACHED_SECONDS: Final = 1.0
-"""How long the kernel believes a status."""
 OPEN_MAX: Final = 4096
 _THREADS_KEPT_MAX: Final = 32
 _BLOCK_SIZE: Final = 512
@@ -36,7 +35,6 @@ _READDIRPLUS: Final = 0b11 << 13
 class _File(Struct):
     path: str
     file: OpenFile
-    status: Stat
 
 
 class _Folder(Struct):
@@ -69,8 +67,7 @@ class Operations:
         self._numbers = count(1)
         self._files: dict[int, _File] = {}
         self._folders: dict[int, _Folder] = {}
-        self._told: tuple[float, dict[str, Stat], dict[str, Stat]] = 0.0, {}, {}
-        """What the kernel may still believe of files that can change: since a time, and just before it."""
+        self._versions = Versions(self._loop.time)
         self._threads: set[int] = set()
         self._is_closed = False
         self.ready = asyncio.Event()
@@ -97,11 +94,10 @@ class Operations:
 
     def getattr(self, path: str, handle: Any = None) -> dict[str, int]:
         self._keep_thread()
-        opened = self._files.get(handle.fh) if handle is not None else None
-        found = opened.status if opened else self._status(path)
+        found = self._status(path)
+        if stat.S_ISREG(found.access.mode) and may_change(path):
+            found = self._versions.tell(path, found)
         access = found.access
-        if stat.S_ISREG(access.mode) and may_change(path):
-            self._note_told(path, found)
         return {
             "st_ino": found.inode,
             "st_mode": access.mode,
@@ -130,19 +126,16 @@ class Operations:
         return self._ask(path, self._volume.extended(path)) if self._status(path).access.is_extended else {}
 
     def _status(self, path: str) -> Stat:
-        found = self._volume.known(path) or self._ask(path, self._volume.stat(path))
-        # fstat(2) asks by the path, too: a file that was removed has a status for as long as it is open.
-        return _there(found or next((one.status for one in [*self._files.values()] if one.path == path), None))
-
-    def _note_told(self, path: str, status: Stat) -> None:
-        if (now := self._loop.time()) > self._told[0] + 2 * CACHED_SECONDS:
-            self._told = now, {}, self._told[1]
-        self._told[1][path] = status
+        if (opened := self._versions.opened(path)) is not None:  # fstat(2) asks by the path, too
+            return opened[1]
+        return self._volume.known(path) or _there(self._ask(path, self._volume.stat(path)))
 
     # --- folders
 
     def opendir(self, path: str) -> int:
-        return self._keep(self._folders, _Folder())
+        _check_room(self._folders)
+        self._folders[number := next(self._numbers)] = _Folder()
+        return number
 
     def readdir_with_offset(self, path: str, offset: int, handle: int) -> Iterator[tuple[str, dict[str, int], int]]:
         folder = self._folders[handle]
@@ -169,16 +162,13 @@ class Operations:
     # --- files
 
     def open(self, path: str, handle: Any) -> None:
-        file, status = _there(self._ask(path, self._volume.open(path)))
-        if may_change(path):
-            told = self._told[1].get(path) or self._told[2].get(path) or status
-            if (told.size, told.mtime_ns) != (status.size, status.mtime_ns):
-                self._note_told(path, status)
-                raise OSError(errno.ESTALE, "")  # the kernel asks for the status again, and then opens it
-            handle.direct_io = True  # the kernel's cache would mix the versions of a path
-        else:
-            handle.keep_cache = True
-        handle.fh = self._keep(self._files, _File(path, file, status))
+        found = self._versions.opened(path) or _there(self._ask(path, self._volume.open(path)))
+        _check_room(self._files)
+        # After ESTALE, the kernel asks for the status again, and then opens it.
+        self._files[number := next(self._numbers)] = _File(
+            path, _there(self._versions.hold(path, *found), errno.ESTALE)
+        )
+        handle.fh, handle.keep_cache = number, not may_change(path)
 
     def read(self, path: str, size: int, offset: int, handle: Any) -> bytes:
         file, spans = self._files[handle.fh].file, self._volume.spans
@@ -186,14 +176,10 @@ class Operations:
         return self._ask(path, spans.read(file, offset, size)) if found is None else found
 
     def release(self, path: str, handle: Any) -> None:
-        if (file := self._files.pop(handle.fh).file).window:
-            self._loop.call_soon_threadsafe(self._volume.spans.leave, file)
-
-    def _keep(self, handles: dict[int, T], opened: T) -> int:
-        if len(handles) >= OPEN_MAX:
-            raise OSError(errno.EMFILE, "")
-        handles[number := next(self._numbers)] = opened
-        return number
+        opened = self._files.pop(handle.fh)
+        self._versions.release(opened.path)
+        if opened.file.window:
+            self._loop.call_soon_threadsafe(self._volume.spans.leave, opened.file)
 
     # --- the way to the event loop
 
@@ -229,6 +215,11 @@ class Operations:
             self._complain(path, error)
         except Exception as error:  # noqa: BLE001 - the other files can still be read
             self._complain(path, CapsaError(f"Something went wrong inside capsa: {error!r}."))
+
+
+def _check_room(handles: Sized) -> None:
+    if len(handles) >= OPEN_MAX:
+        raise OSError(errno.EMFILE, "")
 
 
 def _there(found: T | None, otherwise: int = errno.ENOENT) -> T:

@@ -16,7 +16,8 @@ from typing import Any, Final
 
 from capsa.api.mount.volume import Volume
 from capsa.errors import CapsaError, RefusedError, UsageError
-from capsa.faces.mount.operations import CACHED_SECONDS, Operations
+from capsa.faces.mount.operations import Operations
+from capsa.faces.mount.versions import CACHED_SECONDS
 from capsa.installation import how_to_add
 from capsa.runtime import flat_task_group, wait_uncancelled
 

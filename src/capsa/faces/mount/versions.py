@@ -1,0 +1,58 @@
+"""Keep the kernel to one version of a file at a time: libfuse gives it one size and one cache for each path."""
+
+from __future__ import annotations
+
+import threading
+from collections import Counter
+from collections.abc import Callable
+from typing import Final
+
+from capsa.api.mount.spans import OpenFile
+from capsa.api.mount.stats import Stat
+
+CACHED_SECONDS: Final = 1.0
+"""How long the kernel believes a status."""
+
+
+class Versions:
+    """While a path is open, it stands for the version that was opened. Any thread may call this."""
+
+    def __init__(self, time: Callable[[], float]) -> None:
+        self._time = time
+        self._lock = threading.Lock()
+        self._open: dict[str, tuple[OpenFile, Stat]] = {}
+        self._handles = Counter[str]()
+        self._since = 0.0
+        self._told: dict[str, Stat] = {}
+        self._told_before: dict[str, Stat] = {}
+
+    def opened(self, path: str) -> tuple[OpenFile, Stat] | None:
+        """Return the version of a path that is open."""
+        return self._open.get(path)
+
+    def tell(self, path: str, status: Stat) -> Stat:
+        """Return the status that the kernel gets for a file that can change, and note that it believes this."""
+        with self._lock:
+            if (now := self._time()) > self._since + 2 * CACHED_SECONDS:
+                self._since, self._told, self._told_before = now, {}, self._told
+            self._told[path] = told = self._open[path][1] if path in self._open else status
+            return told
+
+    def hold(self, path: str, file: OpenFile, status: Stat) -> OpenFile | None:
+        """Return a new reader of this version, or of the open one; None if the kernel believes in another."""
+        with self._lock:
+            if path not in self._open:
+                told = self._told.pop(path, None) or self._told_before.get(path) or status
+                self._told[path] = status
+                if (told.size, told.mtime_ns) != (status.size, status.mtime_ns):
+                    return None
+            file, _ = self._open.setdefault(path, (file, status))
+            self._handles[path] += 1
+            return OpenFile(file.name, file.root)
+
+    def release(self, path: str) -> None:
+        """End one `hold`."""
+        with self._lock:
+            self._handles[path] -= 1
+            if not self._handles[path]:
+                del self._handles[path], self._open[path]
