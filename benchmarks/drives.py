@@ -163,17 +163,18 @@ def dav(bench: Bench) -> None:
             "capsa put": partial(bench.home.run, "put", source, "--as", f"put{number}"),
             "capsa get": partial(bench.home.run, "get", f"put{number}", "-o", target),
             "WebDAV PUT": curl('-T "$3"', f"dav{number}", source),
+            "WebDAV GET, not synced": curl('-o "$3"', f"dav{number}", target),
             "WebDAV GET": curl('-o "$3"; sync "$3"', f"dav{number}", target),
         }
         for way, do in ways.items():
             if way.lower().endswith("put"):
+                source.unlink(missing_ok=True)
                 ground.make_file(source, bench.options.size)
             owner.forget_peak()
             bench.measure(way, do, owner)
-            if way.lower().endswith("get"):
+            if "get" in way.lower():
                 ground.check_whole(source, target)
                 target.unlink()
-                source.unlink()
     bench.tell(bench.options.size)
 
 

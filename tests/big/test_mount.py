@@ -205,3 +205,13 @@ def test_it_ends_cleanly_also_after_a_crash_and_while_it_is_used(room, end):
         if end != "umount":
             with suppress(OSError):
                 os.close(held)
+
+
+def test_a_read_says_so_when_this_computers_node_was_stopped(room, nodes):
+    (room / "a").write_bytes(noise(MIB))
+    run_well(room / "ann", "put", str(room / "a"))
+    with mounted(room / "ann", room / "m") as mount:
+        run_well(room / "ann", "stop")
+        with pytest.raises(OSError, match="Input/output"):
+            (room / "m/now/a").read_bytes()
+        assert b"node does not answer" in mount.stderr.readline()

@@ -122,7 +122,7 @@ def prop(inner, space="x"):
         (413, iter([prop(" " * 70_000)])),
         (413, prop("<a/>" * 1001)),
         (413, prop("<a>" * 40 + "</a>" * 40)),
-        (413, prop("<x:a/>", "x" * 1000)),
+        (413, prop("<x:a/>", "x" * 20_000)),
         (400, b'<!DOCTYPE a [<!ENTITY b "c">]>' + prop("&b;")),
         (400, b'<?xml version="1.0" encoding="nonsense"?>' + prop("")),
         (400, prop("<a>")),

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import socket
 from contextlib import ExitStack
 
 import pytest
 
 import capsa
+from capsa.api.home.settings import HomeSettings, write_settings
+from capsa.faces.cli import main
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.dav.conftest import ALL, LOCK, Drive, patch, up
@@ -63,3 +66,12 @@ def test_locked_keys_are_a_refusal_with_its_reason_and_the_address_is_remembered
         assert "refused by WebDAV" in str(run(home, "doctor").last["checks"])
         run_well(home, "unlock", "--passphrase-file", str(file))
         drive(201, "PUT", "a", b"")
+
+
+def test_a_key_comes_with_addresses_for_other_devices_if_they_can_reach_the_node(tmp_path, capsys):
+    capsa.create_home(home := tmp_path / "ann", name="Ann", copies=0)
+    for name, host in (("near", "127.0.0.1"), ("far", "0.0.0.0")):
+        write_settings(home, HomeSettings(dav=f"https://{host}:4751"))
+        assert not main(["--home", str(home), "access", "add", name, "--folder", "a b"])
+        said = capsys.readouterr().out
+        assert (f"https://{socket.gethostname()}.local:4751/a%20b/ or https://" in said) is (name == "far")

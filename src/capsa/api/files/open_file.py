@@ -14,7 +14,7 @@ from capsa.core.files.pages import Root
 
 _FIRST_SIZE: Final = 1024 * 1024
 """Bytes that are fetched after a jump; each piece that follows is twice as long, up to the largest."""
-_LARGEST_SIZE: Final = 16 * 1024 * 1024
+_LARGEST_SIZE: Final = 8 * 1024 * 1024
 _IDLE_SECONDS: Final = 5.0
 """After which a file that is not read keeps nothing in memory: a film that was paused, or a line that is stuck."""
 

@@ -262,7 +262,7 @@ class Home(Struct, frozen=True):
                     raise
                 holder = _read_number(descriptor)
                 who = f"process {holder}" if holder else "another process"
-                hint = "Wait until it ends. 'capsa stop' ends a node."
+                hint = "Wait until it ends. 'capsa stop' ends a node; a mount ends by Ctrl-C, or when it is unmounted."
                 raise HomeInUseError(f"The home {self.root} is in use by {who}.", hint) from None
             check_access(self.root)
             _write_number(descriptor, os.getpid())

@@ -26,6 +26,7 @@ class Watchdog:
         self._waiting: dict[asyncio.Timeout, float] = {}
         self._some_wait = asyncio.Event()
         self._counts = 0, 0
+        self._has_node = True
         self._moved_at = self._gave_up_at = -inf
 
     @asynccontextmanager
@@ -43,6 +44,8 @@ class Watchdog:
                 finally:
                     del self._waiting[deadline]
         except TimeoutError:
+            if not self._has_node:
+                raise DeadlineError("This computer's node does not answer.", "Start it with 'capsa up'.") from None
             raise DeadlineError("No node that has this answers.", "'capsa status' says which are off.") from None
 
     async def run(self) -> None:
@@ -66,7 +69,9 @@ class Watchdog:
             async with asyncio.timeout(_LOOK_SECONDS):
                 lines, peers = await ask_transfers(link), await ask_peers(link)
         except (TimeoutError, CapsaError):
+            self._has_node = False
             return False
+        self._has_node = True
         before, online = self._counts, {one.node for one in peers if one.state == "alive"}
         self._counts = sum(line.fetched_size for line in lines), self._connection.catalog.pages.added
         return self._counts != before or any(line.under_way and line.node in online for line in lines)

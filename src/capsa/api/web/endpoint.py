@@ -56,7 +56,7 @@ def _listen(address: HttpAddress, port: int) -> tuple[socket.socket, str]:
         listener = socket.create_server(place[:2], family=family, backlog=128)
     except OSError as error:
         where = f"{address.host}:{port}"
-        raise RefusedError(f"The node cannot answer HTTP at {where}: {error.strerror}.", "Choose another.") from None
+        raise RefusedError(f"The node cannot answer at {where}: {error.strerror}.", "Choose another address.") from None
     listener.setblocking(False)
     return listener, address.url(listener.getsockname()[1])
 

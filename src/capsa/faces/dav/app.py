@@ -92,7 +92,9 @@ class DavApp:
         scheme, _, login = request.headers.get("authorization", "").partition(" ")
         key = find_key(self._share.door, "basic", login.strip()) if scheme.lower() == "basic" else None
         if key is None:
-            raise DavError(401, "Log in with the id and the secret of a key.", "'capsa access add' makes one.")
+            raise DavError(
+                401, "Log in with a key's id, not its name, and its secret.", "'capsa access add' makes one."
+            )
         if (method := METHODS.get(request.method)) is None:
             raise DavError(405, "WebDAV has no such method.")
         return await method(await Call(request, await self._share.door.drive(key), self._share).looked_up())

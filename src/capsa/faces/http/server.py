@@ -10,10 +10,12 @@ from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from importlib.util import find_spec
 from pathlib import Path
 from typing import ClassVar, Final, Self, TypeAlias
+from urllib.parse import urlsplit
 
 from msgspec import Struct
 
 from capsa.api.home.addresses import HttpAddress, parse_http
+from capsa.api.home.node_factory import own_hosts
 from capsa.api.home.settings import HomeSettings, settings_or_defaults
 from capsa.api.runtime import SystemClock
 from capsa.api.web.endpoint import listen_for_http, save_address, saved_address
@@ -91,11 +93,15 @@ class HttpServer:
 
 
 class Endpoint(Struct, frozen=True):
-    """Where a home answers at a door, or would; `certificate` is a file to trust if the home made its own."""
+    """Where a home answers at a door, or would; `certificate` is a file to trust if the home made its own.
+
+    `outside` are the addresses for other devices, if it encrypts and listens on all of this computer's.
+    """
 
     url: str
     is_on: bool
     certificate: Path | None = None
+    outside: tuple[str, ...] = ()
 
 
 class DoorServer(HttpServer):
@@ -126,7 +132,9 @@ class DoorServer(HttpServer):
             return Endpoint(url, is_on=True)
         from capsa.api.web.certificates import public_certificate  # here, since few nodes need one
 
-        return Endpoint(url, True, public_certificate(root, SystemClock()))
+        hosts = (f"{socket.gethostname()}.local", own_hosts()[0]) if address.host in ("0.0.0.0", "::") else ()
+        outside = tuple(HttpAddress(host, tls=True).url(urlsplit(url).port or cls.port) for host in hosts)
+        return Endpoint(url, True, public_certificate(root, SystemClock()), outside)
 
     @classmethod
     def _address(cls, settings: HomeSettings) -> HttpAddress | None:

@@ -38,7 +38,8 @@ def load_fuse() -> Any:
     except (OSError, AttributeError):  # the latter for a library that is too old
         raise UsageError("A mount needs FUSE, which this computer lacks.", _INSTALL) from None
     if sys.platform == "linux" and not os.access(DEVICE, os.R_OK | os.W_OK):
-        hint = "Run 'modprobe fuse' as root; a container needs --device /dev/fuse."
+        remedy = f"'chmod 666 {DEVICE}', as most systems have it" if DEVICE.exists() else "'modprobe fuse'"
+        hint = f"As root, run {remedy}. A container needs --device {DEVICE}."
         raise UsageError(f"A mount needs {DEVICE}, which this user cannot open.", hint)
     if sys.platform == "linux" and os.geteuid() and not any(map(shutil.which, ("fusermount3", "fusermount"))):
         raise UsageError("A mount needs the program fusermount3, which this computer lacks.", _INSTALL)

@@ -97,6 +97,9 @@ POINTERS: Final = {
     "delete": "'capsa forget' forgets snapshots, and 'capsa rm' removes files",
     "stats": "'capsa du' shows how much is stored",
     "dump": "'capsa get KEY -o -' writes a file to stdout",
+    "umount": "a mount ends by Ctrl-C, or by 'fusermount3 -u DIR'",
+    "unmount": "a mount ends by Ctrl-C, or by 'fusermount3 -u DIR'",
+    "webdav": "'capsa up --dav 127.0.0.1:4751' answers WebDAV",
 }
 """What users of restic and Borg type, and where that is here."""
 OPTION_POINTERS: Final = {

@@ -96,7 +96,9 @@ def _show_new(home: Home, key: AccessKey, screen: Screen) -> None:
     screen.result(f"id      {key.id}")
     screen.result(f"secret  {key.secret}")
     if drive is not None:
-        screen.say(f"WebDAV is at {drive}; the id is the user's name, and the secret the password.")
+        screen.say(f"WebDAV is at {drive}. Log in with the user name {key.id}, and the secret as password.")
+        if dav.outside:
+            screen.say(f"Other devices find it at {' or '.join(drive.replace(dav.url, url) for url in dav.outside)}.")
         if dav.certificate:
             screen.say(f"Other devices must trust the certificate {dav.certificate}.")
         if Right.DELETE not in key.rights and Right.ADD in key.rights:

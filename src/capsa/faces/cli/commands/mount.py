@@ -37,7 +37,7 @@ _REMEMBERED: Final = 16
 
 
 def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument("folder", metavar="DIR", help="an empty folder, or a new one")
+    parser.add_argument("folder", metavar="DIR", help="an empty folder, or a new name in one that exists")
     add_keys(parser)
 
 
@@ -51,7 +51,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     def complain(path: str, error: CapsaError) -> None:
         if path not in said:
             said.append(path)
-            screen.complain(error, path_as_text(path[1:]))
+            screen.complain(error, f"{path_as_text(path[1:])}:")
 
     def ready() -> None:
         screen.document({"event": "ready", "folder": path_as_text(folder), "pid": os.getpid()})
