@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
+import sys
 import warnings
 from contextlib import closing
 
@@ -12,6 +14,7 @@ import pytest
 import capsa
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
+from capsa.api.web.endpoint import saved_address
 from capsa.core.catalog.chains import new_chain
 from capsa.core.control.members import PublishStatements, StatementsPublished
 from capsa.core.ids import format_id
@@ -19,6 +22,7 @@ from capsa.errors import IncompleteError, IncompleteWarning
 from capsa.faces.cli.demo.processes import NodeProcess
 from tests.faces.cli.inprocess import run, run_well
 from tests.faces.cli.networks import until_alive
+from tests.faces.dav.conftest import Drive
 from tests.faces.http.conftest import Site
 
 pytestmark = pytest.mark.big
@@ -34,7 +38,7 @@ def desktop(tmp_path_factory):
     for name in ("thesis", "draft"):
         (folder / "docs" / name).write_text(name)
     options = ("--listen", "tcp://127.0.0.1:0", "--http", "127.0.0.1:0", "--capacity", "0")
-    with NodeProcess.started(home, *options) as node:
+    with NodeProcess.started(home, *options, "--dav", "127.0.0.1:0") as node:
         until_alive(home, 1)
         assert run(home, "put", "-r", str(folder / "docs")).code == 4
         assert run(home, "snapshot", "docs", "--name", "first").code in (0, 4)
@@ -82,6 +86,26 @@ def test_files_are_fetched(desktop, tmp_path):
     assert run(desktop.home, "get", "docs/thesis", "-o", str(tmp_path / "one")).code == 6
     assert run(desktop.home, "get", "-r", "docs", "-o", str(tmp_path / "all")).code == 6
     assert [path.read_text() for path in tmp_path.rglob("*") if path.is_file()] == ["thesis", "thesis"]
+
+
+def test_a_mount_shows_what_it_can_and_says_so_while_it_runs(desktop, tmp_path):
+    words = [sys.executable, "-m", "capsa", "--home", desktop.home, "--json", "mount", tmp_path]
+    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as mount:
+        try:
+            assert '"ready"' in mount.stdout.readline()
+            assert {"early", "note"} & {one.name for one in (tmp_path / "now").iterdir()} == {"early"}
+            assert (tmp_path / "now/docs/thesis").read_text() == "thesis"
+        finally:
+            mount.terminate()
+        said = mount.communicate()[1]
+    assert said.count("Files may be missing or out of date: the newest list of files from laptop") == 1
+    assert mount.returncode == 6
+
+
+def test_webdav_gives_files_but_no_listing_and_no_404(desktop):
+    drive = Drive(desktop.home, saved_address(desktop.home, "dav"), "--all-folders")
+    assert drive.ask("PROPFIND", "/docs/", depth="1").status == drive.ask("GET", "/note").status == 503
+    assert drive.ask("GET", "/docs/thesis").body == b"thesis"
 
 
 def test_put_works_but_mirrors_nothing(desktop, tmp_path):

@@ -26,11 +26,12 @@ from capsa.client.catalog.current import CurrentContents
 from capsa.client.puts.metadata import RootReader
 from capsa.client.snapshots.lookup import read_snapshots
 from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.gaps import incomplete
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import DEFAULT_SHAPE, INLINE_SIZE_MAX, Kind, Root
 from capsa.core.snapshots.folder_names import LATEST
-from capsa.errors import CapsaError
+from capsa.errors import CapsaError, IncompleteError
 from capsa.runtime import flat_task_group
 
 NOW: Final = "now"
@@ -89,6 +90,7 @@ class Volume:
         self._turn = asyncio.Lock()
         self._names: dict[str, str] = {}
         self._fresh_until = self._time() + FRESH_SECONDS
+        self._gap_mark = 0
         self._show(contents)
 
     def _show(self, contents: CurrentContents) -> None:
@@ -100,6 +102,11 @@ class Volume:
         """Folders that listings have named: their own need not look for them."""
         self._walk = Walk(self._list)
         self._doubted_at = inf
+
+    def incompleteness(self) -> IncompleteError | None:
+        """Return why files or snapshots may be missing now: another computer's list of files cannot be read."""
+        gaps = self._connection.link.gaps.since(self._gap_mark)
+        return incomplete(gaps, "Files may be missing or out of date") if gaps else None
 
     def known(self, path: str) -> Stat | None:
         """Return the status of a path if it is at hand. Any thread may call this."""
@@ -183,6 +190,7 @@ class Volume:
             return
         async with self._turn:
             if self._time() >= self._fresh_until:
+                self._gap_mark = self._connection.link.gaps.mark
                 contents = await self._connection.contents()
                 is_same = contents.roots == self._contents.roots and self._pages is self._connection.catalog.pages
                 if not is_same or self._time() >= self._doubted_at + _DOUBT_SECONDS:

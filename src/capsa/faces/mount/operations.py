@@ -16,7 +16,7 @@ from msgspec import Struct, field
 
 from capsa.api.mount.spans import OpenFile
 from capsa.api.mount.stats import Stat
-from capsa.api.mount.volume import Volume, may_change
+from capsa.api.mount.volume import NOW, Volume, may_change
 from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.errors import CapsaError
 from capsa.faces.mount.versions import Versions
@@ -46,7 +46,10 @@ class _Folder(Struct):
 
 
 class Operations:
-    """The methods that mfusepy calls. They raise `OSError`: `EIO` where reading fails, and `complain` gets why."""
+    """The methods that mfusepy calls. They raise `OSError`: `EIO` where reading fails, and `complain` gets why.
+
+    It also gets why listings may lack files.
+    """
 
     use_ns = True
 
@@ -210,7 +213,10 @@ class Operations:
     async def _do(self, path: str, work: Coroutine[None, None, T], answer: Future[T]) -> None:
         try:
             async with self._volume.watchdog.watching():
-                answer.set_result(await work)
+                found = await work
+            if (gaps := self._volume.incompleteness()) is not None:  # an error would keep the owner from the rest
+                self._complain(f"/{NOW}", gaps)
+            answer.set_result(found)
         except CapsaError as error:
             self._complain(path, error)
         except Exception as error:  # noqa: BLE001 - the other files can still be read

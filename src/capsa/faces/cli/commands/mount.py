@@ -46,11 +46,11 @@ async def main(options: Namespace, screen: Screen) -> None:
     if not options.folder:
         raise UsageError("The name of the folder is empty.", "Name one, such as ~/capsa.")
     home, fuse = Home.open(home_root(options)), load_fuse()
-    said: deque[str] = deque(maxlen=_REMEMBERED)
+    said: deque[tuple[str, str]] = deque(maxlen=_REMEMBERED)
 
     def complain(path: str, error: CapsaError) -> None:
-        if path not in said:
-            said.append(path)
+        if (path, error.message) not in said:
+            said.append((path, error.message))
             screen.complain(error, f"{path_as_text(path[1:])}:")
 
     def ready() -> None:
