@@ -17,7 +17,7 @@ from capsa.api.mount.watchdog import STALL_SECONDS
 from capsa.api.view.drive import DriveView
 from capsa.api.view.objects import ObjectView
 from capsa.client.link import HomeLink
-from capsa.core.files.saving import FRESH_SECONDS, Savings
+from capsa.core.files.safe_saves import FRESH_SECONDS, SafeSaves
 from capsa.errors import CapsaError, DeadlineError, IntegrityError
 from capsa.runtime import loop_time
 from capsa.testing.world.inspection import forget_block, lose_disk
@@ -153,10 +153,10 @@ class Editor:
     """Uses the drive of a program."""
 
     def __init__(self, program):
-        self._program, self._savings = program, Savings()
+        self._program, self._saves = program, SafeSaves()
 
     async def _drive(self):
-        return DriveView(await self._program.view(), self._savings)
+        return DriveView(await self._program.view(), self._saves)
 
     async def put(self, key, data):
         await (await self._drive()).write(key, pieces_of(data))
@@ -189,7 +189,7 @@ def test_an_empty_version_goes_only_if_the_next_upload_begins_within_a_minute(tm
         await Editor(program).put("b/k", b"")
         view = await program.view()
         with mock.patch.object(ObjectView, "now", view.now + later):
-            drive = DriveView(view, Savings())
+            drive = DriveView(view, SafeSaves())
         await drive.write("b/k", slowly())
         assert await program.history("b/k") == [b"content", *[b""] * stays]
 

@@ -1,4 +1,4 @@
-"""What stat(2) and getxattr(2) tell of a stored file on this computer."""
+"""Translate a stored file into the answers of stat(2) and getxattr(2) on this computer."""
 
 from __future__ import annotations
 

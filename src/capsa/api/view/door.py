@@ -22,7 +22,7 @@ from capsa.client.batches import SharedAnswer
 from capsa.client.writes.intake import IntakeRoom
 from capsa.core.access import AccessKey
 from capsa.core.files.pages import DEFAULT_SHAPE
-from capsa.core.files.saving import Savings
+from capsa.core.files.safe_saves import SafeSaves
 
 _UNATTENDED_SECONDS: Final = 300.0
 """How long keys from a file or the keychain are used, before it is looked whether that still opens them."""
@@ -38,7 +38,7 @@ class Door(AsyncClient):
         self.uploads = Uploads(self._root)
         self._backed_up = BackedUpFolders(self._root)
         self._room = IntakeRoom(DEFAULT_SHAPE)
-        self._savings = Savings()
+        self._saves = SafeSaves()
         self._look = SharedAnswer(self._look_now)
 
     async def __aenter__(self) -> Self:
@@ -56,7 +56,7 @@ class Door(AsyncClient):
 
     async def drive(self, key: AccessKey) -> DriveView:
         """Return them as a drive has them; raises as `objects`."""
-        return DriveView(await self.objects(key), self._savings)
+        return DriveView(await self.objects(key), self._saves)
 
     def _guard(self, key: AccessKey) -> Guard:
         key.check_valid(self.clock.now())

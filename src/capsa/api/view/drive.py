@@ -1,6 +1,6 @@
 """Files as a drive has them: in folders that are made and stay, with times and properties, and saved in several steps.
 
-A change succeeds only once another node has it, as for `objects`. Links are left out.
+A write, copy or move succeeds only once another node has it, as for `objects`. Links are left out.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from capsa.core.catalog.moves import Route
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind, nearest_mtime
-from capsa.core.files.saving import Savings, is_fresh
+from capsa.core.files.safe_saves import SafeSaves, is_fresh
 from capsa.errors import CapsaError, ChangedError, SurpriseError
 
 LISTED_MAX: Final = 250
@@ -55,10 +55,10 @@ def as_seen(item: Item | None) -> Expected:
 class DriveView:
     """What one request of a program sees, and may change. Its methods raise `DeniedError`."""
 
-    def __init__(self, view: ObjectView, savings: Savings) -> None:
+    def __init__(self, view: ObjectView, saves: SafeSaves) -> None:
         self._view = view
         self.guard = view.guard
-        self._savings = savings
+        self._saves = saves
         self.began = view.now
 
     @property
@@ -80,7 +80,7 @@ class DriveView:
         return None if found is None or found.kind is Kind.LINK else found
 
     async def is_gone(self, key: str) -> bool:
-        """Whether a key has nothing any more, after all changes so far."""
+        """Whether a key holds nothing in the newest catalog."""
         await self._view.refresh()
         return await self.find(key) is None
 
@@ -149,7 +149,7 @@ class DriveView:
             return Edit((now.current,), unlisted=True) if now.current and self._is_placeholder(now.current) else Edit()
 
         changed = await view.submit(Change(key, decide, arrival, expected is not None, needs_holder=True))
-        self._savings.note_written(key, self.guard.key.id, view.now)
+        self._saves.note_written(key, self.guard.key.id, view.now)
         assert changed.version is not None
         return changed.version
 
@@ -170,7 +170,7 @@ class DriveView:
             await self._add_folder(item.key, mtime_ns, properties)
             return
         labels, before = labels_of(version), await view.sight.contents.look_up(item.key)
-        is_own = Right.DELETE in self.guard.key.rights or self._savings.writer_of(item.key) == self.guard.key.id
+        is_own = Right.DELETE in self.guard.key.rights or self._saves.writer_of(item.key) == self.guard.key.id
         renews = version if is_own and self._is_fresh(version) else None
         stored = labels.filing.stored if renews and labels.filing else None
         self._label(Arrival(version), labels, properties)  # refuse too many before anything is claimed
@@ -227,7 +227,7 @@ class DriveView:
     ) -> None:
         """Copy or move an item to a key. What is `there` is deleted, unless both are files: it gets a version."""
         sight, is_folder = self._view.sight, source.kind is Kind.FOLDER
-        makes_way = move and not is_folder and self._savings.makes_way(source.key, target, self.began)
+        makes_way = move and not is_folder and self._saves.makes_way(source.key, target, self.began)
         replaces = there is not None and Kind.FOLDER in (source.kind, there.kind)
         await self._check_carry(source, target, move=move, thoroughly=makes_way or replaces)
         if there is not None and replaces:
@@ -275,7 +275,7 @@ class DriveView:
 
     async def _take_back(self, draft: Item, key: str) -> bool:
         """Restore the history of a file that was deleted a moment ago for this draft; return whether there was one."""
-        sight, dots = self._view.sight, self._savings.take_deleted(key, self.began)
+        sight, dots = self._view.sight, self._saves.take_deleted(key, self.began)
         if not dots or draft.version is None or draft.kind is not Kind.FILE or not self._is_fresh(draft.version):
             return False
         removed = [one.version for one in removed_of(await sight.contents.look_up(key), sight.contents)]
@@ -304,11 +304,11 @@ class DriveView:
 
     async def delete(self, item: Item, expected: Expected | None) -> None:
         """Remove an item into the bin. It is only hidden if the program may not delete, or is saving a new version."""
-        makes_way = item.kind is Kind.FILE and self._savings.makes_way(item.key, None, self.began)
+        makes_way = item.kind is Kind.FILE and self._saves.makes_way(item.key, None, self.began)
         versions = (await self._view.sight.contents.look_up(item.key)).versions
         await self._remove(item, expected, only_hide=makes_way)
         if item.kind is Kind.FILE and not makes_way:
-            self._savings.note_deleted(item.key, frozenset(one.dot for one in versions), self.began)
+            self._saves.note_deleted(item.key, frozenset(one.dot for one in versions), self.began)
         await self._left(item.key)
 
     async def _remove(self, item: Item, expected: Expected | None, *, only_hide: bool) -> None:
@@ -330,7 +330,7 @@ class DriveView:
 
     async def _left(self, key: str) -> None:
         """Let a folder that only its files had made outlast the last of them."""
-        self._savings.note_gone(key)
+        self._saves.note_gone(key)
         with suppress(CapsaError):  # what was asked for is done
             await self._view.refresh()
             if await self.find(folder := key.rpartition(SEPARATOR)[0]) is None:

@@ -1,4 +1,4 @@
-"""The ASGI application: find the key of a request and its method, and tell of errors by their status."""
+"""The ASGI application: find the key of a request and its method, and report errors by their status."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ class DavApp:
             response.headers["connection"] = "close"  # its body may never come: the next request would be taken for it
         try:
             await response(scope, receive, send)
-        except CapsaError as error:  # only the end of the line can tell of it
+        except CapsaError as error:  # the status was sent: only a closed connection shows it
             _log.warning("an answer was cut off: %s", error.message)
 
     async def _answer(self, request: Request) -> Response:

@@ -18,7 +18,8 @@ from capsa.api.view.tree import Item
 from capsa.core.files.filenames import unspell
 from capsa.faces.dav.locks import Locks, lock_path
 from capsa.faces.dav.properties import DAV, LOCKS, Facts, Wanted
-from capsa.faces.dav.requests import Document, href_of, parse_date, parse_time
+from capsa.faces.dav.requests import Document, href_of, parse_time
+from capsa.faces.http.conditions import parse_date
 
 _TIMES: Final = (f"{DAV}getlastmodified", f"{DAV}lastmodified", "{urn:schemas-microsoft-com:}Win32LastModifiedTime")
 """Properties by which programs set the time of a file."""
@@ -87,7 +88,7 @@ class Judge(DAVProvider):  # type: ignore[misc]
         )
 
     def writing(self, key: str) -> Any:
-        """Return a context in which nobody else can lock a key."""
+        """Return a context in which no other program can lock a key."""
         tokens, principal = self._environ["wsgidav.ifLockTokenList"], self._environ["wsgidav.user_name"]
         return self.lock_manager.write_transaction(url=lock_path(key), token_list=tokens, principal=principal)
 

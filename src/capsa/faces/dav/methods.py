@@ -34,11 +34,8 @@ from capsa.faces.dav.requests import (
     read_document,
 )
 from capsa.faces.dav.scratch import FILE_SIZE_MAX, Scratch, is_scratch
-from capsa.faces.http.routes.files import content_headers, content_of, send_content
-
-_CONDITIONS: Final = ("if-match", "if-none-match", "if-unmodified-since")
-_LARGE: Final = 1024 * 1024
-"""Bytes of a file that is not sent in vain to a disk that is full."""
+from capsa.faces.http.routes.files import LARGE_SIZE, content_headers, content_of, send_content
+from capsa.faces.http.strictness import CONDITIONS
 
 
 class Share(Struct, frozen=True):
@@ -101,7 +98,7 @@ class Call:
     def expected(self) -> Callable[[str | None], bool] | None:
         """Return the check that its file is still the one for which its conditions held, if it has any."""
         headers = self.request.headers
-        insists = any(name in headers for name in _CONDITIONS) or "[" in headers.get("if", "")
+        insists = any(name in headers for name in CONDITIONS) or "[" in headers.get("if", "")
         if not insists or (self.facts and self.facts.is_folder):
             return None
         return as_seen(None if self.facts is None else self.facts.item)
@@ -172,7 +169,7 @@ async def put(call: Call) -> Response:
             data += piece if len(data) <= FILE_SIZE_MAX else b""
         call.share.scratch.keep(call.key, bytes(data) if len(data) <= FILE_SIZE_MAX else b"")
         return answer
-    if (promise.length or 0) >= _LARGE:
+    if (promise.length or 0) >= LARGE_SIZE:
         await call.share.door.check_room(promise.length or 0)
     with judge.writing(call.key):
         version = await call.drive.write(

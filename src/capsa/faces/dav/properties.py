@@ -1,4 +1,4 @@
-"""What is told of a file or a folder, and its XML.
+"""The properties of a file or a folder, and their XML.
 
 WsgiDAV would build the whole answer to a `PROPFIND` in memory, some kilobytes for each file.
 """

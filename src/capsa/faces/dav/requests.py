@@ -7,8 +7,6 @@ import io
 import re
 from base64 import b64encode
 from collections.abc import Collection
-from datetime import UTC, datetime
-from email.utils import parsedate_to_datetime
 from html import escape
 from typing import Final
 from urllib.parse import quote, unquote_to_bytes, urlsplit
@@ -21,6 +19,7 @@ from capsa.core.files.names import KEY_SIZE_MAX
 from capsa.core.files.pages import nearest_mtime
 from capsa.core.ids import Buffer
 from capsa.errors import CapsaError
+from capsa.faces.http.conditions import parse_date
 from capsa.faces.http.routes.files import content_of
 
 XML_SIZE_MAX: Final = 64 * 1024
@@ -79,15 +78,6 @@ def parse_time(text: str) -> int | None:
     if found := _UNIX_TIME.fullmatch(text.strip()):
         return nearest_mtime(int(found[1] + (found[2] or "").ljust(9, "0")))
     return None if (date := parse_date(text)) is None else nearest_mtime(int(date.timestamp()) * 10**9)
-
-
-def parse_date(text: str) -> datetime | None:
-    """Return a date of HTTP; None if it is none."""
-    try:
-        date = parsedate_to_datetime(text)
-    except (ValueError, OverflowError):
-        return None
-    return date if date.tzinfo else date.replace(tzinfo=UTC)
 
 
 def mtime_of(request: Request) -> int | None:

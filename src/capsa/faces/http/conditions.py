@@ -83,14 +83,19 @@ def _tags(request: Request, header: str) -> frozenset[str]:
     return tags
 
 
-def _date(request: Request, header: str) -> datetime | None:
-    """Return the date in a header; None unless there is exactly one."""
+def parse_date(text: str | None) -> datetime | None:
+    """Return a date of HTTP; None if it is none."""
     try:
-        [text] = request.headers.getlist(header)
-        date = parsedate_to_datetime(text)
+        date = parsedate_to_datetime(text or "")
     except (ValueError, OverflowError):
         return None
     return date if date.tzinfo is not None else date.replace(tzinfo=UTC)
+
+
+def _date(request: Request, header: str) -> datetime | None:
+    """Return the date in a header; None unless there is exactly one."""
+    given = request.headers.getlist(header)
+    return parse_date(given[0]) if len(given) == 1 else None
 
 
 def _is_later(file: File, date: datetime) -> bool:

@@ -30,7 +30,7 @@ _THREADS: Final = 10
 def load_fuse() -> Any:
     """Return mfusepy; raise a `UsageError` that says what to install."""
     if sys.platform == "linux" and find_library("fuse3"):
-        os.environ.setdefault("FUSE_LIBRARY_NAME", "fuse3")  # it would take libfuse 2, which is no longer kept
+        os.environ.setdefault("FUSE_LIBRARY_NAME", "fuse3")  # it would take libfuse 2, which is unmaintained
     try:
         fuse = import_module("mfusepy")
     except ImportError:

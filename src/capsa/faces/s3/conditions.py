@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import UTC
-from email.utils import parsedate_to_datetime
 
 from capsa.api.view.objects import Condition
 from capsa.core.catalog.entries import VersionEntry
+from capsa.faces.http import conditions
 from capsa.faces.s3.errors import S3Error
 from capsa.faces.s3.messages import parse_number
 from capsa.faces.s3.metadata import etag_of, modified_at
@@ -58,13 +57,7 @@ def delete_condition(etag: str | None, modified: float | None, size: str | None)
 
 def parse_date(text: str | None) -> float | None:
     """Return the Unix time in a header; None if it has none."""
-    if text is None:
-        return None
-    try:
-        date = parsedate_to_datetime(text)
-    except (ValueError, OverflowError):
-        return None
-    return (date if date.tzinfo else date.replace(tzinfo=UTC)).timestamp()
+    return None if (date := conditions.parse_date(text)) is None else date.timestamp()
 
 
 def _names(header: str, version: VersionEntry) -> bool:

@@ -27,7 +27,7 @@ from capsa.faces.http.problems import problem
 from capsa.faces.http.strictness import CONDITIONS
 
 _PIECE: Final = 256 * 1024
-_LARGE: Final = 1024 * 1024
+LARGE_SIZE: Final = 1024 * 1024
 """Bytes of a file that is not sent in vain to a disk that is full. Curl waits from here on to be told to send."""
 _LOOK: Final = 4096
 """Bytes of a text that tell its encoding."""
@@ -169,7 +169,7 @@ async def put_file(call: Call, query: Keep) -> Response:
         raise UsageError("A file cannot be stored in parts like this.", "Send all of it, or see /api/v1/uploads.")
     await call.files.check_write(call.key, query.options)
     expected = await check_conditions(call, call.key, conditions_of(call.request))  # before the file is sent
-    if (size := int(call.request.headers.get("content-length", 0))) >= _LARGE:
+    if (size := int(call.request.headers.get("content-length", 0))) >= LARGE_SIZE:
         await call.client.check_room(size)
     cut_off = ChangedError("The upload was cut off, and nothing was stored.", "Send the file again.")
     pieces = content_of(call.request, cut_off)

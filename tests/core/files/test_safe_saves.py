@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.files.saving import FRESH_SECONDS, Savings
+from capsa.core.files.safe_saves import FRESH_SECONDS, SafeSaves
 
 
 @pytest.mark.parametrize(
@@ -17,7 +17,7 @@ from capsa.core.files.saving import FRESH_SECONDS, Savings
     ],
 )
 def test_a_move_to_a_temporary_name_makes_way(target, makes_way):
-    assert Savings().makes_way("d/a.txt", target, 0) is makes_way
+    assert SafeSaves().makes_way("d/a.txt", target, 0) is makes_way
 
 
 @pytest.mark.parametrize(
@@ -36,16 +36,16 @@ def test_a_move_to_a_temporary_name_makes_way(target, makes_way):
     ],
 )
 def test_a_deleted_file_makes_way_while_its_own_new_draft_lies_beside_it(draft, key, makes_way):
-    (savings := Savings()).note_written(draft, "word", 100)
-    assert [savings.makes_way(key, target, 101) for target in (None, "d/any")] == [makes_way, False]
-    assert not savings.makes_way(key, None, 101 + FRESH_SECONDS)
-    savings.note_gone(draft)
-    assert not savings.makes_way(key, None, 101)
+    (saves := SafeSaves()).note_written(draft, "word", 100)
+    assert [saves.makes_way(key, target, 101) for target in (None, "d/any")] == [makes_way, False]
+    assert not saves.makes_way(key, None, 101 + FRESH_SECONDS)
+    saves.note_gone(draft)
+    assert not saves.makes_way(key, None, 101)
 
 
 def test_what_was_deleted_is_taken_back_once_and_only_within_a_minute():
-    savings = Savings()
+    saves = SafeSaves()
     for key in "ab":
-        savings.note_deleted(key, frozenset({1, 2}), 100)
-    assert [savings.take_deleted("a", 101) for _ in range(2)] == [{1, 2}, set()]
-    assert not savings.take_deleted("b", 101 + FRESH_SECONDS)
+        saves.note_deleted(key, frozenset({1, 2}), 100)
+    assert [saves.take_deleted("a", 101) for _ in range(2)] == [{1, 2}, set()]
+    assert not saves.take_deleted("b", 101 + FRESH_SECONDS)

@@ -1,4 +1,4 @@
-"""Recognise programs that save a document by way of other names, so that its history stays with its own.
+"""Recognise a safe save, which writes a document by way of other names, so that its history stays with its name.
 
 Most write a draft, put the document aside or delete it, and move the draft into its place. Some put it aside first.
 """
@@ -33,7 +33,7 @@ def is_fresh(stored: float, now: float) -> bool:
     return abs(now - stored) <= FRESH_SECONDS
 
 
-class Savings:
+class SafeSaves:
     """The last files that were written and are still there, and the last that were deleted."""
 
     def __init__(self) -> None:
