@@ -2,7 +2,8 @@
 
 http.address   where the node answers, or did so last; empty or absent if it answers nowhere
 s3.address     the same for S3, and dav.address for WebDAV
-http.token     a secret that allows all that the owner can do through HTTP
+http.token     a secret that allows all that the owner can do through HTTP, except on this computer's own folders
+http.local     a secret by which `capsa web` shows that it runs on this computer; it is never printed
 """
 
 from __future__ import annotations
@@ -20,12 +21,17 @@ from capsa.api.home.addresses import HTTP_PORT, HttpAddress
 from capsa.api.home.folder import Home
 from capsa.api.home.running_node import START_SECONDS, has_node
 from capsa.api.runtime import SystemEntropy
-from capsa.errors import RefusedError, UnreachableError, from_os_error
+from capsa.errors import CapsaError, RefusedError, UnreachableError, from_os_error
 from capsa.runtime import Entropy
 from capsa.stores.ownership import write_file
 
 _TOKEN_FILE: Final = "http.token"
+_LOCAL_FILE: Final = "http.local"
 _TOKEN_SIZE: Final = 32
+LOCAL_HEADER: Final = "Capsa-Local"
+"""Carries the local secret."""
+LOCAL_MARK: Final = "local"
+"""How the codes of `capsa web` begin."""
 
 
 def listen_for_http(root: Path, address: HttpAddress | None) -> tuple[socket.socket, str]:
@@ -93,7 +99,17 @@ async def find_address(root: Path) -> str | None:
 
 def read_token(root: Path) -> str:
     """Return the token that opens the home's HTTP API, a secret; make it if there is none."""
-    path = root / _TOKEN_FILE
+    return _read_secret(root / _TOKEN_FILE)
+
+
+def read_local_secret(root: Path) -> str:
+    """Return the secret that only programs in the home know, as `read_token`; empty if the disk takes none."""
+    with suppress(CapsaError):  # the page still opens
+        return _read_secret(root / _LOCAL_FILE)
+    return ""
+
+
+def _read_secret(path: Path) -> str:
     try:
         with suppress(FileNotFoundError):
             if token := path.read_text(errors="replace").strip():
@@ -104,9 +120,9 @@ def read_token(root: Path) -> str:
         raise from_os_error(error, f"{path} cannot be used") from None
 
 
-def new_code(entropy: Entropy) -> str:
-    """Return a secret that lets one browser in."""
-    return entropy.take(16).hex()
+def new_code(entropy: Entropy, *, local: bool = False) -> str:
+    """Return a secret that lets one browser in; a `local` one also lets it reach this computer's folders."""
+    return LOCAL_MARK * local + entropy.take(16).hex()
 
 
 def link_of(url: str, code: str) -> str:
@@ -114,7 +130,7 @@ def link_of(url: str, code: str) -> str:
     return f"{url}/login?code={code}"
 
 
-def ask_login(url: str, token: str, tls: ssl.SSLContext | None) -> str:
+def ask_login(url: str, token: str, tls: ssl.SSLContext | None, local_secret: str = "") -> str:
     """Return a link that lets one browser in at this URL, once; the node makes it for the home's token. It blocks.
 
     `tls` knows the node at an `https` address.
@@ -122,7 +138,7 @@ def ask_login(url: str, token: str, tls: ssl.SSLContext | None) -> str:
     from http.client import HTTPException  # here, since each start of a node would load these
     from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
-    request = Request(f"{url}/api/v1/logins", b"", {"Authorization": f"Bearer {token}"})
+    request = Request(f"{url}/api/v1/logins", b"", {"Authorization": f"Bearer {token}", LOCAL_HEADER: local_secret})
     try:
         opener = build_opener(ProxyHandler({}), HTTPSHandler(context=tls))
         with opener.open(request, timeout=START_SECONDS) as answer:

@@ -21,13 +21,14 @@ from capsa.api.view.door import Door
 from capsa.core.access import AccessKey
 from capsa.errors import CapsaError
 from capsa.faces.http.logins import Logins
-from capsa.faces.http.operations import PROGRAM
+from capsa.faces.http.operations import LOCAL, PROGRAM
 from capsa.faces.http.problems import problem, refuse
 from capsa.faces.http.strictness import SAFE_METHODS
 from capsa.runtime import Clock
 
 _PROTECTED: Final = ("/api/", "/metrics")
 _OPEN: Final = ("/api/v1/openapi.json",)
+_OF_PROXIES: Final = ("forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-real-ip")
 _HEADERS: Final = {
     "x-content-type-options": "nosniff",
     "referrer-policy": "no-referrer",
@@ -94,7 +95,9 @@ class Access:
                 return True
             if scheme.lower() == "bearer":
                 return False
-        return self._logins.is_cookie(HTTPConnection(scope).cookies.get(self._cookie, ""))
+        cookie = HTTPConnection(scope).cookies.get(self._cookie, "")
+        scope[LOCAL] = lambda: _is_direct(scope, headers, self._hosts) and self._logins.is_local(cookie)
+        return self._logins.is_cookie(cookie)
 
 
 def find_key(door: Door, scheme: str, token: str) -> AccessKey | None:
@@ -124,6 +127,14 @@ def _is_own_name(host: str, others: Collection[str]) -> bool:
     except ValueError:
         return False
     return True
+
+
+def _is_direct(scope: Scope, headers: Headers, hosts: Collection[str]) -> bool:
+    """Whether a request comes from this computer, and through no web server."""
+    if urlsplit(f"//{headers['host']}").hostname in hosts or any(name in headers for name in _OF_PROXIES):
+        return False
+    client, server = scope.get("client"), scope.get("server")
+    return bool(client and server and (client[0] == server[0] or ipaddress.ip_address(client[0]).is_loopback))
 
 
 def _is_own_page(headers: Headers) -> bool:

@@ -18,7 +18,7 @@ from capsa.api import AsyncClient
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
 from capsa.api.runtime import SystemClock, SystemEntropy
-from capsa.api.web.endpoint import read_token
+from capsa.api.web.endpoint import read_local_secret, read_token
 from capsa.core.ids import format_id
 from capsa.errors import CapsaError
 from capsa.faces.http.access import Access
@@ -28,6 +28,7 @@ from capsa.faces.http.openapi import describe_api
 from capsa.faces.http.operations import Call, Operation, as_json, make_routes
 from capsa.faces.http.problems import of_capsa, of_defect, of_route
 from capsa.faces.http.routes import (
+    albums,
     catalog,
     files,
     health,
@@ -37,9 +38,11 @@ from capsa.faces.http.routes import (
     members,
     monitoring,
     recovery,
+    router,
     search,
     shared,
     snapshots,
+    thumbnails,
     uploads,
 )
 from capsa.faces.http.routes.shared import SharedFiles
@@ -57,9 +60,12 @@ _SUBJECTS: Final = (
     uploads,
     catalog,
     shared,
+    albums,
+    thumbnails,
     snapshots,
     health,
     members,
+    router,
     recovery,
     keystore,
     login_links,
@@ -121,7 +127,7 @@ def _hosts_of(root: Path) -> Collection[str]:
 
 def logins_of(root: Path) -> Logins:
     """Return who may use a home."""
-    return Logins(partial(read_token, root), SystemClock(), SystemEntropy())
+    return Logins(partial(read_token, root), SystemClock(), SystemEntropy(), partial(read_local_secret, root))
 
 
 def cookie_of(root: Path) -> str:

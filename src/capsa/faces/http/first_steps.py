@@ -184,7 +184,7 @@ class FirstSteps:
 
     def _logged_in(self, call: Call, response: Response) -> Response:
         """Log the browser in to the new home's node, which answers here next."""
-        keep_logged_in(call, response, cookie_of(self._root), logins_of(self._root).make_cookie())
+        keep_logged_in(call, response, cookie_of(self._root), logins_of(self._root).make_cookie(local=True))
         return response
 
 

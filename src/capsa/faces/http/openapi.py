@@ -17,6 +17,7 @@ _PLACE: Final = re.compile(r"\{(\w+)(?::\w+)?\}")
 _PREFIX: Final = "#/components/schemas/"
 _PLACES: Final = {
     "id": "The id of an upload, a shared file or a snapshot.",
+    "name": "The name of an album, or of a key for programs.",
     "key": "The key of a file; its slashes may be written as they are, or as `%2F`.",
 }
 _HEADERS: Final = {
@@ -80,6 +81,8 @@ def _describe(operation: Operation, names: Mapping[Any, str], schemas: Mapping[s
         entry["requestBody"] = {"content": content, "required": bool(schemas[name].get("required"))}
     if operation.open:
         entry["security"] = []
+    elif operation.local:
+        entry["description"] = "Only for a browser that `capsa web` logged in on the node's computer; else 403."
     elif operation.for_programs:
         entry["security"] = [{"token": []}, {"key": []}]
     return entry

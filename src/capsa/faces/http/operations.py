@@ -26,6 +26,8 @@ from capsa.faces.http.strictness import SAFE_METHODS, check_head, decode_strictl
 
 PROGRAM: Final = "capsa.program"
 """Where the scope of a request with a program's key has its client and its view."""
+LOCAL: Final = "capsa.local"
+"""Where the scope of a browser's request has a function that tells whether it `is_local`."""
 BODY_MAX: Final = 1024 * 1024
 """Bytes of a JSON request."""
 _BODY_SECONDS: Final = 30
@@ -60,6 +62,11 @@ class Call:
         """Return the key in the path."""
         return str(self.request.path_params["key"])
 
+    @property
+    def is_local(self) -> bool:
+        """Whether it comes from a browser that `capsa web` itself logged in on this computer."""
+        return LOCAL in self.request.scope and bool(self.request.scope[LOCAL]())
+
 
 Handler: TypeAlias = Callable[..., Awaitable[Any]]
 _H = TypeVar("_H", bound=Handler)
@@ -71,7 +78,8 @@ class Operation(Struct, frozen=True):
     `returns` is the type of a JSON answer, `gives` the media type of another one. `sends_file`: the request's body is
     the content of a file, else JSON as `takes` says. `headers` are those of requests that matter, and `also` are
     further statuses that are no errors, and what they mean. `open` ones need no login; those
-    `for_programs` also take a program's key, and reach files through `Call.files` alone.
+    `for_programs` also take a program's key, and reach files through `Call.files` alone. `local` ones name paths of
+    this computer, or change it: they are only for a call that `is_local`.
 
     One that changes something refuses all parameters, fields and conditions that it does not declare here.
     """
@@ -90,6 +98,7 @@ class Operation(Struct, frozen=True):
     also: tuple[tuple[int, str], ...] = ()
     open: bool = False
     for_programs: bool = False
+    local: bool = False
 
 
 class Routes(list[Operation]):
@@ -142,6 +151,9 @@ async def _answer(operation: Operation, client: AsyncClient, request: Request) -
     client, files = request.scope.get(PROGRAM) or (client, FileView(client))
     if PROGRAM in request.scope and not operation.for_programs:
         raise DeniedError("A key for programs serves only the routes for files.", "Use the owner's token.")
+    call = Call(client, request, files)
+    if operation.local and not call.is_local:
+        raise DeniedError("This can be done only at the computer itself.", "Open capsa there, and use that page.")
     _check_text(request)
     changes = request.method not in SAFE_METHODS
     if changes:
@@ -152,7 +164,7 @@ async def _answer(operation: Operation, client: AsyncClient, request: Request) -
         given["body"] = _understood(lambda: decode_strictly(data or b"{}", operation.takes))
     arguments = {name: value for name, value in given.items() if not isinstance(value, Nothing)}
     mark = client.gaps.mark
-    result = await operation.handler(Call(client, request, files), **arguments)
+    result = await operation.handler(call, **arguments)
     if request.method == "HEAD" and isinstance(result, StreamingResponse):
         result.body_iterator = _nothing()  # the connection takes no other request until the stream has ended
     response = result if isinstance(result, Response) else as_json(result, operation.status)

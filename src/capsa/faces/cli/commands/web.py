@@ -16,7 +16,16 @@ from capsa.api.home.folder import Home
 from capsa.api.home.node_factory import free_listen
 from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.api.runtime import SystemEntropy
-from capsa.api.web.endpoint import ask_login, find_address, link_of, listen_for_http, new_code, read_token, save_address
+from capsa.api.web.endpoint import (
+    ask_login,
+    find_address,
+    link_of,
+    listen_for_http,
+    new_code,
+    read_local_secret,
+    read_token,
+    save_address,
+)
 from capsa.errors import CapsaError, UsageError
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.node_process import keep_running
@@ -75,11 +84,12 @@ def main(options: Namespace, screen: Screen) -> None:
         return opening
 
     if url:
-        opening = show(run(asyncio.to_thread(ask_login, url, read_token(root), trust_own(root, url))))
+        asking = asyncio.to_thread(ask_login, url, read_token(root), trust_own(root, url), read_local_secret(root))
+        opening = show(run(asking))
         if not options.no_open:
             opening.join()
         return
-    code = new_code(SystemEntropy())
+    code = new_code(SystemEntropy(), local=True)
     if url is not None:
         server = HttpServer(root, *listen_for_http(root, None), codes=(code,))
         show(link_of(server.url, code))

@@ -6,6 +6,7 @@ from typing import Final, cast
 
 from starlette.responses import HTMLResponse, Response
 
+from capsa.api.web.endpoint import LOCAL_HEADER
 from capsa.faces.http.assets import PAGE_POLICY
 from capsa.faces.http.logins import SESSION_SECONDS, Logins
 from capsa.faces.http.operations import Call, Confidential, Routes
@@ -34,7 +35,8 @@ class Code(Confidential, frozen=True):
 @routes.add("POST", "/api/v1/logins", status=201)
 async def make_login(call: Call) -> LoginLink:
     """Make a link that lets a browser in."""
-    return LoginLink(f"/login?code={_logins(call).make_code()}")
+    code = _logins(call).make_code(call.request.headers.get(LOCAL_HEADER, ""))
+    return LoginLink(f"/login?code={code}")
 
 
 @routes.add("GET", "/login", gives="text/html", open=True)
