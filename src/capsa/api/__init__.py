@@ -53,6 +53,7 @@ if TYPE_CHECKING:
     from capsa.api.members.roster import Member, MemberDevice
     from capsa.api.members.rotation import Rotation
     from capsa.api.node_runner import run_node
+    from capsa.api.publications.folders import Album
     from capsa.api.recovery import recover
     from capsa.api.results import (
         Backup,
@@ -101,6 +102,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "Absence",
+    "Album",
     "AsyncClient",
     "AsyncStoredFile",
     "Backup",

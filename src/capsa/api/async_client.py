@@ -14,6 +14,7 @@ from capsa.api.backup.restore import RestoreArguments, RestoreSummary, restore_f
 from capsa.api.backup.run import BackupSummary
 from capsa.api.catalog import listing
 from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
+from capsa.api.catalog.lookup import view_now
 from capsa.api.copies import compaction, holders, offload
 from capsa.api.copies.compaction import Compaction
 from capsa.api.copies.holders import Holders
@@ -21,12 +22,14 @@ from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.drill.run import drill
 from capsa.api.files import get, moves, put, remove
+from capsa.api.files.album_copy import save_published
 from capsa.api.files.bin import EmptiedBin, empty_bin, list_bin, restore, restore_at
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutArguments, PutFolderArguments
 from capsa.api.files.put_run import stored_or_raise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.open_home import OpenHome
+from capsa.api.publications.folders import Album, leads_into_album, list_albums, publish, unpublish
 from capsa.api.publications.sharing import share
 from capsa.api.results import (
     Backups,
@@ -217,7 +220,7 @@ class AsyncClient(OpenHome):
         progress: Progress = ignore_progress,
     ) -> AsyncIterator[FetchedFile | FailedFile]:
         """Fetch all that lies under a prefix into a folder; a repeat goes on where it stopped."""
-        connection = await self._looking_back(at, prefix)
+        connection = await self._showing(at, prefix)
         asked = Selection.spellings(prefix)
         async for result in get.get_folder(connection, asked, Path(target), overwrite=overwrite, progress=progress):
             if isinstance(result, FailedFile):
@@ -243,12 +246,17 @@ class AsyncClient(OpenHome):
     async def _looking_back(self, at: When | None, key: str) -> HomeConnection:
         return await point_in_time.look_back(await self._unlocked(), at, key)
 
+    async def _showing(self, at: When | None, prefix: str) -> HomeConnection:
+        """Return a connection that shows the files under a prefix, which may lead into an album."""
+        connection = await self._looking_back(at, prefix)
+        return await view_now(connection, (prefix,)) if await leads_into_album(connection, prefix) else connection
+
     # --- the catalog
 
     @may_end_incomplete
     async def ls(self, prefix: str = "", *, at: When | None = None) -> AsyncIterator[File]:
         """List the files whose keys begin with a prefix, in order; `at` a time, as they were then."""
-        async for copies in listing.list_files(await self._looking_back(at, prefix), prefix_spellings(prefix)):
+        async for copies in listing.list_files(await self._showing(at, prefix), prefix_spellings(prefix)):
             yield file_of(copies.version, copies)
 
     @may_be_incomplete
@@ -259,7 +267,7 @@ class AsyncClient(OpenHome):
 
         With an empty `delimiter`, all files whose keys begin with the prefix are listed, and no folders.
         """
-        connection = await self._looking_back(at, prefix)
+        connection = await self._showing(at, prefix)
         return await listing.browse(connection, prefix, delimiter=delimiter, after=after, limit=limit)
 
     @may_end_incomplete
@@ -415,6 +423,33 @@ class AsyncClient(OpenHome):
         with suppress(LockedError):
             connection = await self._unlocked()
         return await empty_bin(connection, preview=preview)
+
+    # --- albums
+
+    async def albums(self) -> list[Album]:
+        """Return the folders that members publish. `ls`, `browse`, `get` and `open` take their paths as keys."""
+        return await list_albums(self._open)
+
+    async def publish(self, key: str, name: str = "") -> Album:
+        """Let all members read a folder, now and later; `RefusedError` if another is published under that name."""
+        connection = await self._unlocked()
+        return Album.of(await publish(connection, key, name, replacing=False), connection.home.owner)
+
+    async def unpublish(self, name: str) -> None:
+        """End the album of this name; its files stay, and so does what members saved of them."""
+        await unpublish(await self._unlocked(), name)
+
+    async def search_albums(self, text: str, *, after: str = "", limit: int = 1000) -> Listing:
+        """List what other members publish by words of its names, as `search`."""
+        return await find.search_albums(await self._unlocked(), text, after=after, limit=limit)
+
+    @may_be_incomplete
+    async def save_album(self, source: str, target: str) -> int:
+        """Store an album, or a file or folder in it, under a key of one's own; return the number of its files.
+
+        Nothing is overwritten: a file whose name is taken gets a number. A repeat stores only what is missing.
+        """
+        return await save_published(await self._unlocked(), source, target)
 
     # --- snapshots
 

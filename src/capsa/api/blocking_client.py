@@ -153,6 +153,12 @@ class Client:
     restore_at = _each_of(AsyncClient.restore_at)
     meant = _waits_for(AsyncClient.meant)
 
+    albums = _waits_for(AsyncClient.albums)
+    publish = _waits_for(AsyncClient.publish)
+    unpublish = _waits_for(AsyncClient.unpublish)
+    search_albums = _waits_for(AsyncClient.search_albums)
+    save_album = _waits_for(AsyncClient.save_album)
+
     snapshot = _waits_for(AsyncClient.snapshot)
     snapshots = _waits_for(AsyncClient.snapshots)
     diff = _each_of(AsyncClient.diff, together=_TOGETHER)

@@ -8,6 +8,7 @@ from msgspec.structs import asdict
 
 from capsa.api.catalog.lookup import refuse_caps
 from capsa.api.home.connection import HomeConnection
+from capsa.api.publications.folders import follow_move
 from capsa.api.results import CopiedFile, stored_file_of
 from capsa.client.catalog.contents import Contents
 from capsa.client.catalog.versions import pick
@@ -44,10 +45,13 @@ async def copy_or_move(
     found, key = await find_ends(contents, source, target)
     chosen = None if version is None else pick(await contents.look_up(found), version)
     route = Route(found, key, move, new_version, merge or new_version, chosen, needs_holder)
-    await check_route(connection, route)
+    is_published = await check_route(connection, route)
     files = connection.files()
     await files.catalog.release_stale()
     async for moved in files.mover.carry(route, expected):
+        if is_published:  # with the first files, so that an interrupted move can be finished by a merge
+            await follow_move(connection, route)
+            is_published = False
         file = stored_file_of(moved.stored)
         yield CopiedDetails(**asdict(file), source=moved.source, versions=moved.versions, away=moved.stored.away)
 
@@ -66,14 +70,17 @@ async def find_ends(contents: Contents, source: str, target: str) -> tuple[str, 
     return found, Selection(key).prefix + last_part(found) if into and found else key
 
 
-async def check_route(connection: HomeConnection, route: Route) -> None:
-    """Raise as `Route.check`, and refuse to move a folder that is published: other members would find it empty."""
+async def check_route(connection: HomeConnection, route: Route) -> bool:
+    """Return whether a route moves published folders. Raise as `Route.check`, and if that would publish other files."""
     route.check()
     if not route.move:
-        return
-    for folder in combine(await read_publications(connection.link, connection.home.network, own=True)).folders:
-        if route.is_source(folder.key):
+        return False
+    published = combine(await read_publications(connection.link, connection.home.network, own=True))
+    moving = [folder for folder in published.folders if route.is_source(folder.key)]
+    for folder in moving:
+        if await (await connection.contents()).is_folder(target := route.target_of(folder.key)):
             raise RefusedError(
-                f"{route.source} cannot be moved: {folder.key} is published as {folder.name}.",
-                "Run 'capsa unpublish' first, and 'capsa publish' after the move.",
+                f"{route.source} cannot be moved: {folder.key} is published, and {target} has other files.",
+                f"Choose another name, or stop publishing {folder.name} first.",
             )
+    return bool(moving)

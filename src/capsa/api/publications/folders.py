@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from msgspec import Struct
+from msgspec.structs import asdict
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
@@ -19,6 +20,7 @@ from capsa.client.publications.reader import (
     find_publishers,
     path_of,
 )
+from capsa.core.catalog.moves import Route
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.restore_paths import Selection
@@ -45,10 +47,24 @@ class PublishedFolder(Struct, frozen=True):
     published: datetime
 
 
-async def publish(connection: HomeConnection, prefix: str, name: str = "") -> PublishedFolder:
+class Album(PublishedFolder, frozen=True):
+    """A published folder, and whether it is the owner's `own`."""
+
+    own: bool
+
+    @classmethod
+    def of(cls, folder: PublishedFolder, owner: OwnerId) -> Album:
+        """Return a folder as this owner sees it."""
+        return cls(**asdict(folder), own=folder.owner == format_id(owner))
+
+
+async def publish(
+    connection: HomeConnection, prefix: str, name: str = "", *, replacing: bool = True
+) -> PublishedFolder:
     """Let all members read a folder, as it is and as it will be, until `unpublish`; a repeat changes nothing.
 
-    They name it `@MEMBER/NAME`, by default after the folder. Raises `NotFoundError` if nothing is stored there.
+    They name it `@MEMBER/NAME`, by default after the folder. Raises `NotFoundError` if nothing is stored there,
+    and `RefusedError` if another folder has that name, unless this one is `replacing` it.
     """
     contents = await connection.contents()
     key = await contents.spelling(Selection.spellings(prefix))
@@ -58,7 +74,7 @@ async def publish(connection: HomeConnection, prefix: str, name: str = "") -> Pu
         raise NotFoundError(f"{key} is no folder in which anything is stored.", "'capsa ls' lists all files.")
     name = check_folder_name(name or last_part(key))
     async with snapshots_turn(connection.home.root, _LOCK):
-        await _publisher(connection).publish(key, name)
+        await _publisher(connection).publish(key, name, replacing=replacing)
     [folder] = [one for one in await list_published(connection) if one.name == name]
     return folder
 
@@ -74,6 +90,17 @@ async def renew_publications(connection: HomeConnection) -> None:
     if await read_publications(connection.link, connection.home.network, own=True):
         async with snapshots_turn(connection.home.root, _LOCK):
             await _publisher(connection).renew()
+
+
+async def follow_move(connection: HomeConnection, route: Route) -> None:
+    """Keep publishing the folders that move by a route."""
+    async with snapshots_turn(connection.home.root, _LOCK):
+        await _publisher(connection).follow(route)
+
+
+async def list_albums(connection: HomeConnection) -> list[Album]:
+    """Return the folders that all members publish, by member and name."""
+    return [Album.of(one, connection.home.owner) for one in await list_folders(connection, SIGN) or ()]
 
 
 async def list_published(connection: HomeConnection) -> list[PublishedFolder]:
@@ -116,7 +143,22 @@ async def open_published(connection: HomeConnection, path: str) -> Contents:
     """
     members, publishers = await _read(connection)
     found = find_folder(path, publishers, members)
-    return OthersContents(connection.link, found.folder.listing, found.folder.key, found.path)
+    if (last := connection.catalog.album) is None or last[0] != found:
+        contents = OthersContents(connection.link, found.folder.listing, found.folder.key, found.path)
+        last = connection.catalog.album = found, contents
+    return last[1]
+
+
+async def leads_into_album(connection: HomeConnection, path: str) -> bool:
+    """Whether a path names a member and a folder, as `@Ann/films` does, which need not be published."""
+    if not path.startswith(SIGN):
+        return False
+    roster = await connection.roster()
+    try:
+        member, _ = find_publishers(path, {owner: roster.name_of(owner) for owner in roster.members})
+    except NotFoundError:
+        return False
+    return path.removesuffix(SEPARATOR) != member
 
 
 async def means_published(connection: HomeConnection, key: str) -> bool:

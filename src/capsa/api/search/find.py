@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from datetime import datetime
 from typing import TypedDict
 
@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from capsa.api.catalog.listing import check_limit
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keywords import check_keywords
-from capsa.api.publications.folders import list_folders, means_published, open_published
+from capsa.api.publications.folders import list_albums, list_folders, means_published, open_published
 from capsa.api.results import File, Listing, file_of
 from capsa.api.snapshots.point_in_time import look_back
 from capsa.client.catalog.contents import Contents
@@ -31,7 +31,7 @@ from capsa.core.snapshots.moments import parse_since
 from capsa.core.snapshots.selector import means_now
 from capsa.core.text.quantities import parse_size
 from capsa.core.text.times import moment
-from capsa.errors import UsageError
+from capsa.errors import IntegrityError, NotFoundError, UsageError
 from capsa.runtime import Lane
 
 
@@ -194,16 +194,35 @@ async def search(connection: HomeConnection, text: str, *, after: str, limit: in
     check_limit(limit)
     keys = KeyRange().after(after) if after else KeyRange()
     query = Query(parse_words(text), Scope.CURRENT, keys)
-    contents, hits = await connection.contents(), list[Hit]()
+    return _as_listing(await _first_found(connection, await connection.contents(), query, limit + 1), limit)
+
+
+async def search_albums(connection: HomeConnection, text: str, *, after: str, limit: int) -> Listing:
+    """Search all that other members publish, as `search` does. An album that is damaged or lost is left out."""
+    check_limit(limit)
+    words, found = parse_words(text), list[FoundLine]()
+    for path in sorted(album.path + SEPARATOR for album in await list_albums(connection) if not album.own):
+        if len(found) <= limit and (keys := KeyRange.under(path).common(KeyRange().after(after))):
+            with suppress(IntegrityError, NotFoundError):
+                contents = await open_published(connection, path)
+                found += await _first_found(connection, contents, Query(words, Scope.CURRENT, keys), limit + 1)
+    return _as_listing(found, limit)
+
+
+async def _first_found(connection: HomeConnection, contents: Contents, query: Query, count: int) -> list[FoundLine]:
+    hits: list[Hit] = []
     async for some in _each_hits(connection, contents, query):
         hits += some
-        if len(hits) > limit:
+        if len(hits) >= count:
             break
-    found = await _resolver(connection, contents).resolve(hits[:limit], every=True)
+    return await _resolver(connection, contents).resolve(hits[:count], every=True)
+
+
+def _as_listing(found: list[FoundLine], limit: int) -> Listing:
     return Listing(
-        tuple(file_of(one.version, one.copies) for one in found if one.version is not None),
-        tuple(one.hit.key for one in found if one.version is None),
-        hits[limit - 1].key if len(hits) > limit else None,
+        tuple(file_of(one.version, one.copies) for one in found[:limit] if one.version is not None),
+        tuple(one.hit.key for one in found[:limit] if one.version is None),
+        found[limit - 1].hit.key if len(found) > limit else None,
     )
 
 

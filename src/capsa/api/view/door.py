@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from typing import Final, Self
 
 from capsa.api.async_client import AsyncClient
@@ -12,6 +13,7 @@ from capsa.api.keystore.held import Opening
 from capsa.api.keystore.unattended import open_unattended
 from capsa.api.keystore.unlock import are_lent, ask_how_long
 from capsa.api.runtime import SystemClock
+from capsa.api.snapshots.point_in_time import When
 from capsa.api.view.access_keys import AccessKeys
 from capsa.api.view.drive import DriveView
 from capsa.api.view.files import FileView
@@ -19,6 +21,7 @@ from capsa.api.view.guard import BackedUpFolders, Guard, Sight
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.uploads import Uploads
 from capsa.client.batches import SharedAnswer
+from capsa.client.publications.reader import SIGN
 from capsa.client.writes.intake import IntakeRoom
 from capsa.core.access import AccessKey
 from capsa.core.files.pages import DEFAULT_SHAPE
@@ -61,6 +64,11 @@ class Door(AsyncClient):
     def _guard(self, key: AccessKey) -> Guard:
         key.check_valid(self.clock.now())
         return Guard(key, self.access_keys, self._backed_up, self.clock)
+
+    async def _looking_back(self, at: When | None, key: str) -> HomeConnection:
+        """Show only the owner's files: a key for programs does not reach what members publish."""
+        connection = await super()._looking_back(at, key)
+        return replace(connection, view=await connection.shown()) if SIGN in key else connection
 
     async def _look_now(self) -> Sight:
         connection = await self._unlocked()

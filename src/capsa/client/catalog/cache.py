@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.client.catalog.contents import LastingPages
+from capsa.client.catalog.contents import Contents, LastingPages
 from capsa.client.catalog.current import CurrentContents, Owner
 from capsa.client.catalog.spent import SpentIndex
 from capsa.client.link import HomeLink
@@ -22,6 +22,8 @@ class CatalogCache:
         self.pages = LastingPages()
         self.companion: object = None
         """What a reader has made of the last catalog, and wants dropped with it."""
+        self.album: tuple[object, Contents] | None = None
+        """The published folder that was read last, with its pages."""
         self._spent = spent
         self._last: tuple[Sequence[bytes], CurrentContents] | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -46,6 +48,7 @@ class CatalogCache:
         if self._spent is not None:
             self._spent.save()
         self.pages, self.companion, self._last, self._timer = LastingPages(), None, None, None
+        self.album = None
 
     def _expire(self) -> None:
         if self._used:

@@ -29,6 +29,7 @@ from capsa.client.snapshots.listings import (
     store_written,
 )
 from capsa.client.snapshots.lookup import LISTING
+from capsa.core.catalog.moves import Route
 from capsa.core.catalog.notes import describe
 from capsa.core.catalog.pages import PageRef, Place
 from capsa.core.control.claims import BATCH_SIZE
@@ -47,7 +48,7 @@ from capsa.core.publications import (
     sign_publication,
 )
 from capsa.core.snapshots.listing import ListingWriter, pages_of, spans_of
-from capsa.errors import ChangedError, FormatError, IntegrityError, NotFoundError, UnreachableError
+from capsa.errors import ChangedError, FormatError, IntegrityError, NotFoundError, RefusedError, UnreachableError
 
 _TRIES: Final = 8
 _REF_SIZE: Final = 1 + 34 + 34 + 18
@@ -84,13 +85,15 @@ class Publisher:
         """Return what this owner publishes."""
         return combine(await read_publications(self._link, self._owner.network, own=True))
 
-    async def publish(self, key: str, name: str) -> None:
-        """Publish the folder of this key under a name, in place of another of that name."""
+    async def publish(self, key: str, name: str, *, replacing: bool = True) -> None:
+        """Publish the folder of this key under a name; `RefusedError` if another has that, unless `replacing` it."""
 
         async def add(now: Published) -> Sequence[Folder]:
             number, contents = now.next_number, await self._recorder.contents()
             if any((one.name, one.key) == (name, key) for one in now.folders):
                 return await self._renewed(now, contents)
+            if not replacing and any(one.name == name for one in now.folders):
+                raise RefusedError(f"Another folder is published as {name}.", "Choose another name.")
             new = Folder(name, key, Mark(self._owner.device, number), number, await self._list(contents, key, None))
             return [*(one for one in now.folders if one.name != name), new]
 
@@ -106,6 +109,20 @@ class Publisher:
             return left
 
         await self._change(remove)
+
+    async def follow(self, route: Route) -> None:
+        """Publish the folders that move by a route at their new keys, under the same names."""
+
+        async def move(now: Published) -> Sequence[Folder]:
+            folders = tuple(
+                replace(one, key=route.target_of(one.key), renewed=now.next_number, listing=None)
+                if route.is_source(one.key)
+                else one
+                for one in now.folders
+            )
+            return await self._renewed(replace(now, folders=folders), await self._recorder.contents())
+
+        await self._change(move)
 
     async def renew(self) -> None:
         """Let others see what changed in the published folders; costs next to nothing if there are none."""

@@ -45,11 +45,11 @@ def test_several_go_into_a_folder_and_one_that_fails_does_not_stop_the_rest(netw
     assert keys_of(network, f"{folder}/") == ["new/sea", "new/sky"]
 
 
-def test_a_published_folder_is_not_moved_but_its_files_are(network, folder):
+def test_a_published_folder_stays_published_when_it_or_its_files_move(network, folder):
     run_well(network.ann, "publish", f"{folder}/album", "--name", folder, "--yes")
     try:
-        assert run(network.ann, "mv", folder, f"{folder}-2").code == 7
-        run_well(network.ann, "mv", f"{folder}/album/sea", f"{folder}/album/ocean")
+        run_well(network.ann, "mv", folder, f"{folder}-2")
+        run_well(network.ann, "mv", f"{folder}-2/album/sea", f"{folder}-2/album/ocean")
         listed = run_well(network.home("ben"), "ls", f"@Ann/{folder}/").documents
         assert [line["key"].rpartition("/")[2] for line in listed] == ["ocean", "sky"]
     finally:

@@ -1,0 +1,85 @@
+"""Store what another member publishes among the owner's own files, encrypted anew, so that it outlives the album."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import aclosing
+from itertools import count
+from pathlib import PurePosixPath
+from typing import Final
+
+from capsa.api.files.open_file import AsyncStoredFile
+from capsa.api.files.put import NewFile, PutOptions, write, write_several
+from capsa.api.home.connection import HomeConnection
+from capsa.api.publications.folders import open_published
+from capsa.api.results import FailedFile
+from capsa.client.batches import abatched
+from capsa.client.catalog.contents import Contents
+from capsa.client.puts.jobs import ignore_progress
+from capsa.core.batches import batched
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.names import check_new_key, nothing_under
+from capsa.core.files.pages import Kind
+from capsa.core.files.restore_paths import Selection
+from capsa.core.text.times import moment
+from capsa.errors import CapsaError, IntegrityError, UsageError
+
+_FILES_TOGETHER: Final = 256
+_SIZE_TOGETHER: Final = 16 * 1024 * 1024
+"""Bytes of files that are held in memory, to be recorded at once. A larger file is streamed."""
+_PIECE_SIZE: Final = 1024 * 1024
+
+
+async def save_published(connection: HomeConnection, source: str, target: str) -> int:
+    """Copy a published file or folder to the key `target`, without links; return how many of its files are there.
+
+    A file whose name is taken by other bytes gets a number: `sea (2).jpg`. A repeat stores only what is missing. The
+    error of a damaged or refused file is raised after the rest is stored.
+    """
+    target = check_new_key(target)
+    album = await open_published(connection, source)
+    source = await album.spelling(Selection.spellings(source))
+    files = (one async for view in album.scan_folder(source) if (one := view.current) and one.kind is Kind.FILE)
+    saved, errors = 0, list[CapsaError]()
+    async for versions in abatched(files, _FILES_TOGETHER):
+        own, missing = await connection.contents(), dict[str, VersionEntry]()
+        for version in versions:
+            if key := await _free_key(own, target + version.key[len(source) :], version, missing):
+                missing[key] = version
+        for some in batched(missing.items(), size_max=_SIZE_TOGETHER, size=lambda pair: pair[1].size):
+            errors = [*errors, *await _copy(connection, some)][:1]
+        saved += len(versions)
+    if errors or not saved:
+        raise errors[0] if errors else nothing_under(source)
+    return saved
+
+
+async def _free_key(own: Contents, wanted: str, version: VersionEntry, planned: dict[str, VersionEntry]) -> str | None:
+    """Return the key for a copy; None if one is stored already."""
+    path, key, numbers = PurePosixPath(wanted), wanted, count(2)
+    while (there := planned.get(key) or (await own.look_up(key)).current) or await own.is_folder(key):
+        if there and (there.kind, there.digest) == (Kind.FILE, version.digest):
+            return None
+        key = str(path.with_stem(f"{path.stem} ({next(numbers)})"))
+    return key
+
+
+async def _copy(connection: HomeConnection, files: Sequence[tuple[str, VersionEntry]]) -> list[CapsaError]:
+    reader = connection.reader(listed=True, workers=connection.file_workers)
+    small, errors = list[NewFile](), list[CapsaError]()
+    for key, version in files:
+        try:
+            root, modified = await reader.open(version.cap), moment(version.mtime_ns / 1e9)
+            if (root.kind, root.size, root.digest) != (Kind.FILE, version.size, version.digest):
+                raise IntegrityError(f"{version.key} is not the file that its album lists.", "Tell that member.")
+            async with AsyncStoredFile(reader, root, connection.room) as file:
+                if root.size <= _SIZE_TOGETHER:
+                    small.append(NewFile(key, await file.read(), modified))
+                    continue
+                async with aclosing(file.pieces(range(root.size), _PIECE_SIZE)) as pieces:
+                    content = (bytes(piece) async for piece in pieces)
+                    await write(connection, key, content, PutOptions(), ignore_progress, modified)
+        except (IntegrityError, UsageError) as error:
+            errors.append(error)
+    stored = await write_several(connection, small, PutOptions()) if small else []
+    return errors + [one.error for one in stored if isinstance(one, FailedFile)]
