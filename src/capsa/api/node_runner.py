@@ -17,6 +17,7 @@ from capsa.api.health.event_log import logged_life
 from capsa.api.home.addresses import advertised_addresses, listen_addresses, peer_addresses
 from capsa.api.home.folder import Home, home_folder
 from capsa.api.home.node_factory import make_node
+from capsa.api.home.router import allowed_router, apply_option
 from capsa.api.home.running_node import NODE_BESIDE, attempts, has_node
 from capsa.api.home.settings import HomeSettings, check_relay, read_settings
 from capsa.api.runtime import SystemClock, ThreadWorkers
@@ -29,7 +30,7 @@ from capsa.core.text.quantities import check_rate_limit, parse_rate_limit, parse
 from capsa.errors import CapsaError, HomeInUseError
 from capsa.node.app import Node, Ready
 from capsa.node.settings import REPAIR_PERCENT
-from capsa.runtime import flat_task_group
+from capsa.runtime import Lane, flat_task_group
 
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
@@ -59,6 +60,7 @@ async def run_node(
     limit_upload: int | str | None = None,
     limit_download: int | str | None = None,
     lan: bool | None = None,
+    map_port: bool | None = None,
     ready: Callable[[Sequence[str]], None] = lambda addresses: None,
 ) -> None:
     """Run the home's node until cancelled, or ended by `capsa stop`, as `capsa up` does.
@@ -67,6 +69,8 @@ async def run_node(
 
     What is left out is as `capsa.toml` says. Each of `faces` is given the home, open, once the node is ready. One that
     returns is done; one that raises ends the node, and its error is raised here.
+
+    `map_port` is remembered. The first True allows the present router to forward the port, and no later one.
     """
     root = home_folder(home)
     given = HomeSettings(
@@ -81,6 +85,8 @@ async def run_node(
         limit_download=_rate_limit(limit_download),
         lan=lan,
     )
+    if map_port is not None:
+        await asyncio.to_thread(apply_option, Home.open(root).root, map_port)
     save_address(root, "")  # this node has no page
     beside = [_shown(face, root) for face in faces]
     while await run_home(root, completed(given, root), lambda is_ready: ready(is_ready.listen), beside=beside):
@@ -142,7 +148,8 @@ async def run_home(
         beside = (*beside, lambda: drill_when_due(root, SystemClock(), size, share, supervisor.is_backing_up))
     try:
         async with _locked(home, waiting, until_exit=until_exit):
-            node = make_node(home, workers, settings)
+            router = await workers.run(Lane.DISK, allowed_router, root) if settings.map_port else None
+            node = make_node(home, workers, settings, router=router)
             async with logged_life(node.look) as life:
                 again = await _run_until_asked(node, life.began(ready, settings.capacity), beside, asked)
                 life.asked(again=again)

@@ -16,6 +16,7 @@ from capsa.api.health.status import Status, read_status, watch_events
 from capsa.api.health.verdict import Health, ask_health
 from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home
 from capsa.api.home.folder import home_folder
+from capsa.api.home.router import Router, ask_router, set_router
 from capsa.api.keystore.held import HeldKeys, Opening
 from capsa.api.keystore.kit import make_kit
 from capsa.api.keystore.unlock import Passphrase, are_lent, look_at_keys, stop_keeping, unlock_home, unlock_with
@@ -209,6 +210,18 @@ class OpenHome:
     async def card(self) -> str:
         """Return the network's contact card: with the recovery words, it leads a new computer to the owner's files."""
         return format_card(await network.make_contact_card(self._open))
+
+    async def use_card(self, card: str) -> list[str]:
+        """Connect to the members on a card or an invite, and remember their addresses; return those that answered."""
+        return await network.use_card(self._open, card)
+
+    async def router(self) -> Router:
+        """Return whether the router lets other households connect to this computer, and why not."""
+        return await ask_router(self._open)
+
+    async def set_router(self, *, map_port: bool | None = None, host: str | None = None) -> Router:
+        """Allow the present router to forward the node's port, or none; or set a `host` name of dynamic DNS."""
+        return await set_router(self._open, map_port=map_port, host=host)
 
     async def invite(self, *, expires: str = "48h") -> Invitation:
         """Make an invite for one person, which is good for that long."""

@@ -20,6 +20,7 @@ from capsa.net.base import Transport
 from capsa.net.channel import Channel, ChannelOwner
 from capsa.net.lan import Discovery
 from capsa.net.local import CommandServer
+from capsa.net.router.base import RouterLink
 from capsa.net.session import Handler, Session
 from capsa.node.context import NodeContext
 from capsa.node.control.server import CommandHandlers, Shutdown
@@ -55,6 +56,7 @@ class Node:
         entropy: Entropy,
         workers: Workers,
         discovery: Discovery | None = None,
+        router: RouterLink | None = None,
     ) -> None:
         self._config = config
         self._disk = disk
@@ -63,6 +65,7 @@ class Node:
         self._entropy = entropy
         self._workers = workers
         self._discovery = discovery
+        self._router = router
         self._commands: CommandServer | None = None
         self.answer: Handler | None = None
         """Answers a command, once the node is ready."""
@@ -91,6 +94,7 @@ class Node:
             make_session=self._make_session,
             discovery=self._discovery,
             boot=self._boot,
+            router=self._router,
         )
         await peers.open()
         replication = ReplicationStack(context, peers)

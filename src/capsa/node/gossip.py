@@ -359,7 +359,7 @@ class Gossiper(Component):
         """
         sessions = self._pool.sessions
         if not sessions:
-            return self._config.bootstrap
+            return self._members.bootstrap()
         missing = [one for one in self._config.named if self._answered.get(one) not in sessions]
         return [*missing, *sorted(self._leads)] if self._may_be_on_island() else missing
 

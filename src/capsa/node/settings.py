@@ -87,6 +87,10 @@ class NodeConfig:
     """Returns what to tell others now where an address to listen on names all interfaces."""
     advertise: tuple[str, ...] | None = None
     """What to tell others in place of all addresses listened on: a router's port, a public name; empty for none."""
+    router: str | None = None
+    """The identity of the router that may forward the port, empty if there was none to allow; None asks no router."""
+    public_host: str = ""
+    """A name that follows the router's address (dynamic DNS), to tell others besides the addresses."""
     bootstrap: tuple[str, ...] = ()
     """Addresses of members: those given now, and those that the home was made with."""
     named: tuple[str, ...] = ()

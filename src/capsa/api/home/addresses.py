@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 
 from msgspec import Struct
 
+from capsa.core.control.adjustments import HOST_LENGTH_MAX
 from capsa.core.members.statements import ADDRESS_LENGTH_MAX, ADDRESSES_MAX, check_address
 from capsa.errors import FormatError, UsageError
 from capsa.net.transports.table import SCHEMES, parse_url
@@ -23,6 +24,7 @@ _TCP: Final = "tcp"
 _ALL: Final = "*"
 _PORT_ALONE: Final = re.compile(r":?([0-9]+)", re.ASCII)
 _HOST: Final = re.compile(r"[\w.-]+|\[[^\]]+\]")
+_PUBLIC_HOST: Final = r"([a-z0-9][a-z0-9-]{0,62}\.)+[a-z0-9][a-z0-9-]{0,62}"
 _NEGATIONS: Final = (NOWHERE, "no", "off", "false", "never", "nothing", "nowhere", "nobody")
 _PORT_LIKE: Final = 1000
 """From here on the last part of an IPv6 address may be a port that was put behind one."""
@@ -53,6 +55,14 @@ def peer_addresses(urls: Sequence[str], what: str) -> tuple[str, ...]:
 def advertised_addresses(urls: Sequence[str], what: str) -> tuple[str, ...]:
     """Return the URLs to tell others in place of those listened on, none for `none`; `UsageError`."""
     return peer_addresses(_alone(urls, what), what)
+
+
+def check_public_host(text: str) -> str:
+    """Return a name of dynamic DNS in lower case, empty for none; `UsageError` if it is no such name."""
+    host = text.strip().lower().removesuffix(".")
+    if host and (len(host) > HOST_LENGTH_MAX or not re.fullmatch(_PUBLIC_HOST, host)):
+        raise UsageError("This is not a host name.", "Give the name alone, such as home.example.net.")
+    return host
 
 
 def _alone(urls: Sequence[str], what: str) -> Sequence[str]:

@@ -19,6 +19,7 @@ from capsa.core.store.owner_limits import limit_in_bytes
 from capsa.core.store.scrub import PERIOD_SECONDS
 from capsa.net.base import Transport
 from capsa.net.lan import LanDiscovery, check_installed
+from capsa.net.router.link import SystemRouterLink
 from capsa.net.throttle import limit_transports
 from capsa.net.transports.table import PORT, make_transports
 from capsa.net.transports.unix import UnixTransport
@@ -42,9 +43,18 @@ def make_temporary_node(home: Home, workers: ThreadWorkers, *, read_only: bool) 
 
 
 def make_node(
-    home: Home, workers: ThreadWorkers, settings: HomeSettings, *, serving: bool = True, read_only: bool = False
+    home: Home,
+    workers: ThreadWorkers,
+    settings: HomeSettings,
+    *,
+    serving: bool = True,
+    read_only: bool = False,
+    router: str | None = None,
 ) -> Node:
-    """Put a node together. One that is `read_only`, of a `writable_copy`, connects to no others."""
+    """Put a node together. One that is `read_only`, of a `writable_copy`, connects to no others.
+
+    `router` is the identity of the one that may forward its port.
+    """
     credentials = home.credentials()
     disk = BorrowingDisk(home.root) if read_only else SystemDisk(home.root)
     segment_size = settings.segment_size or segment_size_for(disk.space()[1])
@@ -57,6 +67,8 @@ def make_node(
         listen=(default_listen(),) if settings.listen is None else settings.listen,
         hosts=own_hosts,
         advertise=settings.advertise,
+        router=router,
+        public_host=settings.public_host or "",
         bootstrap=tuple(dict.fromkeys((*(settings.peers or ()), *credentials.addresses))),
         named=settings.peers or (),
         capacity=settings.capacity or 0,
@@ -95,6 +107,7 @@ def make_node(
         entropy=SystemEntropy(),
         workers=workers,
         discovery=discovery,
+        router=SystemRouterLink(workers) if serving else None,
     )
 
 

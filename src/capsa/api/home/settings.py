@@ -20,6 +20,7 @@ from capsa.api.home.addresses import (
     S3_PORT,
     advertised_addresses,
     check_http,
+    check_public_host,
     listen_addresses,
     peer_addresses,
 )
@@ -112,6 +113,8 @@ ABOUT: Final = {
     "limit_upload": ("most data a second to send to other nodes; 0 means no limit", '"2MB"'),
     "limit_download": ("most data a second to receive from other nodes; 0 means no limit", '"50Mbit"'),
     "lan": ("whether to find members in the local network, and to be found there, without an address", "true"),
+    "map_port": ("whether the router that is there when this is first set forwards the port for nodes", "true"),
+    "public_host": ("name that follows the router's address (dynamic DNS), to tell others", '"home.example.net"'),
     "http": ('where this computer\'s programs and browsers find the node, or "off"', '"127.0.0.1:4748"'),
     "http_hosts": ("names of web servers that pass requests on to it, and encrypt them", '["files.example.net"]'),
     "s3": ('where programs that speak S3 find the node, or "off"', '"127.0.0.1:4750"'),
@@ -188,6 +191,8 @@ class HomeSettings(Struct, frozen=True):
     passphrase_file: str | None = None
     s3: str | None = None
     dav: str | None = None
+    map_port: bool | None = None
+    public_host: str | None = None
 
     @property
     def scheduled(self) -> tuple[FolderRule, ...]:
@@ -395,6 +400,8 @@ class _Setting(Struct, frozen=True):
             "limit_upload": self._rate_limit,
             "limit_download": self._rate_limit,
             "lan": lambda: self._expect(isinstance(value, bool), "is neither true nor false"),
+            "map_port": lambda: self._expect(isinstance(value, bool), "is neither true nor false"),
+            "public_host": self._public_host,
             "http": lambda: check_http(self._text(), f"http in {path}:"),
             "s3": lambda: check_http(self._text(), f"s3 in {path}:", S3_PORT),
             "dav": lambda: check_http(self._text(), f"dav in {path}:", DAV_PORT),
@@ -447,6 +454,12 @@ class _Setting(Struct, frozen=True):
         if not isinstance(hosts, list) or not all(isinstance(host, str) and _HOST.fullmatch(host) for host in hosts):
             raise self._error("is not a list of names.", 'Write it like ["files.example.net"].')
         return tuple(host.lower() for host in hosts)
+
+    def _public_host(self) -> str:
+        try:
+            return check_public_host(self._text())
+        except UsageError:
+            raise self._error("is not a host name.") from None
 
     def _file(self) -> str:
         """Return the path of a file; a relative one is meant from the home."""

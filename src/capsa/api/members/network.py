@@ -12,17 +12,18 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.members.roster import ask_last_stored, last_seen
 from capsa.api.members.rotation import newest_secret
 from capsa.api.results import Balance, Invitation, OwnerBalance, Peer, moment_if, peer_of
+from capsa.core.control.adjustments import ContactsDialled, DialContacts
 from capsa.core.control.status import Balance as AskBalance
-from capsa.core.control.status import BalanceReply, Contacts, ContactsReply
+from capsa.core.control.status import BalanceReply, ContactLine, Contacts, ContactsReply
 from capsa.core.ids import format_id
 from capsa.core.keys import Ed25519Key
 from capsa.core.members import statements
-from capsa.core.members.cards import Contact, ContactCard, Invite, format_invite, make_card
+from capsa.core.members.cards import Contact, ContactCard, Invite, format_invite, make_card, parse_card_or_invite
 from capsa.core.peers.absences import Absent, AbsentReply, check_absence
 from capsa.core.signatures import decode_signed
 from capsa.core.text.quantities import parse_retention
 from capsa.core.text.times import moment
-from capsa.errors import RefusedError
+from capsa.errors import RefusedError, UsageError
 
 _SEED_SIZE = 32
 
@@ -54,6 +55,18 @@ async def make_contact_card(connection: HomeConnection) -> ContactCard:
     reply = await connection.link.ask(Contacts(), ContactsReply)
     contacts = tuple(Contact(line.node, line.owner, line.addresses) for line in reply.contacts)
     return make_card(decode_signed(reply.founding), await newest_secret(connection), contacts)
+
+
+async def use_card(connection: HomeConnection, text: str) -> list[str]:
+    """Have the node dial and remember the addresses in a card or an invite; return the members that answered.
+
+    Raises `UsageError` if the text has none of this network.
+    """
+    card = parse_card_or_invite(text)
+    if card.network != connection.home.network:
+        raise UsageError("This card belongs to another network.", "Ask a member of your own for a new one.")
+    contacts = tuple(ContactLine(one.node, one.owner, one.addresses) for one in card.members)
+    return list((await connection.link.ask(DialContacts(contacts), ContactsDialled)).reached)
 
 
 async def make_invite(connection: HomeConnection, seconds: int) -> tuple[Invitation, ContactCard]:

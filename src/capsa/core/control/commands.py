@@ -11,7 +11,7 @@ from msgspec import Meta
 
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain
 from capsa.core.catalog.folds import FOLDS_MAX, Fold
-from capsa.core.control import catalog, claims, copies, members, packs, status
+from capsa.core.control import adjustments, catalog, claims, copies, members, packs, status
 from capsa.core.control.status import Away
 from capsa.core.copies import grades
 from capsa.core.copies.departure import Leave, LeaveReply
@@ -500,6 +500,10 @@ _REPLIES: Replies = {
     DropKeys: Done,
     TakeKeys: KeysTaken,
     AreKeysKept: KeysKept,
+    adjustments.SetRouter: adjustments.RouterSet,
+    adjustments.TellRouter: adjustments.RouterReport,
+    adjustments.DialContacts: adjustments.ContactsDialled,
+    adjustments.Adjust: adjustments.Adjusted,
     catalog.HearAll: catalog.HeardAll,
     catalog.HearElsewhere: catalog.HeardElsewhere,
     catalog.FetchElsewhere: Got,

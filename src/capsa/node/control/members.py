@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from capsa.core.control.adjustments import ContactsDialled, DialContacts
 from capsa.core.control.members import ListStatements, PublishStatements, StatementList, StatementsPublished
 from capsa.core.gossip.sync import BLOBS_SIZE_MAX
 from capsa.core.gossip.values import digest_of
+from capsa.core.ids import NodeId, OwnerId
 from capsa.core.members.secrets import ChangeSecret
 from capsa.core.messages import LIST_MAX
 from capsa.core.peers.absences import Absent, AbsentReply
@@ -13,6 +15,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.peers.stack import PeerStack
+from capsa.runtime import concurrently
 
 
 class MemberHandlers(Component):
@@ -23,10 +26,12 @@ class MemberHandlers(Component):
         self._members = peers.members
         self._gossiper = peers.gossiper
         self._listeners = peers.listeners
+        self._routes = peers.routes
         self.handlers: Handlers = {
             PublishStatements: self._publish,
             ListStatements: self._list,
             Absent: self._absent,
+            DialContacts: self._dial_contacts,
             ChangeSecret: peers.secret_exchange.change,
         }
 
@@ -43,6 +48,14 @@ class MemberHandlers(Component):
                 break
             taken.append(blob)
         return StatementList(tuple(taken), digest_of(taken[-1]) if len(taken) < len(left) else b""), ()
+
+    async def _dial_contacts(self, session: Session, message: DialContacts, payload: memoryview) -> Answer:
+        members, others = self._members, [line for line in message.contacts if line.node != self._config.node]
+        await members.add_leads([address for line in others for address in line.addresses])
+        answers = await concurrently(self._routes.reach(NodeId(line.node), line.addresses) for line in others)
+        reached = (line for line, answered in zip(others, answers, strict=True) if answered)
+        owners = {members.roster.owner_of(NodeId(line.node)) or OwnerId(line.owner) for line in reached}
+        return ContactsDialled(tuple(sorted(map(members.name_of, owners)))), ()
 
     async def _absent(self, session: Session, message: Absent, payload: memoryview) -> Answer:
         absence, told = self._listeners.absence, 0

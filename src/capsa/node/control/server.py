@@ -105,6 +105,7 @@ class CommandHandlers(Component):
             **StatusHandlers(context, peers, replication, maintenance, self._departure).handlers,
             **Verifier(context, peers, replication).handlers,
             **peers.publications.handlers,
+            **(peers.mapper.handlers if peers.mapper else {}),
             **maintenance.collector.handlers,
             **replication.rebalancer.handlers,
             **replication.offloader.handlers,

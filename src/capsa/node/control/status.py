@@ -164,6 +164,8 @@ class StatusHandlers(Component):
         return page_of(peer_lines(self._peers.members, self._config.node), message.after), ()
 
     async def _contacts(self, session: Session, message: q.Contacts, payload: memoryview) -> Answer:
+        if self._peers.mapper is not None:  # an invite made right after the start needs the outer address
+            await self._peers.mapper.settle()
         members = self._peers.members
         return q.ContactsReply(tuple(contacts(members, self._config.node)), members.founding), ()
 

@@ -13,6 +13,7 @@ from capsa.core.members.statements import Certificate, admit, read_statement
 from capsa.core.messages import Admit, Admitted, Sync
 from capsa.core.signatures import decode_signed, encode_signed
 from capsa.errors import CapsaError, LostConnectionError, NotMemberError, ProtocolError, RefusedError
+from capsa.net.addresses import OwnAddressError
 from capsa.net.dialler import order_addresses, race
 from capsa.net.identity import Peer
 from capsa.net.pool import Pool
@@ -113,11 +114,11 @@ class Admissions(Component):
                     except CapsaError as error:
                         self._note(address, error, returning=True)
 
-        await concurrently(map(ask, order_addresses(self._config.bootstrap)))
+        await concurrently(map(ask, order_addresses(self._members.bootstrap())))
 
     async def _ask_in_turn(self, pool: Pool) -> None:
         """Ask the member that answers first, and the next one if it refuses: a silent address holds up no other."""
-        left = order_addresses(self._config.bootstrap)
+        left = order_addresses(self._members.bootstrap())
 
         async def dial(address: str, turn: asyncio.Lock) -> tuple[str, Session]:
             try:
@@ -174,7 +175,7 @@ class Admissions(Component):
                 else "A member refused this node: the invite may have expired, or was used before."
             )
             _log.warning("not admitted by %s: it ended the connection", address)
-        elif isinstance(error, RefusedError):
+        elif isinstance(error, RefusedError) and not isinstance(error, OwnAddressError):  # houses use equal addresses
             self.refusal = error
             _log.warning("not admitted by %s: %s", address, error.message)
         else:

@@ -40,6 +40,9 @@ from capsa.runtime import loop_time, wait_uncancelled
 P = ParamSpec("P")
 
 _log = logging.getLogger(__name__)
+_LEADS: Final = "leads"
+_LEADS_MAX: Final = 64
+_LEADS_SIZE_MAX: Final = 128 * 1024
 _FOLDS: Final = "folds"
 _FOLDS_SIZE_MAX: Final = 16 * 1024 * 1024
 
@@ -48,6 +51,12 @@ class _StoredFolds(Struct, frozen=True, array_like=True):
     """What this home's newest head has merged of the catalogs of the owner's other devices."""
 
     folds: tuple[Fold, ...]
+
+
+class _StoredLeads(Struct, frozen=True, array_like=True):
+    """The addresses on the cards that the owner gave this node, the newest first."""
+
+    addresses: tuple[str, ...]
 
 
 class Members(Component):
@@ -74,6 +83,7 @@ class Members(Component):
         self._owed: list[Learned] = []
         self._floors = Floors()
         self._folds = Folds()
+        self._leads: tuple[str, ...] = ()
         self.changes = 0
         """Counts up whenever statements came or went."""
         self.on_change: Callable[[], None] = lambda: None
@@ -88,6 +98,8 @@ class Members(Component):
         """Recall what was known before."""
         statements, records, heads = await self._on_disk(self._state.known)
         self._floors = Floors(await self._on_disk(self._state.floors))
+        if leads := await self._load_value(_LEADS, _StoredLeads, size_max=_LEADS_SIZE_MAX):
+            self._leads = leads.addresses
         if stored := await self._load_value(_FOLDS, _StoredFolds, size_max=_FOLDS_SIZE_MAX):
             published = await self._on_disk(self._state.value, NEWEST) or b""
             self._folds = Folds(published, {fold.head: fold.entries for fold in stored.folds})
@@ -166,6 +178,10 @@ class Members(Component):
         """Return where a node says it listens."""
         record = self.record(node)
         return record.addresses if record else ()
+
+    def bootstrap(self) -> tuple[str, ...]:
+        """Return where to look for the network while no member is connected."""
+        return tuple(dict.fromkeys((*self._leads, *self._config.bootstrap)))
 
     def own_heads(self) -> list[Head]:
         """Return the newest head of each of our owner's devices.
@@ -268,6 +284,14 @@ class Members(Component):
         return [blob for blob in self._config.credentials if blob != self.founding]
 
     # --- learning
+
+    async def add_leads(self, addresses: Sequence[str]) -> None:
+        """Add a card's addresses to the `bootstrap`; durably, if the disk takes them."""
+        self._leads = tuple(dict.fromkeys((*addresses, *self._leads)))[:_LEADS_MAX]
+        try:
+            await self._save_value(_LEADS, _StoredLeads(self._leads))
+        except (NoSpaceError, DiskError) as error:
+            _log.warning("could not store the addresses of a card: %s", error.message)
 
     async def absorb(self, sync: Sync) -> Learned:
         """Take in what a peer sent, durably; `ProtocolError` if it does not hold."""

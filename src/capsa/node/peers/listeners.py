@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import Final
 from urllib.parse import urlsplit
 
+from capsa.core.members.statements import ADDRESSES_MAX
 from capsa.core.messages import Sync
 from capsa.core.peers.absences import check_absence, is_back
 from capsa.errors import CapsaError, RefusedError
@@ -60,6 +61,9 @@ class Listeners(Component):
         self._gossiper = gossiper
         self._features = features
         self._listeners: list[Listener] = []
+        self.outer: tuple[str, ...] = ()
+        """Where the internet reaches this node through its router."""
+        self._owes_features = True
         self.announced = asyncio.Event()
         """Set once others were told where this node listens, or that failed."""
         self.absence = OwnAbsence(self._clock)
@@ -92,7 +96,12 @@ class Listeners(Component):
         return await self._pool.listen(address)
 
     def advertised(self) -> tuple[str, ...]:
-        """Return the addresses to announce: the configured ones, else the listeners', with wildcards resolved."""
+        """Return the addresses to announce. The `outer` ones come last: nodes in the same house need no router."""
+        inner = self._inner()[: ADDRESSES_MAX - len(self.outer)]
+        return tuple(dict.fromkeys((*inner, *self.outer)))
+
+    def _inner(self) -> tuple[str, ...]:
+        """Return the configured addresses, else the listeners', with wildcards resolved."""
         if self._config.advertise is not None:
             return self._config.advertise
         advertised: list[str] = []
@@ -111,17 +120,23 @@ class Listeners(Component):
 
     async def announce(self) -> None:
         """Tell others where this node listens and what room it has: now, and whenever that has changed."""
-        is_new = True
         while True:
-            try:
-                is_new = await self.tell() is not None or is_new  # first: an invite made now has to say where we listen
-                if is_new:
-                    await self._features.tell()
-                    is_new = False
-            except CapsaError as error:
-                _log.warning("this node's record could not be updated: %s", error.message)
+            await self.update()
             self.announced.set()
             await asyncio.sleep(self._timing.announce)
+
+    async def update(self) -> None:
+        """Announce now what has changed, if this node is a member's. A failure is logged, and tried again later."""
+        if not self._members.admitted:
+            return
+        try:
+            # First: an invite made now has to say where we listen.
+            if await self.tell() is not None or self._owes_features:
+                self._owes_features = True
+                await self._features.tell()
+                self._owes_features = False
+        except CapsaError as error:
+            _log.warning("this node's record could not be updated: %s", error.message)
 
     async def tell(self) -> Sync | None:
         """Tell others of this node, and return what they are told; None if nothing has changed."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -18,7 +18,7 @@ from capsa.net.transports.tcp import has_host
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
 from capsa.node.members.node_lists import other_lines
-from capsa.runtime import loop_time
+from capsa.runtime import concurrently, loop_time
 
 PROBE_SECONDS: Final = 3.0
 """How long the node at an address may take to prove its identity."""
@@ -114,6 +114,17 @@ class Routes(Component):
             )
             for line in lines
         )
+
+    async def reach(self, node: NodeId, addresses: Sequence[str]) -> bool:
+        """Return whether a node answers at one of these addresses. A member opens a session, in place of a dead one."""
+        if not self._members.admitted:
+            return _EXPECTED in dict(await concurrently(self.probe(address, node) for address in addresses))
+        try:
+            async with asyncio.timeout(FIND_SECONDS):
+                await self._pool.redial(node, addresses)
+        except (CapsaError, TimeoutError):
+            return False
+        return True
 
     async def probe(self, address: str, node: NodeId) -> tuple[str, str]:
         """Return `expected` if this node answers at an address, `other` if another program does, or `silent`, and why.

@@ -15,6 +15,7 @@ from capsa.core.publications import PUBLICATION_MESSAGES
 from capsa.net.base import Transport
 from capsa.net.lan import Discovery
 from capsa.net.pool import VERSION, Pool, SessionMaker
+from capsa.net.router.base import RouterLink
 from capsa.net.rpc import Answer
 from capsa.net.session import Handler, Session
 from capsa.node.context import NodeContext
@@ -33,6 +34,7 @@ from capsa.node.peers.links import Links
 from capsa.node.peers.listeners import Listeners
 from capsa.node.peers.liveness import Liveness
 from capsa.node.peers.neighbours import Neighbours
+from capsa.node.peers.port_mapper import PortMapper
 from capsa.node.peers.reachability import Reachability
 from capsa.node.peers.relays import Relays
 from capsa.node.peers.reputation import Reputations
@@ -51,6 +53,7 @@ class PeerStack:
         make_session: SessionMaker,
         discovery: Discovery | None,
         boot: bytes,
+        router: RouterLink | None = None,
     ) -> None:
         config, entropy = context.config, context.entropy
         self._clock = context.clock
@@ -88,8 +91,9 @@ class PeerStack:
         self.publications = PublicationKeeper(context, pool, members)
         self.witness = TakeoverWitness(context, members, gossiper, features)
         self.reachability = Reachability(context, pool, members)
-        self.routes = Routes(context, pool, members, on_moved=self.reachability.moved)
+        self.routes = Routes(context, pool, members, on_moved=self._moved)
         self.listeners = listeners = Listeners(context, pool, members, gossiper, features)
+        self.mapper = None if router is None else PortMapper(context, router, pool, listeners, self.reachability.moved)
         self._neighbours = None
         if discovery is not None:
             self._neighbours = Neighbours(context, discovery, pool, members, secrets, listeners)
@@ -125,6 +129,8 @@ class PeerStack:
             group.create_task(self.secret_exchange.run())
             group.create_task(self.publications.run())
             group.create_task(self._addresses.run())
+            if self.mapper is not None:
+                group.create_task(self.mapper.run())
             if self._neighbours is not None:
                 group.create_task(self._neighbours.run())
             await self.admissions.seek(self.pool)
@@ -144,6 +150,11 @@ class PeerStack:
         self.reachability.opened(session)
         if back:
             self._on_open(session)
+
+    def _moved(self) -> None:
+        self.reachability.moved()
+        if self.mapper is not None:
+            self.mapper.wake()
 
     def _keeps(self, node: NodeId) -> bool:
         return self.gossiper.prober.keeps(node)

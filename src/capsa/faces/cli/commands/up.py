@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from argparse import ArgumentParser, Namespace
+from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
@@ -17,6 +18,7 @@ from capsa.api.home.addresses import (
     peer_addresses,
 )
 from capsa.api.home.folder import Home
+from capsa.api.home.router import apply_option
 from capsa.api.home.settings import LOG_FORMATS, HomeSettings, check_relay
 from capsa.core.members.statements import check_name
 from capsa.core.store.owner_limits import parse_limit
@@ -28,15 +30,19 @@ from capsa.faces.cli.options import expanded
 from capsa.faces.cli.output import Screen
 from capsa.faces.http.server import http_server
 
+_MAP_PORT: Final = "--map-port"
+
 EXPLANATION: Final = (
     "It runs until Ctrl-C, 'capsa stop', SIGTERM, or the end of its terminal; with nohup(1) it keeps running then. "
     "Options are remembered in the file capsa.toml in the home. With --capacity 0 it stores nothing for others.\n\n"
     "Two nodes that accept no connections reach each other through a member that does: it passes on what it cannot "
-    "read."
+    "read.\n\n"
+    "The first --map-port on allows the router that this computer is behind. To allow another, start once with off."
 )
 EXAMPLES: Final = (
     ("capsa up", "listen on port 4747, and use up to half of the free space for others"),
     ("capsa up --capacity 200GB --zone attic", "use at most 200 GB, and name the place of this computer"),
+    ("capsa up --map-port on", "at home: have the router let other members connect"),
     ("capsa up --listen none --peer tcp://192.0.2.7:4747", "behind a router: only connect to others"),
     ("capsa up --s3 127.0.0.1:4750", "let programs store files here by S3, with keys of 'capsa access'"),
     ("capsa up --dav https://0.0.0.0:4751", "be a drive for file managers and phones, with the same keys"),
@@ -59,6 +65,9 @@ def add_options(parser: ArgumentParser) -> None:
     parser.add_argument("--limit-download", metavar="RATE", help="most data a second to receive from them; 0: no limit")
     parser.add_argument(
         "--lan", choices=("on", "off"), help="find members in the local network without an address (default: off)"
+    )
+    parser.add_argument(
+        _MAP_PORT, choices=("on", "off"), help="have this router, and no other, forward the port (default: off)"
     )
     parser.add_argument("--zone", metavar="Z", help="a place that may fail as a whole, such as a house")
     parser.add_argument(
@@ -85,7 +94,14 @@ def main(options: Namespace, screen: Screen) -> None:
     level_of_environment()
     root = home_root(options)
     Home.open(root)
-    keep_running(root, given, screen, http_server, again=sys.orig_argv[1:])
+    if options.map_port is not None:
+        apply_option(root, options.map_port == "on")
+    keep_running(root, given, screen, http_server, again=_without_consent(sys.orig_argv[1:]))
+
+
+def _without_consent(words: list[str]) -> list[str]:
+    """Return the arguments for a restart, which must not undo what the owner chose on the page meanwhile."""
+    return [word for before, word in pairwise(["", *words]) if _MAP_PORT not in (before, word.partition("=")[0])]
 
 
 def settings_of(options: Namespace) -> HomeSettings:

@@ -1,0 +1,113 @@
+"""The owner's consent that one router forwards the node's port, and what came of it.
+
+`map_port` in `capsa.toml` is the switch. The file `router` names the router; it is empty if none was there to allow.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, cast
+
+from msgspec import Struct
+
+from capsa.api.home.addresses import check_public_host
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.running_node import no_node
+from capsa.api.home.settings import HomeSettings, settings_or_defaults, write_settings
+from capsa.core.control.adjustments import RouterReport, RouterSet, SetRouter, TellRouter
+from capsa.core.peers.port_mapping import WORDS, Outcome, State
+from capsa.errors import CapsaError, UnknownKindError, from_os_error
+from capsa.runtime import Lane
+from capsa.stores.ownership import write_file
+
+ROUTER_FILE: Final = "router"
+_SIZE_MAX: Final = 256
+
+
+class Router(Struct, frozen=True):
+    """Whether the router lets other households connect, and at which `addresses`; `host` is a name of dynamic DNS.
+
+    `sentence` says what happened, and `advice` what would help. `elsewhere`: this is not the allowed router.
+    """
+
+    map_port: bool
+    state: State
+    addresses: tuple[str, ...]
+    host: str
+    sentence: str
+    advice: str
+
+
+def allow_router(root: Path) -> None:
+    """Record the owner's consent for the present router, in a home whose node has not started. May take a second."""
+    _record(root, _present())
+    write_settings(root, HomeSettings(map_port=True))
+
+
+def apply_option(root: Path, map_port: bool) -> None:
+    """Remember what a node is started with. A service repeats its options in any café, so only the first `on` is
+    consent for the present router; `off` forgets that router."""
+    if map_port:
+        allowed_router(root)
+    write_settings(root, HomeSettings(map_port=map_port))
+    if not map_port:
+        with suppress(OSError):
+            (root / ROUTER_FILE).unlink()
+
+
+def allowed_router(root: Path) -> str:
+    """Return the identity of the allowed router, which is the present one if none was ever recorded; empty for none."""
+    path = root / ROUTER_FILE
+    try:
+        if not path.exists():
+            _record(root, _present())
+        with path.open("rb") as file:
+            return file.read(_SIZE_MAX).decode(errors="replace").strip()
+    except (OSError, CapsaError):
+        return ""
+
+
+def _present() -> str:
+    from capsa.net.router.gateway import find_gateway  # here, since most homes map no port
+
+    gateway = find_gateway()
+    return gateway.identity if gateway else ""
+
+
+def _record(root: Path, identity: str) -> None:
+    try:
+        write_file(root / ROUTER_FILE, f"{identity}\n".encode())
+    except OSError as error:
+        raise from_os_error(error, f"{root / ROUTER_FILE} cannot be written") from None
+
+
+async def ask_router(connection: HomeConnection, *, wait: bool = False) -> Router:
+    """Return what the router does for the node; with `wait`, once an attempt under way has ended, or after 8 s."""
+    try:
+        reply = await connection.link.ask(TellRouter(wait), RouterReport)
+    except UnknownKindError:  # no node runs, or an older one
+        settings = settings_or_defaults(connection.home.root)
+        outcome = Outcome.NO_NODE if settings.map_port and not connection.facts.serving else Outcome.OFF
+        reply = RouterReport((), settings.public_host or "", *WORDS[outcome])
+    state = cast(State, reply.state)
+    return Router(state != "off", state, reply.addresses, reply.host, reply.sentence, reply.advice)
+
+
+async def set_router(connection: HomeConnection, *, map_port: bool | None = None, host: str | None = None) -> Router:
+    """Allow the present router or none, or set the host name, in the running node and for its next starts.
+
+    Return the outcome of a new attempt. Raises `UsageError` for an invalid name, `RefusedError` if no node runs.
+    """
+    host = None if host is None else check_public_host(host)
+    if not connection.facts.serving:
+        raise no_node()
+    root, reply = connection.home.root, await connection.link.ask(SetRouter(map_port, host), RouterSet)
+
+    def remember() -> None:
+        if map_port:  # switching off keeps the record: a service's `on` must not find it missing
+            _record(root, reply.allowed)
+        write_settings(root, HomeSettings(map_port=map_port, public_host=host))
+
+    await connection.workers.run(Lane.DISK, remember)
+    return await ask_router(connection, wait=True)

@@ -1,0 +1,60 @@
+"""Keep one mapping at a router, by the first protocol that works."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from capsa.core.peers.port_mapping import Outcome, most_telling
+from capsa.net.router.base import Hop, Lease, MappingError, Request, RouterLink
+
+_PROTOCOL_SECONDS: Final = 20.0
+
+
+class PortMapping:
+    """A mapping of one address family. `lease` is the last one granted, which counts while `outcome` is `OPEN`."""
+
+    def __init__(self, link: RouterLink) -> None:
+        self._link = link
+        self._hop: Hop | None = None
+        self._missed = False
+        self.lease: Lease | None = None
+        self.outcome = Outcome.TRYING
+
+    async def refresh(self, request: Request, ipv4: Hop) -> None:
+        """Renew the lease, or else try all protocols: a router that restarted may answer at other ports."""
+        from capsa.net.router import pcp, upnp  # here, since most nodes map no port
+
+        if request.hop != self._hop:
+            await self.remove()
+            self._hop = request.hop
+        ways: list[Callable[[], Awaitable[Lease]]] = [self.lease.renew] if self.lease else []
+        ways.append(partial(pcp.map_by_pcp, self._link, request))
+        if not request.hop.is_ipv6:
+            ways.append(partial(pcp.map_by_pmp, self._link, request))
+        ways.append(partial(upnp.map_by_upnp, self._link, request, ipv4))
+        failures = []
+        for way in ways:
+            try:
+                async with asyncio.timeout(_PROTOCOL_SECONDS):
+                    self.lease, self.outcome, self._missed = await way(), Outcome.OPEN, False
+                return
+            except MappingError as error:
+                failures.append(error.outcome)
+            except TimeoutError:
+                failures.append(Outcome.SILENT)
+        failure = most_telling(failures)
+        # One silence is no reason to withdraw an address: the lease lasts.
+        self._missed = (self.outcome, failure) == (Outcome.OPEN, Outcome.SILENT) and not self._missed
+        if not self._missed:
+            self.outcome = failure
+
+    async def remove(self) -> None:
+        """Ask the router to end the mapping, if there is one. If it does not, the lease runs out."""
+        if self.lease is not None:
+            with suppress(MappingError):
+                await self.lease.remove()
+        self.lease, self.outcome = None, Outcome.TRYING
