@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import random
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -36,7 +37,7 @@ class Direction:
     def __init__(self, size_max: int | None = None) -> None:
         self.arrived: list[bytes] = []
         self.writer = FrameWriter()
-        self.outbound = Outbound(KEY, self.writer, BulkMemory(), size_max)
+        self.outbound = Outbound(KEY, self.writer, BulkMemory(), SimpleNamespace(write_size_max=size_max))
         self.outbound.may_switch = True
         self.inbound = Inbound(KEY, FrameReader(lambda message: self.arrived.append(bytes(message))), BulkMemory())
         self.now = 0.0

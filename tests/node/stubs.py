@@ -17,7 +17,7 @@ class StubStorage(Storage):
     """Has only the stores that it is given, and reads claim parts from `store`."""
 
     def __init__(self, config: Any, *, state: Any = None, **stores: Any) -> None:
-        vars(self).update(stores, _config=config, state=state)
+        vars(self).update(stores, _config=config, state=state, capacity=getattr(config, "capacity", 0))
 
 
 def stub_context(config: Any, *, workers: Any = None, clock: Any = None, entropy: Any = None, **storage: Any) -> Any:

@@ -169,8 +169,8 @@ class SecureChannel(Channel):
         if step == 1:
             self._say(self._authenticator.prove(self._role, self._static_public))
         send_key, receive_key = handshake.split()
-        limit = self._connection.write_size_max if isinstance(self._connection, LimitedConnection) else None
-        self._outbound = Outbound(send_key, self._writer, self._memory, limit)
+        limited = self._connection if isinstance(self._connection, LimitedConnection) else None
+        self._outbound = Outbound(send_key, self._writer, self._memory, limited)
         self._inbound = Inbound(receive_key, self._reader, self._memory)
         self._handshake = None
         self._opened(peer)
@@ -249,14 +249,18 @@ class Outbound:
     Large writes and records cost less processor time, but a small message waits for the end of a write, and of a frame.
     """
 
-    def __init__(self, key: bytes, writer: FrameWriter, memory: BulkMemory, size_max: int | None = None) -> None:
-        """Write at most `size_max` bytes at once, if given."""
+    def __init__(
+        self, key: bytes, writer: FrameWriter, memory: BulkMemory, limited: LimitedConnection | None = None
+    ) -> None:
+        """Write no more at once than a `limited` connection takes at that time."""
         self.sealer = NoiseSealer(key)
         self.may_switch = False
         """Whether the other side takes large records."""
         self._writer = writer
         self._memory = memory
-        self._size = self._size_max = min(size_max or _WRITE_SIZE_MAX, _WRITE_SIZE_MAX)
+        self._limited = limited
+        self._limit: int | None = None
+        self._size = self._size_max = _WRITE_SIZE_MAX
         self._own = memoryview(b"")
         self._rate = RecentRate(_MEASURED_SECONDS)
         self._wrote_at = 0.0
@@ -265,6 +269,9 @@ class Outbound:
         """Return what to write next; empty when nothing is pending. `ProtocolError` when the key is used up."""
         if not self._writer.pending:
             return self._own[:0]
+        if self._limited is not None and (limit := self._limited.write_size_max) != self._limit:
+            self._limit = limit
+            self._size = self._size_max = min(limit or _WRITE_SIZE_MAX, _WRITE_SIZE_MAX)
         fast = (
             self.may_switch and self._writer.bulky and self._size == _WRITE_SIZE_MAX and self._rate.at(now) >= FAST_RATE
         )

@@ -20,18 +20,22 @@ _BURST_SECONDS: Final = 0.25
 
 
 class RateLimit:
-    """The bytes a second that connections share in one direction."""
+    """The bytes a second that connections share in one direction; 0 is no limit."""
 
     def __init__(self, rate: int) -> None:
-        self._rate = rate
+        self.change(rate)
+
+    def change(self, rate: int) -> None:
+        """Go by this rate from now on, in open connections too."""
+        self.rate = rate
         self._paid_at = float("-inf")
         smallest, largest = _PORTION_SIZES
-        self.portion: Final = min(max(int(rate * PORTION_SECONDS), smallest), largest)
+        self.portion = min(max(int(rate * PORTION_SECONDS), smallest), largest) if rate else largest
         """Most bytes to move at once."""
 
     def spend(self, size: int, now: float) -> float:
         """Count `size` bytes that move `now`; return when they are paid for, and the connection may go on."""
-        self._paid_at = max(self._paid_at, now - _BURST_SECONDS) + size / self._rate
+        self._paid_at = max(self._paid_at, now - _BURST_SECONDS) + (size / self.rate if self.rate else 0)
         return self._paid_at
 
 
@@ -55,7 +59,7 @@ class LimitedConnection:
     @property
     def write_size_max(self) -> int | None:
         """Return how much to write at once, so that small messages need not wait long; None: as much as usual."""
-        return None if self._upload is None else self._upload.portion
+        return self._upload.portion if self._upload is not None and self._upload.rate else None
 
     # --- Connection ------------------------------------------------------------------------------
 
@@ -70,8 +74,9 @@ class LimitedConnection:
     def write(self, data: memoryview) -> bool:
         if self._closing:
             return True
-        if self._upload is None:
-            return self._inner.write(data)
+        if self._upload is None or not self._upload.rate:
+            self._awaited = not self._inner.write(data)
+            return not self._awaited
         self._left = data
         self._send(self._upload)
         self._awaited = self._is_busy()
@@ -181,9 +186,11 @@ class LimitedTransport:
         return connection
 
 
-def limit_transports(transports: Mapping[str, Transport], *, upload: int, download: int) -> Mapping[str, Transport]:
-    """Return transports that together keep to these bytes a second; 0 is no limit."""
+def limit_transports(
+    transports: Mapping[str, Transport], *, upload: int | RateLimit, download: int
+) -> Mapping[str, Transport]:
+    """Return transports that together keep to these bytes a second; 0 is no limit. A `RateLimit` may change."""
     if not upload and not download:
         return transports
-    limits = (RateLimit(upload) if upload else None, RateLimit(download) if download else None)
+    limits = (upload if isinstance(upload, RateLimit) else RateLimit(upload), RateLimit(download) if download else None)
     return {scheme: LimitedTransport(one, *limits) for scheme, one in transports.items()}

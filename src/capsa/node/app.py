@@ -22,6 +22,7 @@ from capsa.net.lan import Discovery
 from capsa.net.local import CommandServer
 from capsa.net.router.base import RouterLink
 from capsa.net.session import Handler, Session
+from capsa.net.throttle import RateLimit
 from capsa.node.context import NodeContext
 from capsa.node.control.server import CommandHandlers, Shutdown
 from capsa.node.copies.stack import ReplicationStack
@@ -57,7 +58,9 @@ class Node:
         workers: Workers,
         discovery: Discovery | None = None,
         router: RouterLink | None = None,
+        upload: RateLimit | None = None,
     ) -> None:
+        """`upload` is the limit that the `transports` keep to, for the owner to change."""
         self._config = config
         self._disk = disk
         self._transports = transports
@@ -66,6 +69,7 @@ class Node:
         self._workers = workers
         self._discovery = discovery
         self._router = router
+        self._upload = upload
         self._commands: CommandServer | None = None
         self.answer: Handler | None = None
         """Answers a command, once the node is ready."""
@@ -100,7 +104,7 @@ class Node:
         replication = ReplicationStack(context, peers)
         await replication.open()
         maintenance = Maintenance(context, peers, replication)
-        control = CommandHandlers(context, peers, replication, maintenance, self.shutdown)
+        control = CommandHandlers(context, peers, replication, maintenance, self.shutdown, self._upload)
         self._observer = NodeObserver(context, peers, replication, maintenance)
         handlers = PeerHandlers(context, peers, replication, maintenance)
         self.answer = control.handle

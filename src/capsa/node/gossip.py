@@ -187,7 +187,7 @@ class Gossiper(Component):
         values = NodeRecord(
             owner=self._config.owner,
             addresses=tuple(addresses)[:16],
-            capacity=self._config.capacity,
+            capacity=self._storage.capacity,
             free=free,
             zone=self._config.zone,
             full=full,

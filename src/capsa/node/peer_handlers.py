@@ -188,7 +188,7 @@ class PeerHandlers(Component):
         return PutDone(), ()
 
     def _check_stores(self) -> None:
-        if not self._config.capacity:
+        if not self._storage.capacity:
             raise RefusedError("This node stores nothing for others.")
 
     def _owner_of(self, session: Session) -> OwnerId:

@@ -96,8 +96,9 @@ class NodeConfig:
     named: tuple[str, ...] = ()
     """Those of them that were given now: they are dialled even while others are connected."""
     capacity: int = 0
-    owner_limit: int | None = None
-    """Most bytes kept for one other owner; None for a fair share (`capsa.core.store.owner_limits`)."""
+    """At the start; `Storage.capacity` is the present one."""
+    owner_limit: int | str | None = None
+    """Most bytes kept for one other owner, or a share as `parse_limit` returns it; None for a fair share."""
     zone: str = ""
     relay: int = 0
     """Most connections between others that this node passes on at once."""

@@ -26,6 +26,8 @@ class Storage:
         self, config: NodeConfig, *, state: State, segments: SegmentStore, disk: Disk, workers: Workers
     ) -> None:
         self._config = config
+        self.capacity = config.capacity
+        """Most bytes kept for other owners; see `resize`."""
         self.state = state
         self.pieces = PieceTable(disk)
         self.segments = segments
@@ -77,6 +79,10 @@ class Storage:
             await storage.guests.close()
             await workers.run(Lane.DISK, storage._close)
 
+    def resize(self, capacity: int) -> None:
+        """Change the capacity. What is stored beyond it stays."""
+        self.capacity = self.guests.capacity = capacity
+
     def _close(self) -> None:
         self.pieces.close()
         self.state.close()
@@ -108,4 +114,4 @@ class Storage:
     async def room(self) -> tuple[int, bool]:
         """Return the bytes free for other owners, and whether this node takes no new blocks."""
         full = await self.is_full() or self.segments.failure is not None
-        return max(0, min(self._config.capacity - self.guests.used, self.store.free)), full
+        return max(0, min(self.capacity - self.guests.used, self.store.free)), full

@@ -9,9 +9,11 @@ from datetime import datetime
 from msgspec import Struct
 
 from capsa.api.health.verdict import Assessment, assess
+from capsa.api.home.adjustments import paused_until
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
 from capsa.api.home.node_status import ask_care
+from capsa.api.home.router import Router, ask_router
 from capsa.api.members.network import ask_peers
 from capsa.api.results import (
     Backup,
@@ -123,6 +125,8 @@ class StatusReport(Struct, frozen=True):
     care: CareReply
     away: tuple[AwayLine, ...]
     """The nodes of `Status.offline`, with their blocks and the absence that they announced."""
+    router: Router | None = None
+    paused_until: datetime | None = None
 
 
 async def read_status(connection: HomeConnection) -> Status:
@@ -134,7 +138,8 @@ async def read_report(connection: HomeConnection) -> StatusReport:
     """Return the status, and how the keys and the store are."""
     found = await assess(connection)
     status = status_of(found, connection.home, connection.clock.now(), connection.facts.version)
-    return StatusReport(status, found.keys, await ask_care(connection.link), found.facts.status.away)
+    care, router = await ask_care(connection.link), await ask_router(connection)
+    return StatusReport(status, found.keys, care, found.facts.status.away, router, await paused_until(connection))
 
 
 def status_of(assessment: Assessment, home: Home, now: float, version: str = "") -> Status:

@@ -184,6 +184,14 @@ def is_loopback(address: str) -> bool:
     return _is_here(urlsplit(address).hostname or "")
 
 
+def is_private(address: str) -> bool:
+    """Whether a node's address is an IP address that the internet does not reach."""
+    try:
+        return not ipaddress.ip_address(urlsplit(address).hostname or "").is_global
+    except ValueError:
+        return False
+
+
 def _is_here(host: str) -> bool:
     if host == "localhost":
         return True

@@ -15,12 +15,11 @@ from capsa.api.home.settings import HomeSettings, settings_or_defaults
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.core.control.claims import BIN_DAYS
 from capsa.core.keys import Label
-from capsa.core.store.owner_limits import limit_in_bytes
 from capsa.core.store.scrub import PERIOD_SECONDS
 from capsa.net.base import Transport
 from capsa.net.lan import LanDiscovery, check_installed
 from capsa.net.router.link import SystemRouterLink
-from capsa.net.throttle import limit_transports
+from capsa.net.throttle import RateLimit, limit_transports
 from capsa.net.transports.table import PORT, make_transports
 from capsa.net.transports.unix import UnixTransport
 from capsa.node.app import Node
@@ -72,7 +71,7 @@ def make_node(
         bootstrap=tuple(dict.fromkeys((*(settings.peers or ()), *credentials.addresses))),
         named=settings.peers or (),
         capacity=settings.capacity or 0,
-        owner_limit=limit_in_bytes(settings.owner_limit, settings.capacity or 0),
+        owner_limit=settings.owner_limit,
         zone=settings.zone or "",
         relay=RELAY if settings.relay is None else settings.relay,
         version=str(this_build()) if serving else "",
@@ -92,9 +91,10 @@ def make_node(
         ),
     )
     transports: dict[str, Transport] = {"unix": UnixTransport()}  # for the commands of this home, without limits
+    upload = RateLimit(settings.limit_upload or 0)
     if not read_only:
-        limits = {"upload": settings.limit_upload or 0, "download": settings.limit_download or 0}
-        transports |= limit_transports(make_transports(settings.tls, home.device().derive(Label.QUIC)), **limits)
+        plain = make_transports(settings.tls, home.device().derive(Label.QUIC))
+        transports |= limit_transports(plain, upload=upload, download=settings.limit_download or 0)
     discovery = None
     if settings.lan:
         check_installed()
@@ -107,6 +107,7 @@ def make_node(
         entropy=SystemEntropy(),
         workers=workers,
         discovery=discovery,
+        upload=upload,
         router=SystemRouterLink(workers) if serving else None,
     )
 

@@ -8,6 +8,7 @@ from msgspec import Struct
 from msgspec.structs import astuple
 
 from capsa.api.home import node_status
+from capsa.api.home.addresses import is_private
 from capsa.api.home.connection import HomeConnection
 from capsa.api.members.roster import ask_last_stored, last_seen
 from capsa.api.members.rotation import newest_secret
@@ -53,7 +54,10 @@ async def ask_balance(connection: HomeConnection) -> Balance:
 async def make_contact_card(connection: HomeConnection) -> ContactCard:
     """Return the network's contact card, as this home's node knows the network now."""
     reply = await connection.link.ask(Contacts(), ContactsReply)
-    contacts = tuple(Contact(line.node, line.owner, line.addresses) for line in reply.contacts)
+    # A card that is shortened for print keeps the first addresses.
+    contacts = tuple(
+        Contact(line.node, line.owner, tuple(sorted(line.addresses, key=is_private))) for line in reply.contacts
+    )
     return make_card(decode_signed(reply.founding), await newest_secret(connection), contacts)
 
 

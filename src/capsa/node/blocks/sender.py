@@ -22,6 +22,7 @@ from capsa.core.messages import PAYLOAD_SIZE_MAX, ROUTE_MAX, PassedOn, PassOn, P
 from capsa.errors import CapsaError, DeadlineError, DiskError, NoSpaceError, ProtocolError, RefusedError
 from capsa.net.rpc import HANDLERS_MAX, REQUEST_BYTES_MAX, RequestLimiter
 from capsa.net.session import Session
+from capsa.node.blocks.pause import Pause
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
@@ -81,10 +82,13 @@ class Refusals:
 class BlockSender(Component):
     """Sends blocks, and knows which nodes not to wait for."""
 
-    def __init__(self, context: NodeContext, peers: PeerStack, placement: Placement, transfers: TransferTotals) -> None:
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, placement: Placement, transfers: TransferTotals, pause: Pause
+    ) -> None:
         super().__init__(context)
         self.uplink = Uplink(period_size=self._config.uplink_period)
         self._links = peers.links
+        self._pause = pause
         self._reputations = peers.reputations
         self._placement = placement
         self._transfers = transfers
@@ -102,8 +106,15 @@ class BlockSender(Component):
         self._ours: defaultdict[NodeId, RequestLimiter] = defaultdict(_passing)
         self._of_others: defaultdict[NodeId, RequestLimiter] = defaultdict(_passing)
 
+    @property
+    def is_paused(self) -> bool:
+        """Whether the owner wants no copies to be sent now. No node is `willing` then."""
+        return self._pause.seconds_left() > 0
+
     def willing(self) -> set[NodeId]:
         """Return the nodes that can be reached, and were neither silent nor refused our blocks lately."""
+        if self.is_paused:
+            return set()
         return self._links.reachable() - self._reputations.distrusted - self._silent.nodes() - self._refused.nodes()
 
     def refusing(self, *, pages: bool = False) -> set[NodeId]:

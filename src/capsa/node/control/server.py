@@ -17,8 +17,10 @@ from capsa.core.publications import Publish
 from capsa.errors import DiskError, RefusedError, UnknownKindError, UnreachableError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
+from capsa.net.throttle import RateLimit
 from capsa.node.blocks.fetcher import FetchPacer
 from capsa.node.context import Component, NodeContext
+from capsa.node.control.adjustments import AdjustmentHandlers
 from capsa.node.control.bin import BinHandlers
 from capsa.node.control.catalog import CatalogHandlers
 from capsa.node.control.claims import ClaimHandlers
@@ -77,6 +79,7 @@ class CommandHandlers(Component):
         replication: ReplicationStack,
         maintenance: Maintenance,
         shutdown: Shutdown,
+        upload: RateLimit | None,
     ) -> None:
         super().__init__(context)
         self._shutdown = shutdown
@@ -95,6 +98,7 @@ class CommandHandlers(Component):
             **self._catalog.handlers,
             **self._puts.handlers,
             **self._departure.handlers,
+            **AdjustmentHandlers(context, peers, replication, upload).handlers,
             **BinHandlers(context, peers, replication).handlers,
             **ClaimHandlers(context, peers, replication).handlers,
             **KeyringHandlers(context).handlers,

@@ -152,7 +152,7 @@ class StatusHandlers(Component):
             advertised=tuple(peers.listeners.advertised())[:16],
             clocks_ahead=tuple(peers.clocks.ahead())[:1024],
             duplicate=peers.duplicates.found,
-            capacity=self._config.capacity,
+            capacity=self._storage.capacity,
             used=self._storage.guests.used,
             copies=roster.founding.copies,
             owners=len({roster.owner_of(node) for node in (self._config.node, *peers.members.others())} - {None}),

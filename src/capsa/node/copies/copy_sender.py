@@ -38,6 +38,10 @@ _TELLING: Final = 8 * 1024 * 1024
 _SHARE: Final = 50
 
 
+class _PausedError(Exception):
+    """A pause began while blocks were sent. No node is at fault."""
+
+
 class Delivery:
     """An attempt to give nodes blocks of a part, and its result. It uses the line for a `share` of the time."""
 
@@ -50,7 +54,7 @@ class Delivery:
         self.failed = set[NodeId]()
         """The nodes that did not confirm all their blocks."""
         self.errors: dict[NodeId, CapsaError] = {}
-        """Those of them that are at fault. For the others, a block could not be read here: `unread` says why."""
+        """Those of them that are at fault. For the others, a pause began, or a block is `unread` here."""
         self.unread: CapsaError | None = None
         self.asked: defaultdict[NodeId, int] = defaultdict(int)
         self.held: defaultdict[NodeId, int] = defaultdict(int)
@@ -153,6 +157,9 @@ class CopySender(Component):
             size = await self._transfer(session, delivery, lacking, unread, fetch=as_home)
             if any(part.ids[index] not in unread for index in await ask(session, lacking)):
                 raise ProtocolError("A node says that it stored blocks, but does not have them.")
+        except _PausedError:
+            delivery.failed.add(node)
+            return None
         except CapsaError as error:
             delivery.failed.add(node)
             delivery.errors[node] = error
@@ -180,6 +187,8 @@ class CopySender(Component):
         distinct = [part.blocks[index] for index in first.values()]
         sent, now = 0, asyncio.get_running_loop().time
         for batch in batched(distinct, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=lambda block: block[1]):
+            if self._blocks.is_paused:
+                raise _PausedError
             blocks = []
             for block, _, _ in batch:
                 try:

@@ -28,6 +28,7 @@ from capsa.core.messages import LIST_MAX, GetPart, GivenUp
 from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
+from capsa.node.blocks.pause import Pause
 from capsa.node.blocks.sender import Refusals
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopySender, Delivery
@@ -78,15 +79,18 @@ class _Elsewhere(Struct, frozen=True):
 class Rebalancer(Component):
     """Frees space of others' blocks that other nodes hold."""
 
-    def __init__(self, context: NodeContext, peers: PeerStack, survey: Survey, sender: CopySender) -> None:
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, survey: Survey, sender: CopySender, pause: Pause
+    ) -> None:
         super().__init__(context)
         self._store = context.storage.store
         self._peers = peers
         self._survey = survey
         self._sender = sender
-        pause = min(self._timing.confirm_returned, self._timing.collect)  # it may have been started with less space
+        self._pause = pause
+        first = min(self._timing.confirm_returned, self._timing.collect)  # it may have been started with less space
         self._worker = PeriodicWorker(
-            self._rebalance, pause=pause, log=_log, failure="moving copies to other nodes postponed"
+            self._rebalance, pause=first, log=_log, failure="moving copies to other nodes postponed"
         )
         self._refusals = Refusals()
         """Nodes that take nothing of an owner, such as others that evicted them, until all is looked at again."""
@@ -152,7 +156,13 @@ class Rebalancer(Component):
         """Move copies away until cancelled."""
         await self._worker.run()
 
+    def wake(self) -> None:
+        """Look at once whether there is something to move."""
+        self._worker.wake()
+
     async def _rebalance(self) -> None:
+        if self._pause.seconds_left():
+            return
         self._refusals.clear()
         if (departure := self.departure) is not None:
             self._worker.pause = self._timing.replicate
@@ -175,12 +185,12 @@ class Rebalancer(Component):
         return False
 
     def _is_fuller_than(self, percent: int) -> bool:
-        return self._store.full or self._storage.guests.used * 100 > self._config.capacity * percent
+        return self._store.full or self._storage.guests.used * 100 > self._storage.capacity * percent
 
     async def _move_all(self, parts: Sequence[bytes], *, surplus: bool) -> None:
         freed = 0
         for digest in parts:
-            if surplus and not self._is_fuller_than(_ROOMY_PERCENT):
+            if self._pause.seconds_left() or (surplus and not self._is_fuller_than(_ROOMY_PERCENT)):
                 break
             with _staying():
                 part = await self._storage.load_part(digest)
@@ -206,7 +216,7 @@ class Rebalancer(Component):
             departure.moving = sum(sizes.values())
         stuck, seen = 0, set()
         for digest, size in sizes.items():
-            if self.departure is not departure:  # it was called off
+            if self.departure is not departure or self._pause.seconds_left():  # it was called off, or has to wait
                 return
             if (part := await self._storage.readable_part(digest)) is not None:
                 if part.owner != self._config.owner and await self._survey.claimed_here(part):

@@ -88,6 +88,9 @@ class PendingReleases(Component):
 
         It is not if a node refuses them because it is full: the releases may be what makes room there.
         """
+        if self._sender.is_paused:
+            self._waiting_since = math.inf
+            return True
         now = asyncio.get_running_loop().time()
         self._waiting_since = min(self._waiting_since, now)
         refusing = map(self._peers.members.record, self._sender.refusing(pages=True))

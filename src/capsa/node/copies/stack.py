@@ -7,6 +7,7 @@ import asyncio
 from capsa.net.session import Session
 from capsa.node.blocks.arrivals import Arrivals
 from capsa.node.blocks.fetcher import Fetcher
+from capsa.node.blocks.pause import Pause
 from capsa.node.blocks.placement import Placement
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.blocks.transfers import TransferTotals
@@ -35,7 +36,8 @@ class ReplicationStack:
         self.transfers = transfers = TransferTotals()
         self.placement = placement = Placement(peers.members, peers.links)
         self.fetcher = fetcher = Fetcher(context, peers, placement, transfers)
-        self.sender = sender = BlockSender(context, peers, placement, transfers)
+        self.pause = Pause(context)
+        self.sender = sender = BlockSender(context, peers, placement, transfers, self.pause)
         self.arrivals = Arrivals(context, sender, transfers)
         self.survey = survey = Survey(context, peers, placement, fetcher)
         copy_sender = CopySender(context, peers.links, placement, fetcher, sender, transfers)
@@ -49,7 +51,7 @@ class ReplicationStack:
         self.auditor = Auditor(context, peers, placement, survey, self.replicator, inheritance)
         self.offloader = Offloader(context, peers, placement, survey, fetcher, self.replicator, self.auditor)
         self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
-        self.rebalancer = Rebalancer(context, peers, survey, copy_sender)
+        self.rebalancer = Rebalancer(context, peers, survey, copy_sender, self.pause)
         self.last_copies = LastCopies(context, peers, placement, survey, copy_sender)
         self.claim_recovery = ClaimRecovery(context, peers, survey, self.releases)
         self.census = Census(context, peers, self.releases)
@@ -65,8 +67,14 @@ class ReplicationStack:
         self.releases.wake()
         self.inheritance_search.wake()
 
+    def _resume(self) -> None:
+        self.replicator.wake()
+        self.releases.wake()
+        self.rebalancer.wake()
+
     async def open(self) -> None:
         """Recall for whom this node stores nothing, which lost nodes were made up for, and which were asked."""
+        await self.pause.open()
         await self.rebalancer.open()
         self._listeners.is_leaving = lambda: self.rebalancer.departure is not None
         await self.orphans.open()
@@ -88,3 +96,4 @@ class ReplicationStack:
                 group.create_task(self.rebalancer.run())
                 group.create_task(self.last_copies.run())
                 group.create_task(self.offloader.run())
+                group.create_task(self.pause.run(self._resume))

@@ -398,7 +398,7 @@ class Members(Component):
 
     def _noting(self, heads: Sequence[Head], write: Callable[P, None]) -> Callable[P, None]:
         """Return `write`, which in the same transaction notes that these heads arrived now, if they are the newest."""
-        mine = [head for head in heads if self._config.capacity or head.owner == self._config.owner]
+        mine = [head for head in heads if self._storage.capacity or head.owner == self._config.owner]
         best = newest((*self.gossip.heads(), *mine)) if mine else {}
         arrived, now = [head for head in mine if best[head.chain].digest == head.digest], self._clock.now()
 

@@ -67,7 +67,7 @@ class Listeners(Component):
         self.announced = asyncio.Event()
         """Set once others were told where this node listens, or that failed."""
         self.absence = OwnAbsence(self._clock)
-        self._said: tuple[Sequence[str], int, bool, int] | None = None
+        self._said: tuple[Sequence[str], int, bool, int, int] | None = None
         self._telling = asyncio.Lock()
         self.is_leaving: Callable[[], bool] = lambda: False
         """Whether this node takes nothing more because it leaves the network."""
@@ -140,13 +140,13 @@ class Listeners(Component):
 
     async def tell(self) -> Sync | None:
         """Tell others of this node, and return what they are told; None if nothing has changed."""
-        capacity = self._config.capacity
+        capacity = self._storage.capacity
         free, full = await self._storage.room()
         free -= free % max(1, capacity // _FREE_STEPS)
         async with self._telling:
             facts = (self.advertised(), free, full or free * 20 < capacity or self.is_leaving(), self.absence.until())
-            if facts == self._said:
+            if (*facts, capacity) == self._said:
                 return None
             news = await self._gossiper.announce(*facts)
-            self._said = facts
+            self._said = (*facts, capacity)
         return news

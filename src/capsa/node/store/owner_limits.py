@@ -19,7 +19,7 @@ from capsa.core.copies.held_sizes import HeldSizes
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.ids import BlockId, NodeId, OwnerId
 from capsa.core.messages import PAYLOAD_SIZE_MAX, GetKeptSize, KeptSize
-from capsa.core.store.owner_limits import fair_share, is_scarce
+from capsa.core.store.owner_limits import fair_share, is_scarce, limit_in_bytes
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
@@ -134,11 +134,14 @@ class OwnerLimits(Component):
         await self._balance()
         return self._limit(owner)
 
+    def _fixed_limit(self) -> int | None:
+        return limit_in_bytes(self._config.owner_limit, self._storage.capacity)
+
     def _limit(self, owner: OwnerId) -> int:
-        if self._config.owner_limit is not None:
-            return self._config.owner_limit
+        if (limit := self._fixed_limit()) is not None:
+            return limit
         return fair_share(
-            capacity=self._config.capacity,
+            capacity=self._storage.capacity,
             used=self._guests.used,
             owners=len(self._storing | {owner}),
             kept_by=self._kept_by[owner],
@@ -241,9 +244,9 @@ class OwnerLimits(Component):
     async def _balance(self) -> None:
         """If space is scarce, find out from time to time which owners store here, and what they keep in return."""
         now = loop_time()
-        if self._config.owner_limit is not None or now - self._balanced_at < _BALANCE_SECONDS:
+        if self._fixed_limit() is not None or now - self._balanced_at < _BALANCE_SECONDS:
             return
-        if is_scarce(capacity=self._config.capacity, used=self._guests.used):
+        if is_scarce(capacity=self._storage.capacity, used=self._guests.used):
             storing = {owner for owner in self._balances.others() if await self._balances.kept_for(owner)}
             self._storing, self._kept_by = storing, await self._balances.kept_by()
             self._balanced_at = now

@@ -133,7 +133,7 @@ class QuotaStore(StoreWrapper):
     def __init__(self, inner: BlockStore, *, own: OwnerId, capacity: int) -> None:
         super().__init__(inner)
         self._own = own
-        self._capacity = capacity
+        self.capacity = capacity
         self._used = 0
         self._coming = 0
         self._begun = 0
@@ -166,7 +166,7 @@ class QuotaStore(StoreWrapper):
             await self._inner.claim(part)
 
     def _fits(self, size: int) -> bool:
-        return size == 0 or self._used + size <= self._capacity
+        return size == 0 or self._used + size <= self.capacity
 
     @contextmanager
     def _reserved(self, size: int) -> Iterator[None]:

@@ -15,6 +15,7 @@ from capsa.api.home.builds import this_build
 from capsa.api.home.connection import HomeConnection, connect_home
 from capsa.api.home.folder import Home
 from capsa.api.home.node_status import ask_peers, ask_status
+from capsa.api.home.router import ask_router
 from capsa.api.home.running_node import link_to_node
 from capsa.client.link import HomeLink
 from capsa.client.members import read_roster
@@ -82,6 +83,8 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> tuple[list[Findi
             findings.append(machine.check_capacity(capacity=facts.capacity, used=facts.used, disk=disk))
             if status.admitted:  # else it does not even let itself in
                 findings.append(own.result())
+            if (router := await ask_router(connection)).map_port:
+                findings.append(judge.check_router(router.state, router.addresses, router.sentence, router.advice))
         if not status.shut_out:  # else the verdict says why nobody answers
             findings += judge.check_peers([_peer(line) for line in others], copies=facts.copies, owners=facts.owners)
             findings += judge.check_answers(answers.result())

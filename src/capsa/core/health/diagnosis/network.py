@@ -88,7 +88,8 @@ def check_own_addresses(answers: Sequence[Answer], *, listening: bool, reachable
             _ADDRESSES,
             Level.NOTE,
             f"This node answers at its own address; {tried}.",
-            "If none ever does: forward the port in the router, and set its address with 'capsa up --advertise URL'.",
+            "If none ever does: use 'capsa up --map-port on', or forward the port in the router and set its address "
+            "with 'capsa up --advertise URL'.",
         )
     return Finding(
         _ADDRESSES,
@@ -98,6 +99,15 @@ def check_own_addresses(answers: Sequence[Answer], *, listening: bool, reachable
         "Open the port in the firewall, or forward it in the router and set its address with 'capsa up --advertise "
         "URL'. Otherwise this node works only while it can connect to a member.",
     )
+
+
+def check_router(state: str, addresses: Sequence[str], sentence: str, advice: str) -> Finding:
+    """Check that the router forwards the port, as its owner wants; the arguments are those of a `RouterReport`."""
+    if state == "open":
+        return Finding("router", Level.OK, f"{sentence} Outside it is {listed(addresses)}.", advice)
+    if state == "elsewhere":
+        advice = "If it is your own: start once with 'capsa up --map-port off', then with 'capsa up --map-port on'."
+    return Finding("router", Level.WARNING if state == "failed" else Level.NOTE, sentence, advice)
 
 
 def check_peers(peers: Sequence[Peer], *, copies: int, owners: int) -> list[Finding]:

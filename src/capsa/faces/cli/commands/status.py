@@ -13,8 +13,9 @@ from msgspec.structs import asdict
 from capsa.api.health.status import RepairWork, SlowedMember, Status, StatusReport, read_report
 from capsa.api.home.addresses import is_loopback
 from capsa.api.home.node_status import NodeCare
+from capsa.api.home.router import Router
 from capsa.api.results import KeptFolder, KeysState, NamedNode, WatchedFolder, moment_if
-from capsa.core.health.diagnosis.network import describe_copies, has_misplaced_files
+from capsa.core.health.diagnosis.network import check_router, describe_copies, has_misplaced_files
 from capsa.core.schedule import describe_slower
 from capsa.core.text.quantities import count_of, show_seconds, show_size
 from capsa.core.text.times import rfc3339
@@ -28,7 +29,7 @@ _NODES_SHOWN: Final = 3
 _FIELDS: Final = (
     "node owner network running admitted listening blocks bytes left peers underreplicated repair distrusted missed "
     "offline damaged disk_failure bin scrub reachable waits_for keys health reasons as_of refusing version files kept "
-    "watched slowed copied backups drilled bin_days shortest_bin_days"
+    "watched slowed copied backups drilled bin_days shortest_bin_days router paused_until"
 )
 
 EXAMPLES: Final = (
@@ -59,6 +60,8 @@ def _as_json(report: StatusReport, now: float) -> Json:
             "last_finished": moment_if(care.scrub_finished),
             "damaged": care.scrub_damaged,
         },
+        "router": report.router,
+        "paused_until": report.paused_until,
         "keys": _keys(report.keys),
         "files": {"safety": status.safety, "sentence": status.sentence, "advice": status.advice},
         "kept": [_folder_as_json(folder) for folder in status.kept],
@@ -80,12 +83,14 @@ def status_lines(report: StatusReport, width: int) -> list[str]:
         ("node", status.node),
         ("stored", f"{count_of(status.blocks, 'block')}, {show_size(status.bytes)}"),
         ("copies", _copies(report)),
+        ("paused", f"sends no copies until {rfc3339(report.paused_until.timestamp())}" if report.paused_until else ""),
         ("repair", _repair(status.repair)),
         ("bin", _bin(report.care)),
         ("way back", _way_back(status.shortest_bin_days)),
         ("checked", _scrub(report.care)),
         ("peers", f"{peers.alive} alive, {peers.suspect} suspect, {peers.gone} gone"),
         ("reachable", _reachable(status)),
+        ("router", _router(report.router)),
         ("keys", _keys(report.keys)),
         *(("keeps", _kept(folder)) for folder in status.kept),
         *(("backup", safe_line(backup.sentence)) for backup in status.backups),
@@ -109,6 +114,13 @@ def _reachable(status: Status) -> str:
     if status.reachable != "yes":
         return status.reachable
     return "yes, but it listens on this computer only" if all(map(is_loopback, status.listening)) else "yes"
+
+
+def _router(router: Router | None) -> str:
+    if router is None or not router.map_port:
+        return ""
+    finding = check_router(router.state, router.addresses, router.sentence, router.advice)
+    return safe_line(f"{finding.message} {finding.remedy}")
 
 
 def _kept(folder: KeptFolder) -> str:

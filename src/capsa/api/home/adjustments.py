@@ -1,0 +1,41 @@
+"""Change a running node without a restart: its space for others, the limit of its upload, and a pause."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from capsa.api.home.connection import HomeConnection
+from capsa.core.control.adjustments import PAUSE_SECONDS_MAX, Adjust, Adjusted
+from capsa.core.text.quantities import SIZE_MAX, check_rate_limit
+from capsa.core.text.times import moment
+from capsa.errors import UnknownKindError, UsageError
+
+
+async def adjust_node(
+    connection: HomeConnection,
+    *,
+    capacity: int | None = None,
+    limit_upload: int | None = None,
+    pause_seconds: float | None = None,
+) -> None:
+    """Change the bytes kept for others, the bytes sent a second (0: any), or the pause of copying (0: none).
+
+    The pause outlasts a restart; the others do only if they are written to the settings. Raises `UsageError` for a
+    value out of range, and `UnknownKindError` if the node is too old; nothing is changed then.
+    """
+    if capacity is not None and not 0 <= capacity <= SIZE_MAX:
+        raise UsageError("This space for others is out of range.", "Give 0, or a size that a disk can have.")
+    if limit_upload is not None:
+        check_rate_limit(limit_upload)
+    if pause_seconds is not None and not 0 <= pause_seconds <= PAUSE_SECONDS_MAX:
+        raise UsageError("A pause lasts 24 hours at most.", "Give 0 to 24 hours.")
+    await connection.link.ask(Adjust(capacity, limit_upload, pause_seconds), Adjusted)
+
+
+async def paused_until(connection: HomeConnection) -> datetime | None:
+    """Return when the node sends copies again; None if it does now."""
+    try:
+        until = (await connection.link.ask(Adjust(), Adjusted)).paused_until
+    except UnknownKindError:  # an older node knows no pause
+        return None
+    return moment(until) if until else None

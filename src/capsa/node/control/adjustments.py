@@ -1,0 +1,44 @@
+"""Change the space for others, the limit of the upload, and the pause, while the node runs."""
+
+from __future__ import annotations
+
+from capsa.core.control.adjustments import Adjust, Adjusted
+from capsa.net.rpc import Answer
+from capsa.net.session import Handlers, Session
+from capsa.net.throttle import RateLimit
+from capsa.node.context import Component, NodeContext
+from capsa.node.copies.stack import ReplicationStack
+from capsa.node.peers.stack import PeerStack
+
+
+class AdjustmentHandlers(Component):
+    """Answers `Adjust`. Only the pause is stored here: the others are settings."""
+
+    def __init__(
+        self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, upload: RateLimit | None
+    ) -> None:
+        super().__init__(context)
+        self._peers = peers
+        self._rebalancer = replication.rebalancer
+        self._pause = replication.pause
+        self._upload = upload
+        self.handlers: Handlers = {Adjust: self._adjust}
+
+    async def _adjust(self, session: Session, message: Adjust, payload: memoryview) -> Answer:
+        if message.limit_upload is not None and self._upload is not None:
+            self._upload.change(message.limit_upload)
+        if message.pause_seconds is not None:
+            await self._pause.set(message.pause_seconds)
+        if message.capacity is not None and self._config.serving:
+            await self._resize(message.capacity)
+        left = self._pause.seconds_left()
+        return Adjusted(round(self._clock.now() + left) if left else 0), ()
+
+    async def _resize(self, capacity: int) -> None:
+        before = self._storage.capacity
+        self._storage.resize(capacity)
+        await self._peers.listeners.update()
+        if capacity > before:
+            self._peers.links.renew(self._peers.members.roster.members)
+        elif capacity < before:
+            self._rebalancer.wake()
