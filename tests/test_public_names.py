@@ -13,8 +13,8 @@ PUBLIC = {
     "capsa": "AsyncClient Client __version__ create_home join recover run_node",
     "capsa.__main__": "main",
     "capsa.api": """
-        Absence Album AsyncClient AsyncStoredFile Balance Change Client Compaction CopiedFile Copies Departure DiskUsage Event
-        EmptiedBin LastCopies
+        Absence Album AsyncClient AsyncStoredFile Balance Change Client Compaction CopiedFile Copies Departure DiskUsage
+        Event EmptiedBin LastCopies
         EvictedOwner FailedFile FetchedFile Figures File FileDetails FileThen FindArguments Flow FoundFile Health
         Holder Holders Invitation JoinedCopies KeepRules KeptFolder KeysState Kit Listing Loss Member MemberDevice
         NamedNode NewFile NewHome NodeFigures NodeOffline OffloadedFile OwnerBalance Peer PeerCounts PutArguments

@@ -19,6 +19,7 @@ A method of a client calls one function of these packages, and so does a command
 | list, look up, share; find, add up | `catalog`; `search` |
 | make snapshots, and read files as they were | `snapshots` |
 | let all members read a folder | `publications` |
+| make and find small pictures of photos | `thumbnails` |
 | verify, repair, offload, evict, leave | `copies` |
 | try a recovery | `drill` |
 | status, metrics, `doctor` | `health` |

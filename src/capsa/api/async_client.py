@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Sequence
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
-from typing import BinaryIO, Unpack
+from typing import BinaryIO, Self, Unpack
 
 from capsa.api.backup.mass_changes import confirm_changes
 from capsa.api.backup.restore import RestoreArguments, RestoreSummary, restore_folder
 from capsa.api.backup.run import BackupSummary
 from capsa.api.catalog import listing
 from capsa.api.catalog.gaps import may_be_incomplete, may_end_incomplete
-from capsa.api.catalog.lookup import view_now
+from capsa.api.catalog.lookup import refuse_caps, view_now
 from capsa.api.copies import compaction, holders, offload
 from capsa.api.copies.compaction import Compaction
 from capsa.api.copies.holders import Holders
@@ -62,8 +63,12 @@ from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.point_in_time import Change, When
+from capsa.api.thumbnails.update import update_thumbnails
+from capsa.api.thumbnails.viewer import Viewer
 from capsa.client.catalog.writer import Expected
+from capsa.client.files.media import concerns_photo
 from capsa.client.puts.jobs import Progress, ignore_progress
+from capsa.core.catalog.entries import Entry
 from capsa.core.drill import Drill
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import prefix_spellings, spellings
@@ -79,6 +84,19 @@ class AsyncClient(OpenHome):
     It uses the home's running node; without one, it is the home's node itself for as long as it is open, and the copies
     that are missing then are made by the next one. Methods raise `capsa.errors.CapsaError`.
     """
+
+    async def __aenter__(self) -> Self:
+        await super().__aenter__()
+        self.thumbnails_due = asyncio.Event()
+        """Set when this client stores, removes, publishes or views photos: `update_thumbnails` may have work."""
+        self._open.link.on_entries = self._notice_photos
+        self._viewer = Viewer(self.thumbnails_due.set)
+        self._stack.push_async_callback(self._viewer.close)
+        return self
+
+    def _notice_photos(self, entries: Sequence[Entry]) -> None:
+        if any(map(concerns_photo, entries)):
+            self.thumbnails_due.set()
 
     # --- storing
 
@@ -433,7 +451,9 @@ class AsyncClient(OpenHome):
     async def publish(self, key: str, name: str = "") -> Album:
         """Let all members read a folder, now and later; `RefusedError` if another is published under that name."""
         connection = await self._unlocked()
-        return Album.of(await publish(connection, key, name, replacing=False), connection.home.owner)
+        folder = await publish(connection, key, name, replacing=False)
+        self.thumbnails_due.set()
+        return Album.of(folder, connection.home.owner)
 
     async def unpublish(self, name: str) -> None:
         """End the album of this name; its files stay, and so does what members saved of them."""
@@ -450,6 +470,21 @@ class AsyncClient(OpenHome):
         Nothing is overwritten: a file whose name is taken gets a number. A repeat stores only what is missing.
         """
         return await save_published(await self._unlocked(), source, target)
+
+    # --- photos
+
+    @may_be_incomplete
+    async def thumbnail(
+        self, key: str, *, version: str | int | None = None, at: When | None = None, large: bool = False
+    ) -> bytes:
+        """Return a small WebP picture of a photo, or a `large` one of 1,600 pixels; `NotFoundError` if it has none."""
+        refuse_caps(key)
+        connection = await self._for(key, at, version)
+        return await self._viewer.picture(connection, key, _text(version), large=large)
+
+    async def update_thumbnails(self) -> int:
+        """Store the thumbnails that this computer's photos lack, and free unused ones; return how many were tried."""
+        return await update_thumbnails(await self._unlocked())
 
     # --- snapshots
 

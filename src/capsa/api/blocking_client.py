@@ -158,6 +158,8 @@ class Client:
     unpublish = _waits_for(AsyncClient.unpublish)
     search_albums = _waits_for(AsyncClient.search_albums)
     save_album = _waits_for(AsyncClient.save_album)
+    thumbnail = _waits_for(AsyncClient.thumbnail)
+    update_thumbnails = _waits_for(AsyncClient.update_thumbnails)
 
     snapshot = _waits_for(AsyncClient.snapshot)
     snapshots = _waits_for(AsyncClient.snapshots)

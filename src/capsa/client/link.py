@@ -11,6 +11,7 @@ from capsa.client.catalog.gaps import GapLog
 from capsa.client.pack_cache import PackCache
 from capsa.core.batches import unpack
 from capsa.core.catalog.chains import TellChain
+from capsa.core.catalog.entries import Entry
 from capsa.core.control.commands import Fetch, FetchSeveral, Heads
 from capsa.core.control.packs import TellForms
 from capsa.core.ids import BlockId, Buffer
@@ -57,6 +58,8 @@ class HomeLink:
         self._silent_at: float | None = None
         self.on_recorded: Callable[[OwnerKeys], None] = lambda _: None
         """Called with the keys that signed it when a command has published a new head over this link."""
+        self.on_entries: Callable[[Sequence[Entry]], None] = lambda _: None
+        """Called then, too, with the new entries."""
         self.shortcut: Handler | None = None
         """The node, if it runs in the same event loop: the socket would be half the cost of a small read."""
         self._packs = PackCache()

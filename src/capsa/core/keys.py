@@ -67,6 +67,8 @@ class Label(StrEnum):
     NAMES_TABLE = "capsa/1 names table"
     # The key and aad of the records of unfinished uploads (HKDF info, from the catalog key).
     UPLOAD_RECORD = "capsa/1 upload record"
+    # The keys of a home's cache of thumbnails (HKDF info, from the catalog key).
+    THUMBNAIL_CACHE = "capsa/1 thumbnail cache"
     # The aad under which a passphrase's key seals the owner's entropy.
     KEYSTORE = "capsa/1 keystore"
     # Signatures; the kind of a signed value is the last word.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from tests.fuzz.target import Target
-from tests.fuzz.targets import dav, notes, packs, pages, s3, signed, store, text, web, wire
+from tests.fuzz.targets import dav, notes, packs, pages, s3, signed, store, text, thumbnails, web, wire
 
 TARGETS: Final[list[Target]] = [
     *store.TARGETS,
@@ -18,4 +18,5 @@ TARGETS: Final[list[Target]] = [
     *packs.TARGETS,
     *text.TARGETS,
     *notes.TARGETS,
+    *thumbnails.TARGETS,
 ]

@@ -26,7 +26,8 @@ from capsa.api.keystore.unattended import StaleFileError, open_unattended
 from capsa.api.publications.renewal import renewing
 from capsa.api.schedule.backups import RESUME_LOCK, list_backups, store_settings
 from capsa.api.schedule.status import as_note
-from capsa.api.snapshots.notes import snapshots_turn
+from capsa.api.snapshots.notes import is_taken, snapshots_turn
+from capsa.api.thumbnails.update import LOCK, update_thumbnails
 from capsa.core.files.names import SEPARATOR
 from capsa.core.schedule import FolderRule, Run, RunOrder
 from capsa.errors import (
@@ -35,25 +36,31 @@ from capsa.errors import (
     RefusedError,
     UsageError,
 )
+from capsa.runtime import loop_time
 
 _NICENESS: Final = 10
 _KEYS_LOOKED_AT: Final = 100
 _LOOK_S: Final = 60.0
 _HOOK_S: Final = 12 * 3600.0
 """For how long a command of the owner counts as progress."""
+_THUMBNAILS_S: Final = 300.0
+"""For how long a process makes thumbnails; after a longer backup, for as long as that took."""
 _WORK_S: Final = 0.25
 """CPU time that counts as progress: whatever a run does takes some, and a run that hangs takes next to none."""
 
 
-async def run_once(order: RunOrder | str) -> Run:
-    """Store what is new in a folder; given only the path of a home, store its settings."""
+async def run_once(order: RunOrder | str, *, thumbnails: bool = False) -> Run:
+    """Store what is new in a folder; given only the path of a home, store its settings, or its `thumbnails`."""
     try:
         if isinstance(order, RunOrder) and not (order.rule.before or order.rule.after):
             check_folder(order.rule.folder, order.history.files)
         async with watch_node(Path(order if isinstance(order, str) else order.home)) as locked, renewing(locked):
             connection = replace(locked, opened=await open_unattended(locked))
             if isinstance(order, RunOrder):
-                return await keep_folder(connection, order)
+                return await _keep_with_thumbnails(connection, order)
+            if thumbnails:
+                began, decoded = loop_time(), await update_thumbnails(connection, seconds=_THUMBNAILS_S)
+                return Run(changed=decoded > 0 and loop_time() - began >= _THUMBNAILS_S)
             await store_settings(connection)
             return Run()
     except StaleFileError as error:
@@ -62,6 +69,14 @@ async def run_once(order: RunOrder | str) -> Run:
         return Run(problem="run 'capsa unlock'", locked=True)
     except CapsaError as error:
         return Run(problem=as_note(f"{error.message} {error.hint}".strip()))
+
+
+async def _keep_with_thumbnails(connection: HomeConnection, order: RunOrder) -> Run:
+    began, done = loop_time(), await keep_folder(connection, order)
+    if not is_taken(connection.home.root, LOCK):
+        with suppress(CapsaError):  # the backup is good without them, and the next run tries again
+            await update_thumbnails(connection, seconds=max(_THUMBNAILS_S, loop_time() - began))
+    return done
 
 
 async def keep_folder(connection: HomeConnection, order: RunOrder) -> Run:
@@ -127,7 +142,7 @@ def main() -> None:
     order = msgspec.json.decode(sys.stdin.buffer.readline(), type=RunOrder | str)
     threading.Thread(target=_end_with_node, daemon=True).start()
     os.nice(_NICENESS)
-    done = asyncio.run(run_once(order))
+    done = asyncio.run(run_once(order, thumbnails="thumbnails" in sys.argv[1:]))
     sys.stdout.buffer.write(msgspec.json.encode(done))
 
 

@@ -24,6 +24,8 @@ class CatalogCache:
         """What a reader has made of the last catalog, and wants dropped with it."""
         self.album: tuple[object, Contents] | None = None
         """The published folder that was read last, with its pages."""
+        self.thumbnails: tuple[Contents, Contents] | None = None
+        """A catalog, and the indexes of thumbnails that it points to."""
         self._spent = spent
         self._last: tuple[Sequence[bytes], CurrentContents] | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -48,7 +50,7 @@ class CatalogCache:
         if self._spent is not None:
             self._spent.save()
         self.pages, self.companion, self._last, self._timer = LastingPages(), None, None, None
-        self.album = None
+        self.album = self.thumbnails = None
 
     def _expire(self) -> None:
         if self._used:

@@ -332,6 +332,7 @@ class CatalogTransaction:
         # the older one, and its entries would be reported as stored, but be in no catalog.
         published = await recorder.link.ask_on(self._session, publish, HeadPublished)
         recorder.link.on_recorded(owner.keys)
+        recorder.link.on_entries(entries)
         recorder.follow(update)
         known = 1 + published.members
         return HeadSpread(known if complete else min(copies, known), published.withheld)

@@ -11,8 +11,10 @@ from pathlib import PurePath
 from typing import Final
 
 from capsa.client.files.disk_paths import name_of
+from capsa.core.catalog.entries import Entry, VersionEntry
 from capsa.core.files.names import last_part
 from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT, Root, check_media_type, name_on_page
+from capsa.core.thumbnails.pictures import PHOTO_TYPES, is_photo
 from capsa.errors import FormatError
 
 DEFAULT_MEDIA_TYPE: Final = "application/octet-stream"
@@ -51,6 +53,11 @@ def media_type_after(old_name: str, name: str, media_type: str) -> str:
     """Return the media type of a file that is renamed: that of its new extension, if this is another known one."""
     by_name = _by_name(name)
     return by_name if by_name is not None and by_name != _by_name(old_name) else media_type
+
+
+def concerns_photo(entry: Entry) -> bool:
+    """Whether an entry adds a photo or, going by its name, removes one."""
+    return is_photo(entry) if isinstance(entry, VersionEntry) else _by_name(last_part(entry.key)) in PHOTO_TYPES
 
 
 def extension_of(media_type: str) -> str:

@@ -20,6 +20,7 @@ from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.recorder import Recorder
 from capsa.client.link import HomeLink
 from capsa.client.snapshots.listings import (
+    ChangedKeys,
     Notes,
     claims_in,
     current_in,
@@ -29,8 +30,8 @@ from capsa.client.snapshots.listings import (
     store_written,
 )
 from capsa.client.snapshots.lookup import LISTING
+from capsa.client.thumbnails.index import find_thumbnails, if_readable, open_indexes
 from capsa.core.catalog.moves import Route
-from capsa.core.catalog.notes import describe
 from capsa.core.catalog.pages import PageRef, Place
 from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.encoding import decode, encode
@@ -48,6 +49,7 @@ from capsa.core.publications import (
     sign_publication,
 )
 from capsa.core.snapshots.listing import ListingWriter, pages_of, spans_of
+from capsa.core.thumbnails.references import attach
 from capsa.errors import ChangedError, FormatError, IntegrityError, NotFoundError, RefusedError, UnreachableError
 
 _TRIES: Final = 8
@@ -68,6 +70,15 @@ async def read_publications(link: HomeLink, network: NetworkId, *, own: bool = F
         if not reply.last:
             return values
         after = reply.last
+
+
+async def _find_changed(catalog: Contents, indexes: Contents, seen: bytes) -> tuple[ChangedKeys, bytes]:
+    """Return where files or their thumbnails may have changed, as `find_changed` does."""
+    files, leaves = await find_changed(catalog, seen)
+    with if_readable():
+        thumbnails, more = await find_changed(indexes, seen)
+        return ChangedKeys([*files.ranges(), *thumbnails.ranges()]), leaves + more
+    return files, leaves
 
 
 class Publisher:
@@ -161,7 +172,8 @@ class Publisher:
         own = set(await self.claims())
         noted, seen = self._noted(key)
         base = noted if noted is not None and noted.claim in own else before
-        changed, now_seen = await find_changed(contents, seen if base == noted else b"")
+        indexes = await open_indexes(self._link, contents)
+        changed, now_seen = await _find_changed(contents, indexes, seen if base == noted else b"")
         leaves, known = await self._pages(contents, base)
         known = {block: page for block, page in known.items() if page.claim in own}
         new_claim, forms = partial(new_claim_in, self._recorder, self._batch), await self._recorder.forms()
@@ -171,8 +183,10 @@ class Publisher:
                 writer.take_over(leaf.child)
                 continue
             async for entries in current_in(contents, key, span):
+                if (thumbnails := await find_thumbnails(indexes, entries)) is None:
+                    thumbnails, now_seen = {}, b""  # the next renewal looks again
                 for entry in entries:
-                    writer.add(describe(entry, b""))  # owners and extended attributes are not for others
+                    writer.add(attach(entry, thumbnails.get(entry.digest)))
             await store_written(self._recorder, writer)
         root = writer.finish()
         await store_written(self._recorder, writer)

@@ -57,6 +57,13 @@ class ChangedKeys:
         place = len(self._lows) if keys.high is None else bisect_left(self._lows, keys.high)
         return place > 0 and ((high := self._highs[place - 1]) is None or high > keys.low)
 
+    def ranges(self) -> list[KeyRange]:
+        """Return them in order, joined where they overlap."""
+        joined: list[KeyRange] = []
+        for low, high in zip(self._lows, self._highs, strict=True):
+            joined.append(KeyRange(joined.pop().low if joined and low in joined[-1] else low, high))
+        return joined
+
 
 def _later(one: str | None, other: str | None) -> str | None:
     return None if one is None or other is None else max(one, other)

@@ -78,11 +78,15 @@ def read_attributes(version: VersionEntry) -> Attributes | None:
 
 def note_on(version: VersionEntry, dot: Dot, lamport: int) -> RemovalEntry:
     """Return the note with a version's attributes, named after a dot that may name another entry."""
-    attributes = attributes_of(version)
-    data = _mark(version) + len(attributes).to_bytes(2, "big") + attributes
+    return make_note(version.key, _mark(version), attributes_of(version), dot, lamport)
+
+
+def make_note(key: str, mark: bytes, content: bytes, dot: Dot, lamport: int) -> RemovalEntry:
+    """Return a note that carries bytes; the four of its `mark` say what it holds for."""
+    data = mark + len(content).to_bytes(2, "big") + content
     pieces = (data[start : start + _CARRIED].ljust(_CARRIED, b"\0") for start in range(0, len(data), _CARRIED))
     dots = tuple(Dot(NodeId(bytes((place,)) + piece), 0, 0) for place, piece in enumerate(pieces))
-    return RemovalEntry(version.key, Dot(dot.device, dot.sequence, dot.index | _NOTES), lamport, dots)
+    return RemovalEntry(key, Dot(dot.device, dot.sequence, dot.index | _NOTES), lamport, dots)
 
 
 def as_entries(version: VersionEntry) -> tuple[VersionEntry] | tuple[VersionEntry, RemovalEntry]:
@@ -100,11 +104,17 @@ def is_note(removal: RemovalEntry) -> bool:
 
 def with_note(version: VersionEntry, note: RemovalEntry) -> VersionEntry | None:
     """Return a version with the attributes in a note; None if that does not hold for it."""
+    attributes = data_in(note, _mark(version))
+    return None if attributes is None else describe(version, attributes)
+
+
+def data_in(note: RemovalEntry, mark: bytes) -> bytes | None:
+    """Return the bytes that a note carries; None if it has another mark."""
     dots = note.removes
-    if not dots[0].device.startswith(b"\0" + _mark(version)):
+    if not dots[0].device.startswith(b"\0" + mark):
         return None
     data = dots[0].device[1:] if len(dots) == 1 else b"".join([dot.device[1:] for dot in dots])
-    return describe(version, data[_START : _START + int.from_bytes(data[_MARK_SIZE:_START], "big")])
+    return data[_START : _START + int.from_bytes(data[_MARK_SIZE:_START], "big")]
 
 
 def with_notes(versions: Iterable[VersionEntry], notes: Sequence[RemovalEntry]) -> Iterator[VersionEntry]:

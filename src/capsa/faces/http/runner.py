@@ -11,6 +11,7 @@ from pathlib import Path
 from capsa.api import AsyncClient
 from capsa.api.keystore.unlock import only_unlocked
 from capsa.api.runtime import SystemEntropy
+from capsa.api.thumbnails.scheduler import keep_thumbnails
 from capsa.api.view.door import Door
 from capsa.errors import IncompleteError
 from capsa.faces.http.app import make_app
@@ -40,12 +41,15 @@ async def serve(
         site.app.state.phones = phones
         site.app.state.restorations = restorations = Restorations(client)
         restoring = tasks.create_task(restorations.run())
+        door_for_programs.thumbnails_due = client.thumbnails_due
+        thumbnails = tasks.create_task(keep_thumbnails(root, client.thumbnails_due))
         try:
             await answer(site, listener, tls, end_seconds)
         finally:
             phones.close()
             storing.cancel()
             restoring.cancel()
+            thumbnails.cancel()
 
 
 def _leave_to_header(error: IncompleteError) -> None:

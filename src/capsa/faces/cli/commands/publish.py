@@ -8,8 +8,10 @@ from typing import Final
 from capsa.api.home.connection import HomeConnection
 from capsa.api.members.roster import ask_members
 from capsa.api.publications.folders import list_published, publish
+from capsa.api.thumbnails.update import update_thumbnails
+from capsa.core.files.names import SEPARATOR
 from capsa.core.text.quantities import count_of
-from capsa.errors import RefusedError
+from capsa.errors import CapsaError, RefusedError
 from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen, one_line
@@ -43,11 +45,23 @@ async def main(options: Namespace, screen: Screen) -> None:
             if not published:
                 await _make_sure(context, options, screen)
             published = [await publish(context, options.prefix, options.name)]
-    for folder in published:
-        screen.document(folder)
-        screen.result(f"{one_line(folder.path)}  {one_line(folder.key)}")
+        for folder in published:
+            screen.document(folder)
+            screen.result(f"{one_line(folder.path)}  {one_line(folder.key)}")
+        if options.prefix is not None:
+            await _make_thumbnails(context, published[0].key, screen)
     if not published:
         screen.note("You publish no folder.")
+
+
+async def _make_thumbnails(context: HomeConnection, key: str, screen: Screen) -> None:
+    def begin(photos: int) -> None:
+        screen.note(f"Making small pictures of {count_of(photos, 'photo')}. After Ctrl-C, the folder stays published.")
+
+    try:
+        await update_thumbnails(context, key + SEPARATOR, begin=begin)
+    except CapsaError as error:
+        screen.note(f"Some photos have no small picture yet: {error.message}")
 
 
 async def _make_sure(context: HomeConnection, options: Namespace, screen: Screen) -> None:

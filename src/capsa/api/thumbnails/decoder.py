@@ -1,0 +1,128 @@
+"""The process that decodes photos, within limits. No other may import this module, or Pillow.
+
+It reads requests from stdin until that ends: a line `small SIZE` or `large SIZE`, and so many bytes. Each answer is a
+length (4 bytes, big-endian) and a WebP picture, which is empty if none can be made.
+"""
+
+from __future__ import annotations
+
+import io
+import os
+import resource
+import signal
+import sys
+from contextlib import suppress
+from typing import Final, cast
+
+from PIL import ExifTags, Image, ImageCms, ImageFile
+
+_FORMATS: Final = ("JPEG", "PNG", "WEBP", "GIF", "TIFF", "BMP", "AVIF", "HEIF")
+"""Others have decoders that few people look at, or start programs."""
+_PIXELS_MAX: Final = 300_000_000
+_DECODED_PIXELS_MAX: Final = 110_000_000
+"""Less, since a JPEG is decoded at down to an eighth of its width."""
+_MEMORY_MAX: Final = 2 * 1024**3
+_CPU_SECONDS_MAX: Final = 30.0
+_NICENESS: Final = 5
+_SHORT_SIDE: Final = 240
+_LARGE_SIDE: Final = 1600
+_QUALITIES: Final = (75, 50, 25, 5)
+_SIZE_WANTED: Final = 12_000
+"""Bytes of a thumbnail: a screen of them, and those that a browser loads ahead, stay under a megabyte."""
+_TURNS: Final = {
+    2: Image.Transpose.FLIP_LEFT_RIGHT,
+    3: Image.Transpose.ROTATE_180,
+    4: Image.Transpose.FLIP_TOP_BOTTOM,
+    5: Image.Transpose.TRANSPOSE,
+    6: Image.Transpose.ROTATE_270,
+    7: Image.Transpose.TRANSVERSE,
+    8: Image.Transpose.ROTATE_90,
+}
+
+
+def _render(photo: bytes, *, large: bool) -> bytes:
+    with Image.open(io.BytesIO(photo), formats=[name for name in _FORMATS if name in Image.OPEN]) as source:
+        scale = _scale(source.size, large=large)
+        source.draft(None, (max(1, round(source.width * scale)), max(1, round(source.height * scale))))
+        if source.width * source.height > _DECODED_PIXELS_MAX:
+            return b""
+        source.load()  # TIFF and HEIF are upright after this, and have no orientation left
+        picture = _as_srgb(_shrunk(_with_8_bits(source), large=large), source.info.get("icc_profile"))
+        with suppress(Exception):  # none is given, or the Exif data are damaged
+            picture = picture.transpose(_TURNS[source.getexif()[ExifTags.Base.Orientation]])
+    for quality in _QUALITIES:
+        picture.save(out := io.BytesIO(), "WEBP", quality=quality, method=2)
+        if large or out.tell() <= _SIZE_WANTED:
+            break
+    return out.getvalue()
+
+
+def _scale(size: tuple[int, int], *, large: bool) -> float:
+    return min(1.0, _LARGE_SIDE / max(size) if large else _SHORT_SIDE / min(size))
+
+
+def _shrunk(image: Image.Image, *, large: bool) -> Image.Image:
+    """Scale a picture down; a thumbnail shows only the middle of a panorama."""
+    width, height = (side if large else min(side, 2 * min(image.size)) for side in image.size)
+    left, top, scale = (image.width - width) // 2, (image.height - height) // 2, _scale(image.size, large=large)
+    size = max(1, round(width * scale)), max(1, round(height * scale))
+    return image.resize(size, Image.Resampling.BICUBIC, (left, top, left + width, top + height), reducing_gap=3.0)
+
+
+def _with_8_bits(image: Image.Image) -> Image.Image:
+    if image.mode.startswith(("I", "F")):  # a plain conversion clips all above 255 to white
+        values = image.convert("F")
+        white = 65535.0 if image.mode.startswith("I;16") else max(1.0, cast("float", values.getextrema()[1]))
+        return values.point(lambda value: value * (255 / white)).convert("L")
+    mode = "RGBA" if image.has_transparency_data else image.mode if image.mode in ("L", "CMYK") else "RGB"
+    return image if image.mode == mode else image.convert(mode)
+
+
+def _as_srgb(image: Image.Image, profile: bytes | None) -> Image.Image:
+    """Return the pixels alone, on white: no metadata come along."""
+    alpha = image.getchannel("A") if image.mode == "RGBA" else None
+    if profile:
+        with suppress(ImageCms.PyCMSError):
+            srgb = ImageCms.createProfile("sRGB")
+            image = ImageCms.profileToProfile(image, io.BytesIO(profile), srgb, outputMode="RGB") or image
+    plain = Image.new("RGB", image.size, "white")
+    plain.paste(image.convert("RGB"), mask=alpha)
+    return plain
+
+
+def _prepare() -> None:
+    Image.init()
+    Image.MAX_IMAGE_PIXELS = _PIXELS_MAX // 2  # Pillow refuses twice as many
+    ImageFile.LOAD_TRUNCATED_IMAGES = True  # as browsers do; some phones write such files
+    with suppress(ImportError):  # each thread takes address space, which is limited below
+        from PIL import AvifImagePlugin
+
+        AvifImagePlugin.DEFAULT_MAX_THREADS = 1
+    with suppress(ImportError):
+        import pi_heif
+
+        pi_heif.register_heif_opener(decode_threads=1, depth_images=False, aux_images=False)
+    os.nice(_NICENESS)
+    sys.dont_write_bytecode = True
+    for kind, most in ((resource.RLIMIT_AS, _MEMORY_MAX), (resource.RLIMIT_CORE, 0), (resource.RLIMIT_FSIZE, 0)):
+        with suppress(OSError, ValueError):  # it is lower already, or macOS does not limit memory
+            resource.setrlimit(kind, (most, most))
+
+
+def main() -> None:
+    """Answer requests. A photo that takes too long ends the process by SIGPROF."""
+    _prepare()
+    requests, answers = sys.stdin.buffer, sys.stdout.buffer
+    for form, size in filter(None, map(bytes.split, requests)):
+        photo, picture = requests.read(int(size)), b""
+        signal.setitimer(signal.ITIMER_PROF, _CPU_SECONDS_MAX)
+        with suppress(Exception):  # decoders raise errors of all kinds, and `MemoryError` at the limit
+            picture = _render(photo, large=form == b"large")
+        signal.setitimer(signal.ITIMER_PROF, 0)
+        del photo
+        answers.write(len(picture).to_bytes(4, "big") + picture)
+        answers.flush()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,45 @@
+"""Update thumbnails beside the page when photos come and go, in a process of its own: the node stays small."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from capsa.api.schedule.processes import end_process, read_result, start_python
+from capsa.core.schedule import Run
+from capsa.errors import CapsaError
+
+_DELAY_SECONDS: Final = 3.0
+_PAUSE_SECONDS: Final = 10.0
+"""Between two updates, while photos keep coming."""
+_SILENCE_SECONDS: Final = 1800.0
+_log = logging.getLogger(__name__)
+
+
+async def keep_thumbnails(root: Path, due: asyncio.Event) -> None:
+    """Update the thumbnails of a home soon after each time that this is `due`, until cancelled."""
+    while True:
+        await due.wait()
+        await asyncio.sleep(_DELAY_SECONDS)
+        due.clear()
+        try:
+            done = await _update(root)
+        except (CapsaError, TimeoutError, msgspec.DecodeError):
+            done = Run(problem="their process failed")
+        if done.changed:  # its time was up
+            due.set()
+        elif done.problem and not done.locked:
+            _log.warning("thumbnails are not up to date: %s", done.problem)
+        await asyncio.sleep(_PAUSE_SECONDS)
+
+
+async def _update(root: Path) -> Run:
+    process = await start_python(msgspec.json.encode(str(root)), "-m", "capsa.api.schedule.run", "thumbnails")
+    try:
+        return msgspec.json.decode(await read_result(process, _SILENCE_SECONDS), type=Run)
+    finally:
+        await end_process(process)

@@ -1,0 +1,133 @@
+"""Make and store the thumbnails that this computer's photos lack, and free those of photos that are gone."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import suppress
+from math import inf
+from pathlib import Path
+from typing import Final
+
+from blake3 import blake3
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.settings import settings_or_defaults
+from capsa.api.publications.folders import list_published
+from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
+from capsa.api.thumbnails.cache import ThumbnailCache
+from capsa.api.thumbnails.renderer import Renderer
+from capsa.client.files.disk_paths import name_of
+from capsa.client.thumbnails.writer import IndexWriter
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.names import SEPARATOR
+from capsa.core.schedule import FolderRule
+from capsa.errors import BusyError, IntegrityError, LostConnectionError, NoSpaceError, UnreachableError
+from capsa.runtime import Lane, loop_time
+
+LOCK: Final = "thumbnails"
+_FLUSH_PHOTOS: Final = 1000
+_FLUSH_SECONDS: Final = 20.0
+_STOPS_MAX: Final = 3
+"""Of the decoding process in one update: a photo for which the system has no memory must not hold up the rest."""
+
+
+async def update_thumbnails(
+    connection: HomeConnection,
+    prefix: str = "",
+    *,
+    seconds: float = inf,
+    begin: Callable[[int], None] = lambda photos: None,
+) -> int:
+    """Give thumbnails to the photos under a prefix, published ones first; return how many were decoded.
+
+    Decoding ends after about so many `seconds`. The rest, and photos that are out of reach, wait for the next update.
+    `begin` is told how many lack one, if any do.
+    """
+    home = connection.home
+    async with snapshots_turn(home.root, LOCK):
+        devices = [node for node, owner in (await connection.roster()).nodes.items() if owner == home.owner]
+        writer = IndexWriter(connection.files().recorder, HomeNotes(home.root), devices)
+        update = _Update(connection, writer, prefix, loop_time() + seconds)
+        photos = await writer.compare()
+        if count := sum(one.key.startswith(prefix) for one in photos):
+            begin(count)
+        try:
+            await update.run(photos)
+        except NoSpaceError:
+            await writer.finish(complete=False)
+            raise
+        finally:
+            await update.renderer.close()
+        await writer.finish(complete=update.is_complete)
+        return update.decoded
+
+
+class _Update:
+    def __init__(self, connection: HomeConnection, writer: IndexWriter, prefix: str, deadline: float) -> None:
+        self._connection = connection
+        self._writer = writer
+        self._prefix = prefix
+        self._deadline = deadline
+        self._cache = ThumbnailCache(connection)
+        self._rules = settings_or_defaults(connection.home.root).keep or ()
+        self._stops = 0
+        self.renderer = Renderer()
+        self.is_complete = True
+        self.decoded = 0
+
+    async def run(self, photos: Sequence[VersionEntry]) -> None:
+        await self._connection.workers.run(Lane.DISK, self._cache.prune)
+        albums = tuple(one.key + SEPARATOR for one in await list_published(self._connection)) if photos else ()
+        flushed = loop_time()
+        for count, photo in enumerate(sorted(photos, key=lambda one: not one.key.startswith(albums)), 1):
+            if not await self._writer.reuse(photo) and (picture := await self._picture(photo)):
+                self._writer.add(photo, picture)
+            if count % _FLUSH_PHOTOS == 0 or loop_time() > flushed + _FLUSH_SECONDS:
+                await self._writer.flush()
+                flushed = loop_time()
+        await self._writer.flush()
+
+    async def _picture(self, photo: VersionEntry) -> bytes | None:
+        if photo.key.startswith(self._prefix) and loop_time() < self._deadline:
+            try:
+                return await self._take(photo)
+            except LostConnectionError:
+                raise
+            except BusyError:
+                self._stops += 1
+                if self._stops == _STOPS_MAX:
+                    await self._writer.flush()
+                    raise
+            except (IntegrityError, UnreachableError):
+                pass
+        self.is_complete = False
+        return None
+
+    async def _take(self, photo: VersionEntry) -> bytes:
+        """Take a picture out of the cache, or make it. A failure stays there."""
+        workers = self._connection.workers
+        if picture := await workers.run(Lane.DISK, self._cache.read, photo):
+            await workers.run(Lane.DISK, self._cache.discard, photo)
+        elif picture is None:
+            if self._rules and (source := await workers.run(Lane.DISK, _read_source, self._rules, photo)):
+                picture = await self.renderer.render(_whole(source), len(source))
+            else:
+                picture = await self.renderer.render_stored(self._connection, photo)
+            self.decoded += 1
+            if not picture:
+                await workers.run(Lane.DISK, self._cache.write, photo, picture)
+        return picture
+
+
+def _read_source(rules: Sequence[FolderRule], photo: VersionEntry) -> bytes | None:
+    """Return a photo from the folder that is backed up, if it is unchanged there: the home may keep no copy."""
+    for rule in (one for one in rules if photo.key.startswith(one.key + SEPARATOR)):
+        path = Path(rule.folder, *map(name_of, photo.key[len(rule.key) + 1 :].split(SEPARATOR)))
+        with suppress(OSError):
+            if path.stat().st_size == photo.size and blake3(data := path.read_bytes()).digest() == photo.digest:
+                return data
+    return None
+
+
+async def _whole(data: bytes) -> AsyncIterator[bytes]:
+    yield data

@@ -1,0 +1,71 @@
+"""Return the picture of a photo: the stored one, that in the home's cache, or one that is made now."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable
+from typing import Final
+
+from capsa.api.catalog.lookup import find_version
+from capsa.api.home.connection import HomeConnection
+from capsa.api.thumbnails.cache import ThumbnailCache
+from capsa.api.thumbnails.renderer import Renderer
+from capsa.client.thumbnails.index import fetch_thumbnail, find_thumbnails, open_indexes
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.files.caps import Cap
+from capsa.core.files.names import spellings
+from capsa.core.thumbnails.pictures import is_photo
+from capsa.core.thumbnails.references import attached_to
+from capsa.errors import NotFoundError
+from capsa.runtime import Lane
+
+_FAILURES_MAX: Final = 256
+
+
+class Viewer:
+    """Serves the pictures of one client; `close` ends its process."""
+
+    def __init__(self, on_due: Callable[[], None]) -> None:
+        """Call `on_due` when photos of another catalog than before are viewed: some may lack their thumbnails."""
+        self._on_due = on_due
+        self._renderer = Renderer()
+        self._turn = asyncio.Lock()
+        self._failed: deque[tuple[bytes, int, bool]] = deque(maxlen=_FAILURES_MAX)
+        """What the cache may not have: failures of large pictures, and all on a full disk."""
+        self.close = self._renderer.close
+
+    async def picture(self, connection: HomeConnection, key: str, version: str | None, *, large: bool) -> bytes:
+        """Return a WebP picture; `NotFoundError` if none can be made. Raises as reading the photo does."""
+        photo = await find_version(connection, spellings(key), version)
+        if is_photo(photo):
+            cap = None if large else attached_to(photo) or await self._find(connection, photo)
+            stored = None if cap is None else await fetch_thumbnail(connection.link, cap)
+            if picture := stored or await self._make(connection, photo, large=large):
+                return picture
+        raise NotFoundError(f"No picture can be made of {photo.key}.", "Download the file to open it.")
+
+    async def _find(self, connection: HomeConnection, photo: VersionEntry) -> Cap | None:
+        catalog = await connection.contents()
+        if (last := connection.catalog.thumbnails) is None or last[0] is not catalog:
+            last = connection.catalog.thumbnails = catalog, await open_indexes(connection.link, catalog)
+            self._on_due()
+        return (await find_thumbnails(last[1], [photo]) or {}).get(photo.digest)
+
+    async def _make(self, connection: HomeConnection, photo: VersionEntry, *, large: bool) -> bytes:
+        cache, attempt = ThumbnailCache(connection), (photo.page_id, photo.size, large)
+
+        async def recall() -> bytes | None:
+            found = b"" if attempt in self._failed else await connection.workers.run(Lane.DISK, cache.read, photo)
+            return None if large and found else found
+
+        if (picture := await recall()) is not None:
+            return picture
+        async with self._turn:
+            if (picture := await recall()) is None:  # another request may have made it meanwhile
+                picture = await self._renderer.render_stored(connection, photo, large=large)
+                if not picture:
+                    self._failed.append(attempt)
+                if not large:
+                    await connection.workers.run(Lane.DISK, cache.write, photo, picture)
+        return picture

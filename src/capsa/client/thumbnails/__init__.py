@@ -1,0 +1,4 @@
+"""Thumbnails in the network: each device lists those of its photos in an `index`, which its `writer` keeps.
+
+May use, of the packages beside it: `catalog`, `snapshots`.
+"""

@@ -1,0 +1,176 @@
+"""Keep this device's index of thumbnails in step with the catalog, in proportion to what changed there.
+
+A device answers for the current photos that it stored, and for those of revoked devices. All claims of its index begin
+alike, so that a sweep finds those that are not needed, also of a process that was killed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from functools import partial
+
+from blake3 import blake3
+from msgspec.structs import replace
+
+from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.recorder import CatalogTransaction, Recorder
+from capsa.client.snapshots.listings import Notes, claims_in, find_changed, new_claim_in, note_name, store_written
+from capsa.client.thumbnails.index import fetch_thumbnail, if_readable, open_indexes
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.pages import NewPage, PageRef
+from capsa.core.control.claims import BATCH_SIZE
+from capsa.core.files.caps import Cap
+from capsa.core.ids import ClaimId, NodeId
+from capsa.core.snapshots.listing import ListingWriter, pages_of, spans_of, versions_on
+from capsa.core.thumbnails.pictures import is_photo, seal_thumbnail
+from capsa.core.thumbnails.references import Pointer, index_entry, write_pointer
+from capsa.errors import IntegrityError, NotFoundError
+
+
+class IndexWriter:
+    """One update of the index: `compare`, then `reuse` or `add`, then `finish`. The caller excludes all others."""
+
+    def __init__(self, recorder: Recorder, notes: Notes, devices: Collection[NodeId]) -> None:
+        """Prepare it for an owner who has these `devices`, without the revoked ones."""
+        self._recorder = recorder
+        self._notes = notes
+        self._note = note_name(recorder, "thumbnails")
+        self._device = recorder.owner.device
+        self._others = set(devices) - {self._device}
+        self._new_claim = partial(new_claim_in, recorder, self._batch_of(self._device))
+        self._roots: dict[NodeId, PageRef | None] = {}
+        self._seen = b""
+        self._is_dirty = False
+        self._stale: set[str] = set()
+        self._own: dict[bytes, VersionEntry] = {}
+        self._foreign: dict[bytes, VersionEntry] = {}
+        """The entries of the other devices' indexes, by the digests of their photos, as in `_own`."""
+        self._entries: dict[str, VersionEntry] = {}
+        self._blocks: dict[bytes, NewPage] = {}
+
+    async def compare(self) -> list[VersionEntry]:
+        """Return the photos that lack a thumbnail, in order; `IncompleteError` if the catalog has gaps."""
+        catalog = await self._recorder.contents()
+        catalog.check_whole("Thumbnails stay as they are")
+        self._roots = (await open_indexes(self._recorder.link, catalog)).roots
+        try:
+            missing = await self._compare(catalog)
+        except (IntegrityError, NotFoundError):
+            if not self._roots.get(self._device) or await self._entries_of(self._device) is not None:
+                raise
+            await self._point(self._device, None)  # a page of the index is lost
+            missing = await self._compare(catalog)
+        for device in self._roots.keys() - {self._device} if missing else ():
+            self._foreign |= {one.digest: one for one in await self._entries_of(device) or ()}
+        return missing
+
+    async def _compare(self, catalog: Contents) -> list[VersionEntry]:
+        noted, state, index = self._notes.read(self._note), self._state(), self._index(self._device)
+        seen = noted[len(state) :] if noted.startswith(state) else b""
+        changed, self._seen = await find_changed(catalog, seen)
+        missing: list[VersionEntry] = []
+        for keys in changed.ranges():
+            indexed, cursor = dict[str, bytes](), index.live(keys)
+            while view := await index.drive(cursor.next_key()):
+                indexed[view.key] = view.versions[0].digest
+            cursor = catalog.live(keys)
+            while view := await catalog.drive(cursor.next_key()):
+                if indexed.get(view.key) == (version := view.versions[0]).digest:
+                    del indexed[view.key]
+                elif is_photo(version) and version.dot.device not in self._others:
+                    missing.append(version)
+            self._stale.update(indexed)
+        self._is_dirty = bool(missing or self._stale or not seen)
+        if self._is_dirty:
+            self._notes.write(self._note, b"")  # the next update compares all and sweeps, if this one is killed
+            self._own = {view.versions[0].digest: view.versions[0] async for view in index.scan()}
+        return missing
+
+    async def reuse(self, photo: VersionEntry) -> bool:
+        """Give a photo the thumbnail that its bytes have under another key or device; return whether there is one."""
+        if own := self._own.get(photo.digest):
+            self._entries[photo.key] = replace(own, key=photo.key)
+        elif (other := self._foreign.get(photo.digest)) and (
+            found := await fetch_thumbnail(self._recorder.link, other.cap)
+        ):
+            self.add(photo, found)
+        return photo.key in self._entries
+
+    def add(self, photo: VersionEntry, picture: bytes) -> None:
+        """Hold the thumbnail of a photo in memory until `flush`."""
+        page = seal_thumbnail(self._recorder.owner.keys.convergence, picture)
+        claim = self._blocks.setdefault(page.id, NewPage(page.id, page.block, self._new_claim())).claim
+        self._entries[photo.key] = self._own[photo.digest] = index_entry(photo, Cap(page.id, page.key), claim)
+
+    async def flush(self) -> None:
+        """Store what was added, and let readers find it. After an error, only `finish` may follow."""
+        await self._recorder.store_pages(list(self._blocks.values()), may_use_reserve=False)
+        await self._rewrite(self._entries)
+        self._stale -= self._entries.keys()
+        self._entries, self._blocks = {}, {}
+
+    async def finish(self, *, complete: bool) -> None:
+        """Free the thumbnails of photos that are gone. Unless it is `complete`, the next update compares all again."""
+        await self._rewrite(dict.fromkeys(self._stale))
+        if self._is_dirty and (used := await self._claims_named(self._device)) is not None:
+            await self._recorder.release(sorted(await self._claims_held(self._device) - used))
+        if complete:
+            for device in sorted(self._roots.keys() - self._others - {self._device}):
+                claims = await self._claims_held(device) | (await self._claims_named(device) or set())
+                await self._recorder.release(sorted(claims))
+                await self._point(device, None)
+            self._notes.write(self._note, self._state() + self._seen)
+
+    async def _rewrite(self, changes: Mapping[str, VersionEntry | None]) -> None:
+        if not changes:
+            return
+        recorder, index, left = self._recorder, self._index(self._device), sorted(changes, reverse=True)
+        leaves, known = await index.drive(pages_of(self._roots.get(self._device)))
+        writer = ListingWriter(recorder.owner.keys.convergence, self._new_claim, known, compact=True)
+        for span, leaf in spans_of(leaves):
+            if leaf and writer.at_cut and not (left and left[-1] in span):
+                writer.take_over(leaf.child)
+                continue
+            before = await index.drive(versions_on(leaf)) if leaf else []
+            entries: dict[str, VersionEntry | None] = {one.key: one for one in before}
+            while left and left[-1] in span:
+                key = left.pop()
+                entries[key] = changes[key]
+            for entry in filter(None, map(entries.get, sorted(entries))):
+                writer.add(entry)
+        root = writer.finish()
+        await store_written(recorder, writer)
+        await self._point(self._device, root)
+
+    async def _point(self, device: NodeId, root: PageRef | None) -> None:
+        async def record(transaction: CatalogTransaction) -> None:
+            await transaction.publish([write_pointer(Pointer(device, root), transaction.dot(0), transaction.lamport)])
+
+        await self._recorder.transact(record)
+        self._roots[device] = root
+
+    def _state(self) -> bytes:
+        """Return a hash of what a comparison depends on, besides the catalog."""
+        root = self._roots.get(self._device)
+        return blake3(b"".join([root.id if root else b"", *sorted(self._others)])).digest()
+
+    def _index(self, device: NodeId) -> Contents:
+        return Contents(self._recorder.link, {device: self._roots.get(device)})
+
+    async def _entries_of(self, device: NodeId) -> list[VersionEntry] | None:
+        with if_readable():
+            return [view.versions[0] async for view in self._index(device).scan()]
+        return None
+
+    async def _claims_named(self, device: NodeId) -> set[ClaimId] | None:
+        """Return the claims of an index, but none of a file that it may name; None if it cannot be read."""
+        if (entries := await self._entries_of(device)) is None:
+            return None
+        pages, batch = [page.claim async for _, page in self._index(device).pages()], self._batch_of(device)
+        return {claim for claim in (*pages, *(one.claim for one in entries)) if claim.startswith(batch)}
+
+    async def _claims_held(self, device: NodeId) -> set[ClaimId]:
+        return {claim async for some in claims_in(self._recorder, self._batch_of(device)) for claim in some}
+
+    def _batch_of(self, device: NodeId) -> bytes:
+        return blake3(b"thumbnails" + device, key=self._recorder.owner.keys.catalog).digest(BATCH_SIZE)

@@ -1,0 +1,4 @@
+"""Thumbnails: which `pictures` get one and what one is, and the `references` by which readers find them.
+
+May use, of the packages beside it: `catalog`, `files`.
+"""

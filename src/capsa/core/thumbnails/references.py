@@ -1,0 +1,71 @@
+"""How thumbnails are found: the catalog points to each device's index, and an album names them beside its photos.
+
+Both are notes (`capsa.core.catalog.notes`), which every release keeps, and none lists or counts.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.catalog.entries import Device, Dot, RemovalEntry, VersionEntry
+from capsa.core.catalog.notes import attributes_of, data_in, describe, make_note
+from capsa.core.catalog.pages import PageRef
+from capsa.core.encoding import decode, encode
+from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
+from capsa.core.files.caps import Cap
+from capsa.core.files.pages import Id, Key, Kind
+from capsa.core.ids import ID_SIZE, ClaimId, NodeId, format_id
+from capsa.core.thumbnails.pictures import MEDIA_TYPE
+from capsa.errors import FormatError
+
+POINTERS: Final = ".capsa-thumbnails/"
+_MARK: Final = b"thmb"
+_LAMPORT_MAX: Final = 2**63 - 1
+_DOT: Final = Dot(NodeId(bytes(ID_SIZE)), 1, 0)
+
+
+class Pointer(Struct, frozen=True, array_like=True, tag=1):
+    """Where the index of a device begins; None if it is empty."""
+
+    device: Device
+    root: PageRef | None
+
+
+class _Attached(Struct, frozen=True, array_like=True, tag=-2):
+    root: Id
+    key: Key
+
+
+def write_pointer(pointer: Pointer, dot: Dot, lamport: int) -> RemovalEntry:
+    """Return a pointer's entry. Entries stay for ever, so its key sorts before those of the device's earlier ones."""
+    key = f"{POINTERS}{format_id(pointer.device)}/{_LAMPORT_MAX - lamport:016x}"
+    return make_note(key, _MARK, encode(pointer), dot, lamport)
+
+
+def read_pointer(note: RemovalEntry) -> Pointer | None:
+    """Return the pointer in an entry, if it has one that can be read."""
+    with suppress(FormatError):
+        return decode(Pointer, data_in(note, _MARK) or b"", size_max=ATTRIBUTES_SIZE_MAX, grows=True)
+    return None
+
+
+def index_entry(photo: VersionEntry, thumbnail: Cap, claim: ClaimId) -> VersionEntry:
+    """Return the entry of an index, which holds for any version with the photo's digest."""
+    root, key = thumbnail.root, thumbnail.key
+    return VersionEntry(photo.key, _DOT, 0, Kind.FILE, 0, MEDIA_TYPE, 0, root, key, claim, photo.digest, 1, 0, 0)
+
+
+def attach(version: VersionEntry, thumbnail: Cap | None) -> VersionEntry:
+    """Return a version as members see it: with its thumbnail, and without owners and extended attributes."""
+    return describe(version, b"" if thumbnail is None else encode(_Attached(thumbnail.root, thumbnail.key)))
+
+
+def attached_to(version: VersionEntry) -> Cap | None:
+    """Return the cap that an album gives for the thumbnail of a version."""
+    with suppress(FormatError):
+        found = decode(_Attached, attributes_of(version), size_max=ATTRIBUTES_SIZE_MAX, grows=True)
+        return Cap(found.root, found.key)
+    return None
