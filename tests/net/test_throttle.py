@@ -10,7 +10,7 @@ from capsa.core.messages import Message, Ping, Pong, Put, PutDone
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
-from capsa.net.throttle import limit_transports
+from capsa.net.throttle import RateLimit, limit_transports
 from capsa.testing.world.loop import run
 from tests.net.cast import make_pool, running
 from tests.net.memory_network import MemoryNetwork
@@ -27,9 +27,9 @@ async def keep(session: Session, message: Message, payload: memoryview) -> Answe
 class Traffic:
     """Blocks that travel between node a, which is limited, and the others, all at once."""
 
-    def __init__(self, direction: str) -> None:
+    def __init__(self, direction: str, rate: int | RateLimit = RATE) -> None:
         network = MemoryNetwork()
-        limit = {"upload": 0, "download": 0, direction: RATE}
+        limit = {"upload": 0, "download": 0, direction: rate}
         self.sends = direction == "upload"
         self.node = make_pool("a", limit_transports({"memory": network}, **limit)["memory"], keep)
         self.others = [make_pool(name, network, keep) for name in OTHERS]
@@ -64,6 +64,22 @@ class Traffic:
             await session.call(Ping(1), timeout=30)
             self.answered.append(loop.time() - asked)
             await asyncio.sleep(0.5)
+
+
+@pytest.mark.gate
+def test_a_limit_comes_and_goes_in_open_sessions() -> None:
+    limit = RateLimit(0)
+
+    class Changed(Traffic):
+        async def _ping(self, session: Session) -> None:
+            limit.change(RATE)
+            asyncio.get_running_loop().call_later(20, limit.change, 0)
+            await super()._ping(session)
+
+    traffic = Changed("upload", limit)
+    run(traffic.flow())
+    assert all(20 <= ended < 21 for ended in traffic.ended)
+    assert max(traffic.answered) < 0.5
 
 
 @pytest.mark.gate

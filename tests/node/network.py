@@ -34,6 +34,7 @@ from capsa.core.signatures import Signed, encode_signed
 from capsa.net.base import Transport
 from capsa.net.lan import Discovery
 from capsa.net.local import connect
+from capsa.net.router.base import RouterLink
 from capsa.net.session import Session
 from capsa.net.transports.http import HttpTransport
 from capsa.net.transports.tcp import TcpTransport
@@ -253,6 +254,7 @@ class Network:
         disk: Callable[[Disk], Disk] = lambda disk: disk,
         tcp: Callable[[Transport], Transport] = lambda tcp: tcp,
         discovery: Discovery | None = None,
+        link: RouterLink | None = None,
         **changes: object,
     ) -> Ready:
         """Start a home's node; `disk` and `tcp` may wrap the real ones, `changes` are those of its settings."""
@@ -272,6 +274,7 @@ class Network:
             entropy=SystemEntropy(),
             workers=workers,
             discovery=discovery,
+            router=link,
         )
         ready: asyncio.Future[Ready] = asyncio.get_running_loop().create_future()
         task = self._tasks.create_task(node.run(ready.set_result))

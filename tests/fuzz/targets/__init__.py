@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from tests.fuzz.target import Target
-from tests.fuzz.targets import dav, notes, packs, pages, s3, signed, store, text, thumbnails, web, wire
+from tests.fuzz.targets import dav, notes, packs, pages, router, s3, signed, store, text, thumbnails, web, wire
 
 TARGETS: Final[list[Target]] = [
     *store.TARGETS,
@@ -13,6 +13,7 @@ TARGETS: Final[list[Target]] = [
     *web.TARGETS,
     *s3.TARGETS,
     *dav.TARGETS,
+    *router.TARGETS,
     *signed.TARGETS,
     *pages.TARGETS,
     *packs.TARGETS,

@@ -16,6 +16,7 @@ from capsa.net.router.base import Lease, MappingError, Request, RouterLink, chec
 PORT: Final = 5351
 _ANSWER: Final = 0x80
 _UNSUPPORTED_VERSION: Final = 1
+_NOT_AUTHORIZED: Final = 2
 
 _PCP, _MAP, _TCP = 2, 1, 6
 _PCP_REQUEST: Final = struct.Struct("!BB2xI16s12sB3xHH16s")  # sections 7.1 and 11.1
@@ -35,7 +36,7 @@ async def map_by_pcp(link: RouterLink, request: Request) -> Lease:
         if ipv4 is not None and not ipv4.is_unspecified:  # miniupnpd names the address that it will not map
             check_public(ipv4.packed)
         raise MappingError(_PCP_FAILURES.get(result, Outcome.REFUSED))
-    remove = partial(_ask_pcp, link, replace(request, outer_port=0), 0)
+    remove = partial(_remove_by_pcp, link, request)
     try:
         host = request.hop.local if request.hop.is_ipv6 else check_public(str(ipv4))
     except MappingError:
@@ -43,6 +44,12 @@ async def map_by_pcp(link: RouterLink, request: Request) -> Lease:
             await remove()
         raise
     return Lease(host, port, seconds, partial(map_by_pcp, link, replace(request, outer_port=port)), remove)
+
+
+async def _remove_by_pcp(link: RouterLink, request: Request) -> None:
+    result, *_ = await _ask_pcp(link, replace(request, outer_port=0), 0)
+    if result == _NOT_AUTHORIZED and request.hop.is_ipv6:  # miniupnpd 2.3.1 keeps a pinhole, but shortens its lease
+        await _ask_pcp(link, request, 1)
 
 
 async def _ask_pcp(link: RouterLink, request: Request, seconds: int) -> tuple[int, int, int, IPv6Address]:
