@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from capsa import AsyncClient
 from capsa.api.home.adjustments import adjust_node, paused_until
 from capsa.api.home.connection import connect_home
 from capsa.api.members.network import ask_peers
 from capsa.errors import UsageError
 from capsa.node.blocks.sender import BlockSender
+from capsa.node.copies.releases import PendingReleases
 from tests.node.network import live, noise, until, write
 
 
@@ -80,6 +82,25 @@ async def test_a_new_capacity_is_announced_and_taken_with_its_share_for_an_owner
         await complete(ann)
         async with connect_home(tmp_path / "ann") as connection:
             assert (await ask_peers(connection))[1].capacity == 10**8
+
+
+@pytest.mark.gate
+async def test_others_keep_a_removed_file_until_they_have_the_list_without_it(tmp_path, monkeypatch):
+    release, released = PendingReleases.release, []
+
+    async def is_released():
+        return bool(released)
+
+    async with live(tmp_path, "ann bob", copies=1), AsyncClient(tmp_path / "ann") as ann:
+        for name in ("kept", "removed"):
+            await ann.put(write(tmp_path / name, noise(200_000, name)))
+        await adjust(tmp_path / "ann", pause_seconds=3600)
+        monkeypatch.setattr(PendingReleases, "release", lambda *given: released.append(given) or release(*given))
+        await ann.remove("removed")
+        await ann.put(write(tmp_path / "new", noise(200_000)))
+        assert not released
+        await adjust(tmp_path / "ann", pause_seconds=0)
+        await until(is_released)
 
 
 async def test_a_value_out_of_range_changes_nothing(tmp_path):

@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from capsa.net.router.base import MappingError
+from capsa.net.router.base import Hop, MappingError
 from capsa.net.router.link import ANSWER_SIZE_MAX, SystemRouterLink
 from tests.net.router.fake import HOP
 
@@ -30,6 +30,16 @@ async def test_only_a_search_is_answered_from_another_port(group, taken):
         other.sendto(b"good, from another port", asker)
         router.sendto(b"good", asker)
         assert await asking == taken
+
+
+@pytest.mark.full
+async def test_another_device_cannot_answer_a_search():
+    with bound(socket.SOCK_DGRAM) as device:
+        host, port = device.getsockname()
+        asking = asyncio.create_task(LINK.ask(Hop(host, "127.0.0.2"), port, b"?", bool, group=host))
+        device.sendto(*await asyncio.get_running_loop().sock_recvfrom(device, 9))
+        with pytest.raises(MappingError):
+            await asking
 
 
 async def answered(answer):
